@@ -81,7 +81,8 @@ def _new_axes(width: float, height: float, margin: float) -> Axes:
 
     from gostore.viz.savable_axes import NotebookAxes
 
-    figure = Figure(figsize=(width, height), layout="none")
+    figure = Figure(figsize=(width, height))
+    figure.set_layout_engine("none")
     FigureCanvasAgg(figure)
     figure.subplots_adjust(margin / width, 0.15 / height, 1 - margin / width, 1 - TITLE_INCHES / height)
     return figure.add_subplot(axes_class=NotebookAxes)
@@ -318,7 +319,8 @@ def _draw_timeline(
     keys = list(dict.fromkeys(key for _, key in drawn if key is not None))
     colours = dict(zip(keys, palette.colors(len(keys)), strict=True))
     pitch = len(rows) + 0.7
-    width_pt, height_pt = ax.bbox.size * 72 / ax.figure.dpi
+    width_pt = ax.bbox.width * 72 / ax.figure.dpi
+    height_pt = ax.bbox.height * 72 / ax.figure.dpi
     size = min(width_pt / TIMELINE_CHARACTERS / MONOSPACE_EMS, height_pt / (pitch * len(bands)) / 2)
     font: dict[str, Any] = {"va": "center", "fontsize": size, "family": "monospace", "parse_math": False}
     right = TIMELINE_CHARACTERS - MORE_CHARACTERS

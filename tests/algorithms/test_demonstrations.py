@@ -19,6 +19,7 @@ INTERNAL = re.compile(r"\w+\(\w+=|frozenset\(|\w+/\w+|\d+ B\b|me\.explain|str ra
 """Matches the repr of a record, a path of layers, a count of bytes, and a reason that cannot be formatted."""
 RECORD = re.compile(r"\w+\(\w+=|frozenset\(|fields: |str raised")
 """Matches the repr of a record, and the error of a function that describes a message."""
+MACHINERY = re.compile(r"receives [A-Z]|sends [A-Z]\w+ to|timer \S+ expires|has saved its state|^Round \d|similar step")
 RINGS = ("ChangRoberts", "ColeVishkin")
 """The entries whose figure is the ring of the nodes itself."""
 
@@ -63,6 +64,10 @@ def test_a_demonstration_tells_its_story_in_plain_words(cls):
     assert [headline for headline in played.headlines if INTERNAL.search(headline)] == []
     assert len(set(played.headlines)) >= 4
     pictures = [frame["picture"] for frame in frames_in(played.playback)]
+    assert pictures[0]["caption"], "it begins with the problem"
+    assert pictures[-1]["caption"], "it ends with the result"
+    assert max(len(picture["caption"]) for picture in pictures) <= 110
+    assert [one["story"]["head"] for one in pictures if MACHINERY.search(one["story"]["head"])] == []
     assert len({picture["caption"] for picture in pictures} - {""}) >= 4
     assert [notice for picture in pictures for notice in picture["notices"]] == []
     assert not any(table["conflicts"] for picture in pictures for table in picture["logs"]) or cls.__name__ == "Raft"

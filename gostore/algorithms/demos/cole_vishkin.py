@@ -31,6 +31,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Each node begins with its unique number as its colour, and sends it to its successor in every round.")
     view.caption("A node finds the lowest bit i in which its colour differs from its predecessor's.")
     view.caption("Its new colour is 2i plus its own bit i.")
+    view.caption("For example, 0100 at n4 differs from 0000 at n0 in bit 2, so n4 gets 2 · 2 + 1 = 5.")
     cluster.wait_rounds_sync(1)
     view.caption("Neighbours still differ: either their i differ, or their bits at i do.")
     view.caption("Each round shrinks colours of b bits to about log b + 1 bits.")

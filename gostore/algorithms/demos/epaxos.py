@@ -41,6 +41,7 @@ picture = {
     "color": {"leads": leading},
     "label": {"executed": lambda node: len(node.results)},
     "edges": False,
+    "log": False,
     "figure": figure,
     "requests": [("write", "x", 1), ("read", "x")],
     "fields": {
@@ -89,4 +90,4 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.eventually_sync(lambda nodes: all(len(node.results) == 3 for node in nodes.values()), within_s=5)
     view.step(0.01)
     assert cluster.delivered("n2")[-1].args == ("y", 3)
-    view.caption("The survivors have executed all three writes in the same order.", figure="delivered")
+    view.caption("The survivors have executed all three writes in the same order.", figure="Dependencies")

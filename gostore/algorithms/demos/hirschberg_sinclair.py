@@ -52,7 +52,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
         "Only 6 survives. A survivor is the largest within its reach, so their number about halves in each phase."
     )
-    view.caption("That makes O(n log n) messages. Now 6 probes 4 hops far.")
+    view.caption("That makes O(n log n) messages. The next probes of n6 travel four hops.")
     view.step(8)
     assert [name for name, node in cluster.instances().items() if node.reach > 2] == ["n6"]
     view.caption("Nobody knows the size of the ring.")

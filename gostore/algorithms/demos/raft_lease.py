@@ -4,11 +4,19 @@ The leader serves reads without a round trip while its lease lasts. A new leader
 """
 
 from contextlib import suppress
+from typing import Any
 
 import gostore as gs
 from gostore.algorithms.demos import Cluster, raft_read_index
 
-picture = raft_read_index.picture
+
+def figure(node: Any) -> Any:
+    yield from raft_read_index.figure(node)
+    if node.is_leader and node.lease_end_s is not None:
+        yield gs.figures.Row("Lease", {"ends at time": f"{node.lease_end_s % 100:.2f} s"})
+
+
+picture = raft_read_index.picture | {"figure": figure}
 
 
 def simulation(cls: type) -> Cluster:
@@ -19,16 +27,19 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A leader may answer a read alone only if no other leader exists.")
     view.caption("So a follower that confirms a heartbeat promises not to vote for one election timeout.")
     cluster.ask_sync("n1", "write", 1)
-    view.caption("The promises of a majority are a lease.")
-    view.caption("The leader counts it from the sending of the heartbeat, and ends it early, to allow for clock error.")
+    view.caption("The promises of a majority are a lease.", figure=["Lease", "Confirmations"])
+    view.caption(
+        "The leader counts it from the sending of the heartbeat, and ends it early, to allow for clock error.",
+        figure="Lease",
+    )
     view.step(0.15)
     cluster.faults.isolate_sync("n1")
     view.caption("A read needs no round trip. n1 serves it at once, though it has just been cut off.")  # thumbnail
     assert cluster.ask_sync("n1", "read", timeout_s=0.01) == 1
-    view.caption("The others keep their promise until the lease has ended.")
+    view.caption("The others keep their promise until the lease has ended.", figure="Lease")
     view.caption("Only then do they elect a leader, and overwrite the value.")
     cluster.ask_sync("n2", "write", 2)
-    view.caption("A client asks n1 again, which could not renew its lease.", figure="log")
+    view.caption("A client asks n1 again, which could not renew its lease.", figure="Lease")
     with suppress(gs.GoStoreError):
         assert cluster.ask_sync("n1", "read", timeout_s=0.3) != 1
     view.caption("Leases are safe only while the clocks run at about the same rate.", figure="log")

@@ -40,7 +40,9 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
         figure="Pre-votes",
     )
     expire(cluster, "n3", "heartbeat")
-    view.step(0.2)
+    view.step(0.05)
+    view.caption("So the leader stays, and n3 simply follows it again.", figure="log")
+    view.step(0.15)
     cluster.ask_sync("n3", "write", 2, timeout_s=0.15)
     assert {(node.term, node.leader) for node in cluster.instances().values()} == {(1, "n1")}
     view.caption("Without the pre-vote, a higher term of n3 would have stopped all requests until an election.")

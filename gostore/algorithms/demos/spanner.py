@@ -22,11 +22,14 @@ def shard(node: Any) -> Any:
 def figure(node: Any) -> Any:
     tablets = [log.machine for log in node.shards.logs.values()]
     if not tablets:
-        return None
+        return
     latest = {key: versions[-1] for tablet in tablets for key, versions in tablet.versions.items()}
     stored = {key: f"{plain_text(value)} at {time_s % 100:.3f} s" for key, (time_s, value) in latest.items()}
     locked = {key: "locked" for tablet in tablets for key in tablet.locks}
-    return gs.figures.Row("Latest versions", stored | locked, marked=locked)
+    decided = [f"{time_s % 100:.3f} s" for tablet in tablets for time_s in tablet.decisions.values() if time_s]
+    yield gs.figures.Row("Latest versions", stored | locked, marked=locked)
+    if decided and locked:
+        yield gs.figures.Row("Commit timestamp", decided[-1:])
 
 
 def command(message: Any) -> str:
@@ -58,7 +61,7 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A transaction must see all that have finished before it, although the clocks differ.")
-    view.caption("The keys are split into shards.")
+    view.caption("The keys are split into shards. The gateway n7 stores none, and only runs transactions.")
     view.caption("Each shard is a replicated log with a leader, whose own messages are hidden here.")
     view.caption("Every clock is within ε = 7 ms of the true time.")
     cluster.eventually_sync(have_leaders, within_s=60)
@@ -70,11 +73,11 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("The commit timestamp is at least the latest possible present time: the clock plus ε.")
     view.caption("One shard logs the decision, so no single crash blocks the transaction.")
     cluster.eventually_sync(lambda nodes: any(tablet.decisions for tablet in tablets_of(nodes)))
+    view.caption("That timestamp is still in the future: compare the true time above.", figure="Commit")
     view.caption("Commit wait: nobody may see the writes until the clock minus ε has passed the timestamp.")
     view.caption("Only then are the versions stored, and the locks released.")
     cluster.eventually_sync(lambda nodes: not any(tablet.locks for tablet in tablets_of(nodes)))
     view.caption("n1, whose clock is slow, reads a snapshot at its clock plus ε, without locks.")
     view.caption("Thanks to the wait, that is after the commit timestamp, so it sees both writes.")
     assert cluster.ask_sync("n1", "txn", READ) == [["r", "x", 1], ["r", "y", 2]]
-    view.step(0.5)
-    view.caption("The read has returned both writes, although the two clocks are 14 ms apart.")
+    view.caption("The read has returned both writes, although the two clocks are 14 ms apart.", figure="Messages")

@@ -16,7 +16,7 @@ from gostore.trace.export import TESTBED
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.focus import figure_contents
 
-EXPLAINED_MIN: Final = 6
+EXPLAINED_MIN: Final = 4
 RECURRENCES_MIN: Final = 4
 """A timer's reason that is given so often is a heartbeat even at its first time."""
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from collections.abc import Sequence
+from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import is_number
@@ -75,7 +76,7 @@ def figure_names(figure: object) -> tuple[str, ...]:
     """Validate a caption's argument ``figure``. Raises :class:`BadRequest`."""
     if figure is None:
         return ()
-    names = figure if isinstance(figure, list | tuple) else [figure]
+    names: Sequence[Any] = figure if isinstance(figure, list | tuple) else [figure]
     if not all(isinstance(name, str) and name for name in names):
         raise BadRequest(f'figure must be the beginning of a title, such as "Votes", or a list, got {figure!r:.60}')
     return tuple(names)

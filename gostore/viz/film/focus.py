@@ -49,7 +49,8 @@ def figure_contents(picture: Picture) -> dict[str, Any]:
 
 def _lasting_titles(picture: Picture) -> list[str]:
     """Return the titles of the figures that show the run's past, and so suit every frame."""
-    named = [*picture.get("logs", [])[:1], picture.get("chart")]
+    logs = [table for table in picture.get("logs", [])[:1] if table["columns"]]
+    named = [*logs, picture.get("chart")]
     return [*(figure["name"] for figure in named if figure), DIAGRAM]
 
 

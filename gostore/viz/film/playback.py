@@ -156,7 +156,7 @@ def _begins_next_chapter(shots: Sequence[Shot], index: int) -> bool:
     for shot in shots[index:]:
         if shot.caption is not None:
             return True
-        if shot.frame.picture.get("actor") != TESTBED:
+        if shot.frame.picture.get("actor") != TESTBED or shot.frame.picture.get("reasons"):
             break
     return False
 

@@ -6,7 +6,7 @@ import { button, html, rebuild } from "./dom.js";
 import { stateCard } from "./state_figures.js";
 
 const GAP_PX = 10; // as in state_figures.css
-const LARGE = 1.25; // the least scale of a film's first figure, before another one gets room
+const LARGE = 1.3; // the least scale of a film's first figure, before another one gets room
 const SCALES = [2, 1.8, 1.6, 1.45, 1.3, 1.15, 1];
 const FIGURE_PX = 200; // a film shows at most one figure for each such part of its height
 

@@ -25,7 +25,7 @@ export class MistakeSwitch {
     const options = this.rules.mistakes.map(({ name, rule, summary }) =>
       html("option", { value: name }, `Rule ${rule}: ${summary}`),
     );
-    const correct = html("option", { value: "" }, "None: the correct algorithm");
+    const correct = html("option", { value: "" }, "None");
     this.select = /** @type {HTMLSelectElement} */ (html("select", {}, correct, ...options));
     this.select.value = this.shown;
     this.select.addEventListener("change", () => this.choose());
