@@ -122,10 +122,14 @@ class Window:
     def usage(self) -> Usage:
         return Usage(self.me.now(), len(self.flights), self.used_bytes)
 
-    def finish(self, command_id: Hashable) -> None:
-        """Free the place of a flight that has its result, and adapt the limits to the time that it has taken."""
+    def measure(self, command_id: Hashable) -> None:
+        """Adapt the limits to the time that a flight has taken until now. Only the first call for it counts."""
         if self.control is not None and command_id in self.flights:
             self.control.finish(command_id, self.flights[command_id], self.usage())
+
+    def finish(self, command_id: Hashable) -> None:
+        """Free the place of a flight that has its result."""
+        self.measure(command_id)
         self.used_bytes -= self.flights.pop(command_id, 0)
 
     def note_retry(self) -> None:

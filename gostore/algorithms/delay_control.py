@@ -135,6 +135,5 @@ class DelayControl:
         self.size_bytes.value = max(self.size_bytes.least, self.size_bytes.value / 2)
 
     def resend_after_s(self) -> float:
-        """Return twice the usual time. That is the median, because a lost message says nothing about the speed."""
-        usual_s = sorted(self.recent_s)[len(self.recent_s) // 2] if self.recent_s else 0.0
-        return min(2 * usual_s, RESEND_TIMEOUTS_MAX * self.timeout_s)
+        """Return twice the shortest recent time. A longer one may include a resend, and would so prolong itself."""
+        return min(2 * min(self.recent_s, default=0.0), RESEND_TIMEOUTS_MAX * self.timeout_s)

@@ -348,8 +348,16 @@ class MultiPaxos(LeaderReplica[Command | None]):
         if self.is_thrifty and not self.partners and self.is_phase2_quorum(self.votes[slot]):
             self.partners = tuple(peer for peer in self.me.peers if peer in self.votes[slot])
             self.me.explain("sends further proposals only to {}, the fastest quorum", self.partners)
+        self._time_slot(slot)
         self.learn_from_votes()
         self.fill_window()
+
+    def _time_slot(self, slot: int) -> None:
+        """Time a slot that is chosen behind a gap. Its wait for another slot says nothing about the network."""
+        window = self._admission.leader
+        is_early = window.control is not None and slot > len(self.log) and self.is_phase2_quorum(self.votes[slot])
+        if is_early and (command := self.accepted[slot].command):
+            window.measure(command.id)
 
     def learn_from_votes(self) -> None:
         """Extend the log by the chosen slots that follow it. Slots are chosen in any order, but executed in order."""

@@ -89,7 +89,8 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         self.stored: int | None = None
         """How many commands the backup has, or None until it has replied in this view."""
         self.stored_at_heartbeat: int | None = None
-        self._stalled_s = 0.0  # the time without progress of the backup, counted in heartbeats
+        self._awaits_reply = False  # whether a primary under load has had no reply since its last heartbeat
+        self._early: dict[int, Forward] = {}  # the messages that have overtaken an earlier one, by their start
         self.sent = 0
         self.inherited = 0
         """The length of the log when this primary began its view. A backup that has as much may be promoted."""
@@ -141,6 +142,7 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         """Follow the primary of the present view or, as that primary, start to bring the backup up to date."""
         self.me.explain("is in view {}, whose primary is {}", self.view.number, self.view.primary)
         self.stored = self.stored_at_heartbeat = None
+        self._early = {}
         self.sent = self.inherited = len(self.log)
         self.follow(self.view.primary)
         if self.is_leader:
@@ -169,13 +171,10 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         self.forward()
 
     def send_heartbeats(self) -> None:
-        is_stalled = self.stored == self.stored_at_heartbeat and self.stored != self.sent
-        self._stalled_s += self.timeout_s / self.HEARTBEATS_PER_TIMEOUT
-        if self.stored is None or not is_stalled:
-            self._stalled_s = 0.0
-        elif self._stalled_s > self._admission.leader.resend_after_s():
-            self._stalled_s = 0.0
+        # Without any reply, the commands may still be on a slow link. The reply to a heartbeat will tell.
+        if self.stored is not None and self.stored == self.stored_at_heartbeat and not self._awaits_reply:
             self.sent = self.stored  # Without progress, a message may have been lost.
+        self._awaits_reply = self._admission.leader.control is not None
         self.stored_at_heartbeat = self.stored
         self.forward()
 
@@ -189,6 +188,7 @@ class PrimaryBackup(LeaderReplica[Command | None]):
         self.sent += len(commands)
 
     def on_stored(self, length: int) -> None:
+        self._awaits_reply = False
         if self.stored is None:
             self.sent = length
         self.stored = max(self.stored or 0, length)
@@ -209,8 +209,10 @@ class PrimaryBackup(LeaderReplica[Command | None]):
     # The backup
 
     def on_forward(self, primary: str, forward: Forward) -> None:
-        if forward.start <= len(self.log):
-            for command in forward.commands[len(self.log) - forward.start :]:
+        if forward.commands:
+            self._early[forward.start] = forward
+        while self._early and (start := min(self._early)) <= len(self.log):
+            for command in self._early.pop(start).commands[len(self.log) - start :]:
                 self.me.explain("stores {} as the backup", command)
                 self.append(command)
         self.me.send(primary, Stored(forward.view, len(self.log)))

@@ -58,4 +58,5 @@ CORRECTIONS: Final[list[Correction]] = [
     Correction("replica", SECOND_LIBRARY_RELEASE, "a log under load now adapts its window and its resending"),
     Correction("raft", SECOND_LIBRARY_RELEASE, "Raft now refills a lost log, and late rivals lengthen its timeout"),
     Correction("signed_replica", SECOND_LIBRARY_RELEASE, "an edited request now keeps its client's signature"),
+    Correction("primary_backup", SECOND_LIBRARY_RELEASE, "a backup now keeps commands that have overtaken others"),
 ]

@@ -73,6 +73,15 @@ def test_large_values_on_slow_links_cause_no_collapse(name, per_s):
         assert 50 / (cluster.sim.now - began) > per_s
 
 
+@pytest.mark.parametrize("name", ["MultiPaxos", "PrimaryBackup", "EPaxos"])
+def test_waiting_for_lost_messages_does_not_prolong_the_next_resend(name):
+    with gs.simulate(getattr(gs.algorithms, name), 3, seed=1, latency=0.02) as cluster:
+        cluster.ask_sync("n1", "read")
+        cluster.faults.loss_sync(0.1)
+        table = cluster.load_sync("n2", lambda number: ("write", number, 1), clients=30, count=300, timeout_s=30)
+    assert table.latency_ms.quantile(0.9) < 2_000
+
+
 def test_a_key_that_waits_for_a_recovery_delays_no_other_key():
     async def write_to_both(cluster):
         own = cluster.load("n1", lambda number: ("write", number, 1), rate=60, seconds=1.2)
