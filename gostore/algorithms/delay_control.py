@@ -25,6 +25,9 @@ DELAY_PER_TIMEOUT: Final = 0.25
 REVIEW_TIMEOUTS: Final = 20
 """The period after which a shortest time that no longer occurs is measured anew. The network may have changed."""
 
+CAUTIOUS_ROUND_TRIPS: Final = 4
+"""For about how long a limit that was too high grows only by what the allowed delay has room for."""
+
 RECENT_TIMES: Final = 8
 
 RESEND_TIMEOUTS_MAX: Final = 16
@@ -39,18 +42,22 @@ class Limit:
         self.most = most
         self.value = least
         self.late = 0.0  # the amount that has been delayed too much, since a result was last in time
+        self.caution = 0.0  # the amount that must be in time before the limit doubles again
 
     def adapt(self, amount: float, used: float, delay_s: float, allowed_s: float, taken_s: float) -> None:
         """Note that ``amount`` has its result after ``taken_s``, during which ``used`` was under way."""
         if delay_s < allowed_s:
             self.late = 0.0
+            self.caution = max(0.0, self.caution - amount)
+            growth = (allowed_s - delay_s) / (max(taken_s, allowed_s) if self.caution else allowed_s)
             if 2 * used > self.value:  # a limit that is not used has not been tested
-                self.value = min(self.most, self.value + amount * (1 - delay_s / allowed_s))
+                self.value = min(self.most, self.value + amount * growth)
             return
         self.late += amount
         if self.late >= used:  # jitter delays some commands, but only a queue delays a whole window
             excess = min(0.5, (delay_s - allowed_s) / taken_s)
             self.value = max(self.least, self.value * (1 - excess * min(1, amount / used)))
+            self.caution = CAUTIOUS_ROUND_TRIPS * (self.value - self.least)
 
 
 class Usage(NamedTuple):

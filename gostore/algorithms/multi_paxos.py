@@ -159,6 +159,7 @@ class MultiPaxos(LeaderReplica[Command | None]):
         self.queue: deque[Command | None] = deque()
         self.next_slot = 0
         self.votes: dict[int, set[str]] = {}
+        self._chosen_before: dict[int, int] = {}  # under load, the length of the log when each slot's timer was set
 
     @classmethod
     def example(cls) -> gs.Specification:
@@ -330,13 +331,15 @@ class MultiPaxos(LeaderReplica[Command | None]):
 
     def request_votes(self, slot: int) -> None:
         """Send a slot's proposal to the acceptors that have not voted, and repeat that after a timeout."""
-        self.me.timer(("slot", slot), max(self.timeout_s, self._admission.leader.resend_after_s()))
+        self._await_votes(slot)
         for peer in self.partners or self.me.peers:
             if peer not in self.votes[slot]:
                 self.me.send(peer, Accept(self.accepted[slot], len(self.log)))
 
     def on_timer(self, name: Hashable) -> None:
         match name:
+            case ("slot", slot) if slot in self.votes and self._is_queued(slot):
+                self._await_votes(slot)
             case ("slot", slot) if slot in self.votes:
                 self.partners = ()  # one of them may have failed
                 self.request_votes(slot)
@@ -351,13 +354,6 @@ class MultiPaxos(LeaderReplica[Command | None]):
         self._time_slot(slot)
         self.learn_from_votes()
         self.fill_window()
-
-    def _time_slot(self, slot: int) -> None:
-        """Time a slot that is chosen behind a gap. Its wait for another slot says nothing about the network."""
-        window = self._admission.leader
-        is_early = window.control is not None and slot > len(self.log) and self.is_phase2_quorum(self.votes[slot])
-        if is_early and (command := self.accepted[slot].command):
-            window.measure(command.id)
 
     def learn_from_votes(self) -> None:
         """Extend the log by the chosen slots that follow it. Slots are chosen in any order, but executed in order."""
@@ -380,6 +376,7 @@ class MultiPaxos(LeaderReplica[Command | None]):
         """Execute the chosen command of the next slot, which then replaces the acceptor's vote."""
         self.commit([command])
         self.accepted.pop(len(self.log), None)
+        self._chosen_before.pop(len(self.log), None)
         self.me.storage.pop(("accepted", len(self.log)), None)
         self.append(command)
 
@@ -412,3 +409,23 @@ class MultiPaxos(LeaderReplica[Command | None]):
             self.broadcast(Prepare(self.promised, len(self.log)))
         elif news and len(self.log) < chosen.total:
             self.me.send(sender, Fetch(len(self.log)))
+
+    # Resending under load. Copies of proposals that are only slow would fill the leader's link.
+
+    def _await_votes(self, slot: int) -> None:
+        window = self._admission.leader
+        self.me.timer(("slot", slot), max(self.timeout_s, window.resend_after_s()))
+        if window.control is not None:
+            self._chosen_before[slot] = len(self.log)
+
+    def _is_queued(self, slot: int) -> bool:
+        """Return whether a proposal seems to wait in a queue: earlier ones are chosen, and no later one is ahead."""
+        has_progressed = len(self.log) > self._chosen_before.get(slot, len(self.log))
+        return has_progressed and all(self.votes[later] <= self.votes[slot] for later in self.votes if later > slot)
+
+    def _time_slot(self, slot: int) -> None:
+        """Time a slot that is chosen behind a gap. Its wait for another slot says nothing about the network."""
+        window = self._admission.leader
+        is_early = window.control is not None and slot > len(self.log) and self.is_phase2_quorum(self.votes[slot])
+        if is_early and (command := self.accepted[slot].command):
+            window.measure(command.id)
