@@ -2,17 +2,21 @@
 
     python -m tests.algorithms.overload            # every log
     python -m tests.algorithms.overload Raft PBFT
+    python -m tests.algorithms.overload --bandwidth  # with values of 10 kB, free CPUs and 10 Mbit/s per node
+    python -m tests.algorithms.overload --idle       # instead, the median latency on idle nodes in five regions
 
 Clients in a closed loop write at random nodes, each of which is busy for 2 ms with every message, request and timer.
 Their number doubles until that gains less than 20 %; the last number that has gained more is the saturating load. The
 exit status is 1 if a log keeps less than 80 %, fails a request, or changes its leader.
 """
 
+import argparse
 import sys
 import warnings
 from typing import NamedTuple
 
 import gostore as gs
+from gostore.algorithms.signed_replica import SignedReplica
 from gostore.usercode.runtime import resource_limits
 from tests.algorithms.replication_entries import LOGS
 
@@ -24,6 +28,8 @@ CLIENTS_MAX = 8192
 GAIN_MIN = 1.2
 KEPT_MIN = 0.8
 WRITES_PER_CLIENT = 3
+SLOW_LINKS = {"padding": 10_000, "bandwidth": 1_250_000, "service_time": None}
+LATENCY_RATIO_MAX = 1.05
 
 MEMORY_BYTES_MAX = 3 << 30
 """Replaces the simulator's limit for one call. The largest load has 120,000 writes, which four replicas keep."""
@@ -46,7 +52,7 @@ def offices(cluster):
     ]
 
 
-def run(protocol, clients, nodes=NODES, to=None, **options):
+def run(protocol, clients, nodes=NODES, to=None, padding=0, **options):
     """Let ``clients`` write, and return the throughput from the first request to the last reply."""
     options = {"latency": LATENCY_S, "service_time": SERVICE_TIME_S} | options
     with warnings.catch_warnings(), gs.simulate(protocol, nodes, seed=1, hashed=False, **options) as cluster:
@@ -58,36 +64,62 @@ def run(protocol, clients, nodes=NODES, to=None, **options):
         began = cluster.sim.now
         count = max(200, WRITES_PER_CLIENT * clients)
         table = cluster.load_sync(
-            to, lambda key, number: ("write", key, number), clients=clients, count=count, timeout_s=600
+            to, lambda key, number: ("write", key, "x" * padding or number), clients=clients, count=count, timeout_s=600
         )
         succeeded = int((table.outcome == "ok").sum())
         return Run(succeeded / (cluster.sim.now - began), count - succeeded, offices(cluster) == before)
 
 
-def saturate(protocol):
+def saturate(protocol, **options):
     """Return the saturating number of clients, and the highest throughput on the way there."""
-    clients = FIRST_CLIENTS
-    peak = run(protocol, clients).writes_per_s
+    clients = 4 if options else FIRST_CLIENTS
+    peak = run(protocol, clients, **options).writes_per_s
     while clients < CLIENTS_MAX:
-        doubled = run(protocol, 2 * clients).writes_per_s
+        doubled = run(protocol, 2 * clients, **options).writes_per_s
         if doubled < GAIN_MIN * peak:
             return clients, max(peak, doubled)
         clients, peak = 2 * clients, doubled
     raise AssertionError(f"{CLIENTS_MAX} clients do not saturate {protocol.__name__}")
 
 
-def measure(name):
+def measure(name, **options):
     """Print a log's row, and return whether it keeps its throughput."""
     protocol = getattr(gs.algorithms, name)
-    clients, peak = saturate(protocol)
-    overload = run(protocol, 10 * clients)
+    clients, peak = saturate(protocol, **options)
+    overload = run(protocol, 10 * clients, **options)
     kept = overload.writes_per_s / max(peak, overload.writes_per_s)
     notes = f"{overload.failed} failed" * bool(overload.failed) + " unstable" * (not overload.is_stable)
     print(f"{name:24}{clients:8}{peak:8.0f}{overload.writes_per_s:12.0f}{kept:7.0%} {notes}", flush=True)
     return kept >= KEPT_MIN and not notes
 
 
+def measure_idle(name):
+    """Print the median latency of one client and that of a steady load, and return whether they are close."""
+    protocol = getattr(gs.algorithms, name)
+    rate, seconds = (100, 8) if issubclass(protocol, SignedReplica) else (900, 4)
+    with (
+        warnings.catch_warnings(action="ignore"),
+        gs.simulate(protocol, 5, seed=1, hashed=False, latency=gs.algorithms.FIVE_REGIONS) as cluster,
+    ):
+        cluster.disable_recording()
+        cluster.ask_sync("n1", "write", 0, timeout_s=60)
+        alone, loaded = (
+            cluster.load_sync("n2", lambda number: ("write", number, 1), timeout_s=60, **load).latency_ms.median()
+            for load in ({"clients": 1, "count": 25}, {"rate": rate, "seconds": seconds, "warmup_s": 3})
+        )
+    print(f"{name:24}{alone:6.0f} ms alone, {loaded:6.0f} ms at {rate} writes per second", flush=True)
+    return loaded <= LATENCY_RATIO_MAX * alone
+
+
 if __name__ == "__main__":
+    parser = argparse.ArgumentParser()
+    parser.add_argument("logs", nargs="*", default=list(dict.fromkeys([*LOGS, "EPaxos"])))
+    parser.add_argument("--bandwidth", action="store_true")
+    parser.add_argument("--idle", action="store_true")
+    arguments = parser.parse_args()
+    if arguments.idle:
+        sys.exit(not all([measure_idle(name) for name in arguments.logs]))
+    options = SLOW_LINKS if arguments.bandwidth else {}
     resource_limits.MEMORY_BYTES_MAX = MEMORY_BYTES_MAX
     print(f"{'log':24}{'clients':>8}{'per s':>8}{'at 10 times':>12}{'kept':>7}")
-    sys.exit(not all([measure(name) for name in sys.argv[1:] or LOGS]))
+    sys.exit(not all([measure(name, **options) for name in arguments.logs]))
