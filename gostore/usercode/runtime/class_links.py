@@ -16,6 +16,7 @@ import builtins
 import contextlib
 import enum
 import functools
+import sys
 import types
 from abc import ABCMeta
 from collections.abc import Callable
@@ -50,6 +51,18 @@ def build_class(body: Callable[..., object], name: str, /, *bases: Any, **keywor
         # One base is a copy, and another may have a metaclass of its own, as ``abc.ABC`` does.
         keywords["metaclass"] = _combined(*metaclasses)
     return builtins.__build_class__(body, name, *bases, **keywords)
+
+
+def combining_type(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Return what a node calls for ``type(name, bases, members)``, where ``function`` is the value of that name."""
+    return _new_class if function is type else function
+
+
+def _new_class(name: str, bases: tuple[type, ...], members: dict[str, Any], **keywords: Any) -> Any:
+    """Create a class as ``type`` does, also if one base is a copy and another has a metaclass of its own."""
+    has_copy = any(isinstance(base, CopiedClass) for base in bases)
+    metaclass = _combined(*map(type, bases)) if has_copy else type
+    return metaclass(name, bases, {"__module__": sys._getframe(1).f_globals.get("__name__"), **members}, **keywords)
 
 
 @functools.lru_cache(maxsize=256)

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final, TypeVar
 
 from gostore.usercode.runtime.bounded_iterators import ENDLESS, EndlessLoop, bounded_iter, bounded_range
+from gostore.usercode.runtime.class_links import combining_type
 from gostore.usercode.runtime.line_probes import probe_builtins
 from gostore.usercode.runtime.new_sets import NEW_SET, NEW_SETS, set_expressions
 from gostore.usercode.syntax_trees import THEN, Then, all_nodes, wrap_in_calls
@@ -55,6 +56,7 @@ class StepBudget:
         """Has one item for each step that the running callback has left, and is rewound for the next one."""
         self.names: Final[dict[str, Any]] = {
             "__step__": itertools.chain.from_iterable(self._parts).__next__, "__caught__": self._caught,
+            "__type__": combining_type,
             "__range__": bounded_range, "iter": bounded_iter, NEW_SET: NEW_SETS.created, THEN: Then,
             **probe_builtins(),
         }  # fmt: skip
@@ -154,7 +156,7 @@ def call_with_own_limit(function: Callable[..., T], *args: object) -> T:
 
 UNCOUNTED: Final[dict[str, Any]] = {
     "__step__": itertools.repeat(1).__next__, "__caught__": lambda: None, "__range__": bounded_range,
-    NEW_SET: NEW_SETS.created, THEN: Then,
+    "__type__": combining_type, NEW_SET: NEW_SETS.created, THEN: Then,
 }  # fmt: skip
 """Versions of the step-counting builtins that impose no step limit."""
 
@@ -181,6 +183,8 @@ def insert_step_counting(tree: ast.Module) -> ast.Module:
                 node.ifs.insert(0, _call(node.target))
             case ast.Call(func=ast.Name(id="range")) if node not in loop_sources:
                 node.func = _call(node.func, "__range__", node.func)
+            case ast.Call(func=ast.Name(id="type"), args=[_, _, _]):
+                node.func = _call(node.func, "__type__", node.func)
     return wrap_in_calls(tree, new_sets)
 
 
