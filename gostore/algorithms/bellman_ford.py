@@ -10,8 +10,6 @@ import gostore as gs
 from gostore.algorithms.edge_weights import EdgeWeight, weight_of
 from gostore.algorithms.rooted import is_root
 
-AGREED_LENGTHS = "lengths that a subclass changes at both ends of an edge"
-
 
 @dataclass(frozen=True)
 class Distance:
@@ -29,14 +27,7 @@ class Distance:
     has_directed_weights=True,
     cost="messages <= 2 * m * (n - 1)",
 )
-@gs.assumes(
-    channels="reliable",
-    topology="connected",
-    faults="none",
-    membership="fixed",
-    links="fixed",
-    conditions=[AGREED_LENGTHS],
-)
+@gs.assumes(channels="reliable", topology="connected", faults="none", membership="fixed", links="fixed")
 @gs.shows("gostore.algorithms.demos.bellman_ford")
 class BellmanFord:
     """Computes the shortest paths from a root in a weighted graph.
@@ -100,11 +91,10 @@ class BellmanFord:
         """Warn a subclass that has changed the length of an edge only at its receiving end."""
         own = self.lengths.get(sender, edge)
         if own != edge and own != weight_of(self.me, self._weight, self.me.name, sender):
-            cause = (
-                f"{self.me.name} has changed its lengths, which count for the edges that leave it, and no longer "
-                "for those that reach it"
+            self.me.notify(
+                f"{type(self).__name__} gives an edge different lengths at its two ends. The sender's counts, whereas "
+                "GoStore 0.3.0.post2572 used the receiver's; pass a function as weight= instead of changing lengths."
             )
-            self.me.report_breach(AGREED_LENGTHS, cause, "pass a function as weight= instead")
 
     @classmethod
     def example(cls) -> gs.Specification:

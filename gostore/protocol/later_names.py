@@ -40,8 +40,10 @@ DOCUMENTED: Final = frozenset(
 )
 """The later names that are meant to be overridden."""
 
-REPLACED_BY_VARIANTS: Final = frozenset({"adopt", "announce_view", "compacted", "on_get_history", "values_and_context"})
-"""The further methods that the second release's own variants replace. A class that does not call one overrides it."""
+REPLACED_BY_VARIANTS: Final = frozenset(
+    {"adopt", "announce_view", "batch_size", "compacted", "on_get_history", "values_and_context"}
+)
+"""Further members that variants for the second release replace. A class that does not use one itself overrides it."""
 
 _ABSENT: Final = object()
 
@@ -65,6 +67,7 @@ class _Uses:
     def __init__(self, statements: Iterable[ast.ClassDef], bases: set[str]) -> None:
         self.read: set[str] = set()
         self.assigned: set[str] = set()
+        self.changed: set[str] = set()
         self.initialized: set[str] = set()
         self.inherited: set[str] = set()
         self._bases = bases
@@ -82,6 +85,8 @@ class _Uses:
                         self.initialized.add(name)
                 case ast.Attribute(ast.Name(owner), name) if owner == instance:
                     self.read.add(name)
+                    if node in augmented:
+                        self.changed.add(name)
                 case ast.Attribute(ast.Call(ast.Name("super")), name):
                     self.inherited.add(name)
                 case ast.Attribute(ast.Name(id=owner) | ast.Attribute(attr=owner), name) if owner in self._bases:
@@ -127,7 +132,7 @@ class _Subclass:
         own = _member(self._own, name)
         is_read = name in self._uses.read
         is_marked = name in self._uses.inherited or getattr(own, "__override__", False)
-        if name not in self._defined:
+        if name not in self._defined and (in_library or name not in self._uses.changed):
             return Finding(name, False, in_library, "")
         if name.startswith("_"):
             is_state = not _is_method(own)
@@ -138,7 +143,7 @@ class _Subclass:
         is_override = is_marked or is_usual or self._knows_later_names
         is_created = own is not _ABSENT or name in self._uses.initialized
         is_own = not is_override and is_created and is_read and name not in DOCUMENTED
-        is_certain = (is_override and in_library == name) or (is_own and not in_library)
+        is_certain = is_override and in_library == name
         return Finding(name, is_own, in_library, "" if is_certain else self._warning(name, in_library, is_own))
 
     def _fits(self, name: str, own: Any, of_library: Any) -> bool:

@@ -38,9 +38,6 @@ CONFLICTS: dict[str, Change] = {
 }
 """The programs for post2572 that mean something else in post3022. They keep the later meaning, and are told so."""
 
-NOT_RESTORED: set[str] = set()
-"""The programs that still differ. One that gives its stored result again must be removed from this list."""
-
 CHANGED_MEMBERS: dict[str, str] = {
     "post3022/pbft_messages.ViewChange.__init__": "its last parameter has become optional",
     "post2572/pbft.Prepare.__init__": "the messages of post3022 have digests and signatures",
@@ -71,9 +68,7 @@ STORED = {
 }
 
 
-@pytest.mark.parametrize(
-    "program", [pytest.param(name, marks=[pytest.mark.xfail] * (name in NOT_RESTORED)) for name in STORED]
-)
+@pytest.mark.parametrize("program", STORED)
 def test_a_program_keeps_its_result(program):
     file, _, name = program.rpartition("/")
     expected = (CORRECTED | CONFLICTS).get(program, Change(STORED[program], ""))

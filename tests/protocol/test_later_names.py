@@ -1,5 +1,6 @@
 """A subclass's member with a name that its entry has gained since the first release."""
 
+import json
 import warnings
 from types import SimpleNamespace
 
@@ -8,6 +9,8 @@ import pytest
 import gostore as gs
 from gostore.algorithms import FifoBroadcast, Raymond
 from gostore.algorithms.chord import Chord
+from gostore.core.policy_slots import PolicySource
+from gostore.protocol.later_names import DOCUMENTED, TABLE
 
 
 def broadcast_with(protocol):
@@ -99,6 +102,40 @@ def test_real_nodes_keep_the_members_apart():
     with gs.launch(Advising, 2) as cluster:
         cluster.ask_sync("n2", "enter")
         assert cluster.ask_sync("n2", "advice") == "wait"
+
+
+USES_EVERY_NAME = """
+from gostore.algorithms import {entry}
+
+class Own({entry}):
+    def __init__(self, me):
+        super().__init__(me)
+        {members} = {values}
+
+    def on_message(self, sender, message):
+        assert [{members}] == {values}
+        return super().on_message(sender, message)
+"""
+
+
+@pytest.mark.parametrize("entry", ["Raft", "MultiPaxos", "ChainReplication", "PBFT", "Streamlet", "Nakamoto", "Dynamo"])
+def test_a_subclass_may_use_all_later_names_at_once(entry):
+    row = json.loads(TABLE.read_text("utf-8"))[f"{gs.algorithms.MODULES[entry]}.{entry}"]
+    names = sorted({*row["methods"], *row["attributes"]} - DOCUMENTED)
+    source = USES_EVERY_NAME.format(entry=entry, members=", ".join(f"self.{name}" for name in names), values=names)
+    with gs.simulate(PolicySource("Own", source), 4, seed=1, channels="fifo") as cluster:
+        cluster.ask_sync("n2", "write", 1, timeout_s=30)
+        assert cluster.ask_sync("n2", "read", timeout_s=30) == 1
+
+
+class Widening(gs.algorithms.Raft):
+    def on_start(self):
+        self.window_size += 1
+
+
+def test_changing_a_member_that_is_gone_warns():
+    with pytest.warns(RuntimeWarning, match="Widening.window_size has no effect"), gs.simulate(Widening, 1):
+        pass
 
 
 class OwnPrivateName(Chord):
