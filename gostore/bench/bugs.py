@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.algorithms import Raft
 from gostore.algorithms.mistakes.raft import CommitsOldTerms
-from gostore.bench import bug_protocols
+from gostore.bench import bug_protocols, held_out
 from gostore.bench.result_format import Case, case
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
@@ -19,6 +19,9 @@ from gostore.usercode.reference_loading import load_reference
 
 DEEP_LIMIT_S: Final = 600.0
 """The time limit for a bug that only ``--full`` looks for."""
+
+HELD_OUT_LIMIT_S: Final = 15.0
+"""The time limit for a bug of :mod:`gostore.bench.held_out`."""
 
 SAMPLED_STEPS: Final = 20_000
 """The number of steps over which the speed of random runs is measured."""
@@ -55,6 +58,7 @@ def planted_bugs() -> list[Bug]:
         Bug("Raft: commit beyond the new entries", replicated_log(bug_protocols.RaftCommitsBeyondNewEntries)),
         Bug("Raft: truncation on a stale append", replicated_log(bug_protocols.RaftTruncatesOnStaleAppend)),
         Bug("Raft: Figure 8", replicated_log(CommitsOldTerms), DEEP_LIMIT_S),
+        *(Bug(f"{cls.__bases__[0].__name__}: {cls.__name__}", cls, HELD_OUT_LIMIT_S) for cls in held_out.BUGS),
     ]
 
 

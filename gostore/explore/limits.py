@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Final
 
 from gostore.explore.interrupts import Interrupts
@@ -101,13 +101,12 @@ class SearchLimits:
 
     @contextmanager
     def within_overtime(self) -> Iterator[None]:
-        """End this block, but not the search, once the overtime is over, even in the middle of a state."""
+        """Raise :class:`OutOfTime` in this block once the overtime is over, even in the middle of a state."""
         was_strict = self._is_strict
         self._is_strict = True
         self.begin_overtime()
         try:
-            with suppress(OutOfTime):
-                yield
+            yield
         finally:
             self._is_strict = was_strict
 

@@ -115,9 +115,10 @@ def malformed(view: RunView, length: int, form: str) -> str | None:
 def _with_equal_values(spec: Specification, *, repeats: bool) -> Specification:
     """Give all clients the same sequence of values. With ``repeats``, that sequence has each value twice."""
     times = 2 if repeats else 1
+    workload: Mapping[Any, Any] = spec.ask or {}
     ask = {
         client: [(*request[:-1], f"v{index // times + 1}") for index, request in enumerate(planned)]
-        for client, planned in (spec.ask or {}).items()
+        for client, planned in workload.items()
     }
     return spec.replace(ask=ask or None)
 

@@ -79,7 +79,8 @@ def final_requests_like(problem: Problem, spec: Specification, view: RunView) ->
     if any(is_users(method) for method in (problem.requests, problem.adapt, problem.final_requests)):
         return []  # Such a problem may allow only some clients.
     kinds = {request.kind for client in parse_client_requests(spec.ask, spec.names) for request in client}
-    return [request for planned in problem.final_requests(view).values() for request in planned if request[1] in kinds]
+    final: list[Any] = [request for planned in problem.final_requests(view).values() for request in planned]
+    return [request for request in final if request[1] in kinds]
 
 
 def precedes(one: Operation, other: Operation) -> bool:

@@ -50,7 +50,7 @@ def is_protocol_library(name: object) -> bool:
     if not isinstance(name, str) or (module := sys.modules.get(name)) is None:
         return False
     if name.partition(".")[0] == "gostore":
-        return name.startswith(f"{LIBRARY}.") and "__path__" not in vars(module)
+        return name.startswith((f"{LIBRARY}.", "gostore.bench.held_out.")) and "__path__" not in vars(module)
     return is_installed_source(name) and _defines_protocol_class(name, len(vars(module)))
 
 

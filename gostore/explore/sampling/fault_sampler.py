@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from random import Random
 from typing import Final, TypeVar
@@ -33,6 +34,7 @@ from gostore.explore.sampling.scheduler import SEED_BITS
 from gostore.explore.sampling.shrinking import STEPS_MAX, Test, shrink
 from gostore.explore.sampling.timed_execution import TimedSystem
 from gostore.explore.search_config import PARTS_MAX, Setup
+from gostore.explore.symmetry.renaming import OutOfTime
 from gostore.problems.run_copies import may_remember
 from gostore.usercode.runtime.output_capture import ROUTING
 
@@ -385,7 +387,7 @@ class FaultSampler(Sampler):
 
     def _endless_stall(self, healing: Healing, goal: Predicate) -> Found | None:
         """Let the model follow ``healing`` until it repeats, unless that takes more than the search's overtime."""
-        with self.limits.within_overtime():
+        with suppress(OutOfTime), self.limits.within_overtime():
             return self._in_model(partial(model_checks.endless_stall, self, healing, goal))
         return None
 
