@@ -63,7 +63,7 @@ class DamageSigns(Abstraction):
 
 def _mark_of(value: Any) -> Any:
     """Return how far an attribute has got, in a form that its later changes leave alone; or None."""
-    if type(value) is int or type(value) is str:
+    if type(value) in (int, str, bool):
         return value
     if isinstance(value, list):
         return value[:]

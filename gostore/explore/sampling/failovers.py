@@ -31,7 +31,7 @@ OTHER_QUORUM_SHARE: Final = 0.3
 """The share of those that go on with another majority."""
 
 LATE_ARRIVAL_SHARE: Final = 0.4
-"""The share of failovers after which the last messages of the earlier ones arrive."""
+"""The share of failovers after which an overdue message arrives."""
 
 LONE_WORK_SHARE: Final = 0.3
 """The share of failovers after which a node gets requests while it reaches nobody."""
@@ -42,7 +42,6 @@ class FailoverScheduler(Scheduler):
 
     def run_phase(self) -> None:
         rng = self._rng
-        late = set(self.phases.cast.delayed)
         phase = self._failover()
         if rng.random() < UNFINISHED_SHARE and self._outputs:
             phase.goal = rng.choice(list(self._outputs))
@@ -52,8 +51,29 @@ class FailoverScheduler(Scheduler):
         self.phases.cast = self.phases.cast._replace(delayed=(*self.phases.cast.delayed, *self._execution.sent))
         if rng.random() < LONE_WORK_SHARE:
             self._work_alone(self._execution.moves[-1].node)
-        elif late and rng.random() < LATE_ARRIVAL_SHARE:
-            self._run_to_result(self._exchange(self._nodes, late), is_final=False)
+        elif rng.random() < LATE_ARRIVAL_SHARE:
+            self.run_late_arrival()
+
+    def run_late_arrival(self) -> None:
+        """Deliver an overdue message, mostly to the latest node. Its consequences overtake that node's own messages."""
+        execution = self._execution
+        rng = self._rng
+        latest = execution.sent[:]
+        received = {move.what[:4] for move in execution.moves if move.kind is StepKind.MESSAGE}
+        sent = [packet for packets in self._channels.sent.values() for packet in packets.values()]
+        overdue = [one for one in sent or self._channels.in_flight if one[:4] not in received and one not in latest]
+        if rng.random() < 0.7:
+            overdue = [one for one in overdue if one.to == execution.moves[-1].node]
+        packet = rng.choice(overdue) if overdue else None
+        if packet and self._take(self._move(StepKind.MESSAGE, packet.to, packet)):
+            self._run_to_result(self._exchange(self._nodes, execution.sent), is_final=False)
+            self._run_to_result(self._exchange(self._nodes, (*latest, *self.phases.cast.delayed)), is_final=False)
+
+    def run_connected(self) -> None:
+        """Let all nodes work without a timeout, as some results need every node."""
+        phase = self._exchange(self._nodes, self._channels.in_flight)
+        phase.requests = 2
+        self._run_to_result(phase, is_final=False)
 
     def _finish_with_other_quorum(self) -> None:
         """Let the latest messages reach other nodes than the earlier ones have, such as an accept after a prepare."""

@@ -83,7 +83,7 @@ class SharedSearch(RandomSearch):
         reads_finally = self._has_failovers and not self._system.byzantine  # Scenes run until nothing is left to do.
         if guidance.is_probing and guidance.checkpoint is not None and reads_finally:
             execution = self._resume(guidance.checkpoint, may_trim=False)
-            self._run_final_reads(execution)
+            self._run_final_reads(execution, guidance.checkpoint.cast)
             return execution
         execution = super().sample()
         guidance.is_deep |= self._system.has_timers and self._requests > 0
@@ -91,9 +91,14 @@ class SharedSearch(RandomSearch):
             self._run_final_reads(execution)
         return execution
 
-    def _run_final_reads(self, execution: Execution) -> None:
+    def _run_final_reads(self, execution: Execution, cast: Cast | None = None) -> None:
+        """Read at two majorities. After the checkpoint with this ``cast``, other messages may use the damage first."""
         mixture = Mixture.drawn(self._rng, Style.FAILOVERS).without_faults()
         scheduler = FailoverScheduler(execution, mixture, self._rng, self._guidance.outputs)
+        if cast is not None and self._rng.random() < 0.5:
+            scheduler.phases.cast = cast
+            first = self._rng.choice((scheduler.run_late_arrival, scheduler.run_late_arrival, scheduler.run_connected))
+            self._advance(execution, scheduler, first)
         for _ in range(2):
             self._advance(execution, scheduler, scheduler.run_final_read)
         if execution.ending is None:
