@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable
 from dataclasses import dataclass
-from itertools import islice, pairwise
+from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 import gostore as gs
@@ -24,7 +25,13 @@ KEY_CHARACTERS_MAX: Final = 1_000
 VALUE_CHARACTERS_MAX: Final = 100_000
 
 RESENT_MAX: Final = 64
-"""The most writes that a node sends again to another after a timeout."""
+"""The most writes that a node sends again to another after a timeout. Each acknowledgement releases two more."""
+
+RESENT_CHARACTERS: Final = 20_000
+"""The size of the writes that are sent again in one timeout, so that the copies cannot fill a slow link."""
+
+CATCH_UP_ACTIONS_PER_S: Final = 16_000
+"""The most messages and saves that repeated writes cause at their receiver. More would count as a flood."""
 
 
 class Version(NamedTuple):
@@ -93,8 +100,8 @@ class COPS:
     """COPS answers within one data centre, and shows a write in another only after the writes that it depends on.
 
     Problem: Causal store. Any node accepts ``read(key)`` and ``write(key, value)``, and keeps the context of each of
-    its clients, so a client must stay at one node. The nodes form data centres in their order. Each data centre
-    divides all keys among its nodes.
+    its clients, so a client must stay at one node. Consecutive nodes form a data centre, so give them the same region
+    with the cluster's ``regions``. Each data centre divides all keys among its nodes.
 
     Assumptions: A fixed set of nodes that crash and recover with their disks. Messages may be lost, duplicated,
     reordered and delayed.
@@ -137,6 +144,8 @@ class COPS:
         """The blocked writes that wait for each version."""
         self.watchers: dict[Version, list[str]] = {}
         """The nodes whose dependency checks wait for each version."""
+        self._overdue: dict[str, dict[Version, Write]] = {}
+        """The writes for each remote node that have timed out, and wait for their turn to be sent again."""
         self.recover()
 
     @classmethod
@@ -289,9 +298,38 @@ class COPS:
 
     def resend(self, node: str) -> None:
         """Send the oldest unacknowledged writes again. No write depends on a later one, so these can commit first."""
-        for write in list(islice(self.outbox[node].values(), RESENT_MAX)):
-            self.me.send(node, write)
-        self.me.timer(node, self.timeout_s)
+        self._overdue[node] = self._oldest_writes(node)
+        characters = 0.0
+        for _ in range(RESENT_MAX):
+            if node not in self._overdue or characters >= RESENT_CHARACTERS:
+                break
+            characters += gs.printed_length(self._resend_next(node))
+        self.me.timer(node, self.timeout_s * max(1, characters // RESENT_CHARACTERS))
+
+    def _oldest_writes(self, node: str) -> dict[Version, Write]:
+        """Return as many unacknowledged writes as this node may repeat until the next timeout."""
+        receivers = next(members for members in self.members if node in members)
+        # In a data centre of the same size, a single node has the receiver's keys.
+        senders = sum(1 if len(members) == len(receivers) else len(members) for members in self.members) - 1
+        actions_left = CATCH_UP_ACTIONS_PER_S / math.ceil(1 / self.timeout_s) / max(senders, 1)
+        oldest: dict[Version, Write] = {}
+        for version, write in self.outbox[node].items():
+            actions_left -= 2 + 2 * max(len(write.dependencies), 1)
+            if actions_left < 0 and len(oldest) >= RESENT_MAX:
+                break
+            oldest[version] = write
+        return oldest
+
+    def _resend_next(self, node: str) -> Write:
+        """Send the oldest overdue write, and return it."""
+        write = next(iter(self._overdue[node].values()))
+        self._drop_overdue(node, write.version)
+        self.me.send(node, write)
+        return write
+
+    def _drop_overdue(self, node: str, version: Version) -> None:
+        if self._overdue.get(node, {}).pop(version, None) and not self._overdue[node]:
+            del self._overdue[node]
 
     def on_timer(self, name: str) -> None:
         self.me.explain("repeats the writes that {} has not committed", name)
@@ -345,9 +383,16 @@ class COPS:
             self.me.send(sender, Committed(version))
 
     def on_acknowledgement(self, node: str, version: Version) -> None:
+        is_oldest = version == next(iter(self.outbox.get(node, ())), None)
         if self.outbox.get(node, {}).pop(version, None) is None:
             return
         del self.me.storage["outbox", node, version.time, version.node]
         if not self.outbox[node]:
             del self.outbox[node]
             self.me.cancel(node)
+        elif is_oldest:  # As in TCP, nothing times out while the oldest writes get through.
+            self.me.timer(node, self.timeout_s)
+        self._drop_overdue(node, version)
+        for _ in range(2):  # the rate doubles with each round trip, until it is that of the network
+            if node in self._overdue:
+                self._resend_next(node)

@@ -15,7 +15,9 @@ from gostore.algorithms.value_checks import TOO_LARGE, fits_into_message
 from gostore.algorithms.version_ranges import Gap, Range, gaps_between, overlaps, seen_ranges
 
 SIBLINGS_MAX: Final = 16
-"""The most siblings that a replica keeps apart. It reconciles more of them, because they all travel in one message."""
+"""The most siblings that a replica accepts, because they all travel in one message."""
+
+_MERGE_SIBLINGS: Final = "get them, and put their merged value with that context"
 
 SESSIONS_MAX: Final = 10_000
 """The most pairs of a client and a key whose context a node remembers. It forgets the least recently used one."""
@@ -43,6 +45,11 @@ class Version:
         if any(overlaps(gap, other.seen(gap[0])) for gap in self.gaps):
             return False
         return all(self.clock.get(node, 0) >= count for node, count in other.clock.items())
+
+
+@dataclass(frozen=True)
+class PutVersion(Version):
+    """A version from ``put``. Its clients merge siblings themselves, so no replica may reconcile it."""
 
 
 @dataclass(frozen=True)
@@ -136,7 +143,8 @@ class Dynamo(QuorumRegister):
 
     Left out: Virtual nodes, membership changes, gossip, truncated version vectors, anti-entropy with Merkle trees, and
     a limit on the requests under way. Any node coordinates, not only an owner. Unlike the paper's, the vectors have
-    exceptions, and a replica reconciles more than 16 siblings, or more than fit into a message.
+    exceptions. Beyond 16 siblings, or as many as fit into a message, a replica refuses a ``put``, and reconciles the
+    values of ``write``.
 
     Source: DeCandia and others, "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007, sections 4.2 to 4.6.
 
@@ -223,12 +231,17 @@ class Dynamo(QuorumRegister):
         for replica, versions in replies.items():
             if clocks(versions) != clocks(latest):
                 self.me.explain("repairs the stale replica {}", replica)
-                self.me.send(replica, Put(key, latest))  # read repair
+                if len(latest) == 1 or fits_into_message(self.me, (key, latest)):
+                    self.me.send(replica, Put(key, latest))  # read repair
         return latest
 
     async def values_and_context(self, key: str) -> list[Any]:
         """The paper's ``get``. The context consists of plain values, so that any client can keep it."""
         latest = await self.latest_versions(key)
+        if len(latest) > 1 and not fits_into_message(
+            self.me, (key, latest)
+        ):  # the replicas have accepted different ones
+            raise Overflow(f"the list of the siblings {TOO_LARGE}; use read and write, which reconcile them")
         self.me.explain("returns {}, and a context with their clocks", [version.value for version in latest])
         seen = merged(latest)
         context = {"key": key, "clock": seen.clock, "gaps": [list(gap) for gap in seen.gaps], "rank": seen.rank}
@@ -292,7 +305,8 @@ class Dynamo(QuorumRegister):
             seen = merged(
                 [Version(context["clock"], None, tuple(sorted(map(tuple, context["gaps"]))), context["rank"])]
             )
-        await self.replicate(key, self.successor_of(key, seen, value), [seen])
+        version = self.successor_of(key, seen, value)
+        await self.replicate(key, PutVersion(version.clock, version.value, version.gaps, version.rank), [seen])
 
     def successor_of(self, key: str, context: Version, value: Any) -> Version:
         """Return a new version that has seen ``context``, but no other write of this node to the key."""
@@ -332,7 +346,17 @@ class Dynamo(QuorumRegister):
         if isinstance(message, Get):
             self.me.explain("reports its versions")
             return self.versions_of(message.key)
+        if self._is_full_for(message):
+            self.me.explain("refuses a further sibling")
+            return f"the key has {SIBLINGS_MAX} siblings already; {_MERGE_SIBLINGS}"
         return self.on_message(sender, message)
+
+    def _is_full_for(self, put: Put) -> bool:
+        """Return whether a client's ``put`` would add a sibling beyond the limit."""
+        if [type(version) for version in put.versions] != [PutVersion]:
+            return False
+        present = self.versions_of(put.key)
+        return SIBLINGS_MAX <= len(present) < len(siblings([*present, *put.versions]))
 
     def versions_of(self, key: str) -> list[Version]:
         """Return this replica's siblings of a key."""
@@ -346,19 +370,24 @@ class Dynamo(QuorumRegister):
             kept = self.compacted(put.key, siblings([*self.versions_of(put.key), *put.versions]))
         except Overflow as error:
             return str(error)
+        if len(kept) > 1 and not fits_into_message(self.me, (put.key, kept)):
+            return f"the list of the siblings {TOO_LARGE}; {_MERGE_SIBLINGS}"
         self.me.storage["versions", put.key] = kept
         self.schedule_handoff(put.key)
         return None
 
     def compacted(self, key: str, versions: list[Version]) -> list[Version]:
-        """Return siblings that fit into a message: unchanged, or reconciled to one. Raises :class:`Overflow`."""
+        """Reconcile the siblings from ``write``, if there are too many or too large ones. Raises :class:`Overflow`."""
         if len(versions) <= 1 or (len(versions) <= SIBLINGS_MAX and fits_into_message(self.me, (key, versions))):
             return versions
-        self.me.explain("reconciles {} siblings, which are too many or too large to keep apart", len(versions))
-        version = merged(versions, self.reconcile([version.value for version in versions]))
+        written = [version for version in versions if not isinstance(version, PutVersion)]
+        if len(written) <= 1:
+            return versions
+        self.me.explain("reconciles {} siblings, which are too many or too large to keep apart", len(written))
+        version = merged(written, self.reconcile([version.value for version in written]))
         if not fits_into_message(self.me, (key, version)):
             raise Overflow(f"the reconciled value of the siblings {TOO_LARGE}")
-        return [version]
+        return siblings([version, *[other for other in versions if isinstance(other, PutVersion)]])
 
     # Hinted handoff
 

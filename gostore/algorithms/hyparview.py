@@ -113,6 +113,7 @@ class HyParView:
 
     Left out: the paper detects failures by broken TCP connections. Here, neighbours send keep-alive messages instead.
     After three silent periods, a node drops the neighbour, and probes its spare nodes to find those that still run.
+    The paper's nodes join one after another. If many join at once, their walks begin at random earlier newcomers.
 
     Source: Leitão, Pereira and Rodrigues, "HyParView: a membership protocol for reliable gossip-based broadcast", DSN
     2007, section 4.
@@ -137,6 +138,7 @@ class HyParView:
         self.passive: list[str] = []
         self.silent: list[str] = []  # the latest nodes that have not answered, which shuffles must not bring back
         self.has_joined = False
+        self._newcomers: list[str] = []  # the nodes that have joined through this one in the present period
 
     # The two views
 
@@ -187,6 +189,7 @@ class HyParView:
 
     def on_timer(self, name: str) -> None:
         self.me.timer("period", self.period_s)
+        self._newcomers = []
         failed = []
         for node in list(self.active):
             self.active[node] += 1
@@ -252,7 +255,12 @@ class HyParView:
     def on_join(self, node: str) -> None:
         if self.is_new(node):
             self.add_active(node)
-        for neighbour in self.active:
+        # In a burst, the neighbours are the latest newcomers, which have no other links yet. The walks would end there,
+        # and tie consecutive newcomers into cliques, so they begin at random earlier ones instead.
+        is_burst = len(self._newcomers) > 2 * self.active_size
+        starts = self.sample(self._newcomers, self.active_size - 1) if is_burst else list(self.active)
+        self._newcomers.append(node)
+        for neighbour in starts:
             if neighbour != node:
                 self.me.send(neighbour, ForwardJoin(node, ACTIVE_WALK))
 

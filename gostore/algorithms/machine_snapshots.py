@@ -33,11 +33,16 @@ def state_of(machine: Any) -> Any:
         # A container that the class defines changes in place, and so never becomes an attribute of the object.
         containers = {name: value for name, value in vars(cls).items() if isinstance(value, dict | list | set | deque)}
         state.update({name: value for name, value in containers.items() if not name.startswith("__")})
-    attributes: Any = object.__getstate__(machine)
+    return state | attributes_of(machine)
+
+
+def attributes_of(value: object) -> dict[str, Any]:
+    """Return the attributes of an object itself, whether they are in its dictionary or in slots."""
+    attributes: Any = object.__getstate__(value)
     slots = {}
     if isinstance(attributes, tuple):  # the class has slots
         attributes, slots = attributes
-    return state | (attributes or {}) | slots
+    return {**(attributes or {}), **slots}
 
 
 def restore_state(machine: Any, state: Any) -> None:
@@ -49,6 +54,20 @@ def restore_state(machine: Any, state: Any) -> None:
         vars(machine).clear()
     for name, value in state.items():
         setattr(machine, name, value)
+
+
+def class_containers(machine: object) -> list[str]:
+    """Return the names in :func:`state_of` that belong to the machine's class."""
+    if hasattr(machine, "__setstate__"):
+        return []
+    return [name for name in state_of(machine) if name not in attributes_of(machine)]
+
+
+def return_to_class(machine: object, names: Iterable[str]) -> None:
+    """Move restored attributes to the classes that define them, because a method may read them there."""
+    for name in names:
+        owner = next(cls for cls in type(machine).__mro__ if name in vars(cls))
+        setattr(owner, name, vars(machine).pop(name))
 
 
 def split(value: Any, path: tuple[Hashable, ...] = ()) -> list[Chunk]:

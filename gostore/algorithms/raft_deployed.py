@@ -31,7 +31,7 @@ class DeployedRaft(ReconfigurableRaft, SnapshotRaft, LeaseRaft, PreVoteRaft):
 
     Cost: That of :class:`Raft` for a write, and that of :class:`LeaseRaft` for a read.
 
-    Left out: Joint consensus, leadership transfer, reads at followers, and the expiry of sessions.
+    Left out: Joint consensus, leadership transfer, reads at followers, and the expiry of named clients' sessions.
 
     Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, chapters 4 to 6 and section 9.6.
     """

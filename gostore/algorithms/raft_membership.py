@@ -40,7 +40,8 @@ class ReconfigurableRaft(ConfiguredRaft):
     Every node receives the log and accepts requests, but only members count in quorums. The leader adds a node that has
     joined as soon as it has caught up, and removes a member that has left. It changes one member at a time, so the
     majorities before and after a change intersect. The requests ``remove_server(node)`` and ``add_server(node)`` make
-    the same changes to a running node, and are answered when the change is committed.
+    the same changes to a running node, and are answered when the change is committed. The leader refuses a removal
+    unless a majority of the remaining members answers it.
 
     Assumptions: Those of Raft, except that nodes may join and leave. ``remove_node`` stops a node at once, so it counts
     as crashed until the leader has removed it.
@@ -222,6 +223,8 @@ class ReconfigurableRaft(ConfiguredRaft):
         elif command.id not in self.changes and command.id not in self.proposed:
             self.changes[command.id] = command
             self.me.timer(("change", command.id), CATCH_UP_TIMEOUTS * self.timeout_s)
+            if self._endangers_quorum(command):
+                self.send_heartbeats()  # only the replies from now on count
             self.reconfigure()
 
     def node_of(self, command: Command) -> str:
@@ -230,7 +233,27 @@ class ReconfigurableRaft(ConfiguredRaft):
 
     def is_ready(self, command: Command) -> bool:
         """Return whether a requested change would not make the quorums wait for a server that is behind or down."""
+        if self._endangers_quorum(command):
+            return 2 * len(self._silent_members(command)) < len(self.members) - 1
         return command.kind == REMOVE or self.node_of(command) in (*self.members, *self.caught_up)
+
+    def _endangers_quorum(self, command: Command) -> bool:
+        """Return whether a request removes one of 3, 5, ... members. With an even number, the quorum shrinks too."""
+        count = len(self.members)
+        return command.kind == REMOVE and self.node_of(command) in self.members and count > 1 and count % 2 == 1
+
+    def _silent_members(self, removal: Command) -> list[str]:
+        """Return the members that would remain, but have not reported a nearly complete log."""
+        return [node for node in self.members if node not in (self.me.name, self.node_of(removal), *self.caught_up)]
+
+    def _why_not_ready(self, command: Command) -> str:
+        node = self.node_of(command)
+        if command.kind == ADD:
+            return f"{node} has not caught up with the log; ask again when it is reachable"
+        return (
+            f"removing {node} would lose the quorum, because too many of the other members are down or behind; "
+            "restart or remove those first, or add a server"
+        )
 
     def serve_change(self, command: Command) -> None:
         """Begin a requested change, unless an earlier leader has made it, or it would leave no member."""
@@ -250,8 +273,7 @@ class ReconfigurableRaft(ConfiguredRaft):
             case ("change", command_id):
                 command = self.changes.pop(command_id, None)
                 if command is not None and self.is_leader and not self.is_ready(command):
-                    error = f"{self.node_of(command)} has not caught up with the log; ask again when it is reachable"
-                    self.send_result(command.origin, Result(command.id, error=error))
+                    self.send_result(command.origin, Result(command.id, error=self._why_not_ready(command)))
             case _:
                 super().on_timer(name)
                 self.reconfigure()

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Hashable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import gostore as gs
@@ -12,10 +11,20 @@ from gostore import printed_length
 from gostore.algorithms.client_path import unsendable
 from gostore.algorithms.client_sessions import SessionReplica
 from gostore.algorithms.compacted_log import CompactedLog
-from gostore.algorithms.machine_snapshots import Chunk, join, restore_state, split, state_of
+from gostore.algorithms.machine_snapshots import (
+    Chunk,
+    class_containers,
+    join,
+    restore_state,
+    return_to_class,
+    split,
+    state_of,
+)
 from gostore.algorithms.raft import AppendReply
 from gostore.algorithms.raft_configuration import Configuration, ConfiguredRaft
+from gostore.algorithms.snapshot_fidelity import Outline, outer_variables, restore_links
 from gostore.algorithms.state_machines import Command, Result
+from gostore.protocol.notices import notify
 
 
 @dataclass(frozen=True)
@@ -69,15 +78,16 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
     these gets the leader's snapshot. A server that starts from a snapshot, or installs one, delivers
     :class:`Restored` in place of the commands in it.
 
-    Assumptions: Those of Raft. The attributes of the state machine are values that can be sent, and share no parts;
+    Assumptions: Those of Raft. The attributes of the state machine are values that can be sent;
     otherwise, it needs ``__getstate__`` and ``__setstate__``. A client sends one request at a time. If it does not, a
     request that 256 others have overtaken may stay unanswered.
 
-    Guarantee: That of Raft. A server keeps about two intervals of entries, one snapshot, and one result per client.
+    Guarantee: That of Raft. A server keeps about two intervals of entries, one snapshot, and one result per named
+    client.
 
     Cost: One write of the state per interval. A transfer takes one round trip for each 50 to 100 kB.
 
-    Left out: Snapshots in the background, and the expiry of sessions.
+    Left out: Snapshots in the background, and the expiry of named clients' sessions.
 
     Source: Ongaro and Ousterhout, USENIX ATC 2014, section 7 and Figure 13 of the extended version; Ongaro, "Consensus:
     Bridging Theory and Practice", 2014, sections 5.1 and 6.3.
@@ -102,6 +112,7 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
         self.offsets: dict[str, int] = {}  # the chunk of the leader's snapshot that each follower needs next
         self.awaited: set[str] = set()  # the followers that have been sent a chunk since the last heartbeat
         self.transfer_heartbeats = 0  # for how many more heartbeats a transfer counts as under way
+        self._outer_variables = outer_variables(self.machine)
 
     @classmethod
     def example(cls) -> gs.Specification:
@@ -172,7 +183,7 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
         try:
             self.take_snapshot()
         except TypeError as error:  # every replica would meet it, so letting it through would crash the whole cluster
-            warnings.warn(f"{error}. The log is kept meanwhile", RuntimeWarning, stacklevel=1)
+            notify(self.me, f"{error}. The log is kept meanwhile")
         else:
             self.me.explain("replaces its entries up to {} by a snapshot", self.commit_index)
 
@@ -186,19 +197,32 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
             "results": [self.fields_of(result) for result in self.results.values()],
             "sessions": [self.fields_of(result) for result in self.sessions.values()],
         }
-        chunks = split(state)
-        snapshot = Snapshot(index, self.term_at(index), self.configuration_at(index), len(chunks))
+        snapshot = Snapshot(index, self.term_at(index), self.configuration_at(index), 0)
         try:
+            # The first snapshot needs no outline, because a restart takes its state from the constructor.
+            outline = Outline(state["machine"] if index else None)
+            extras = {"links": outline.links, "of class": class_containers(self.machine), **self._session_tables()}
+            chunks = split(state | {name: value for name, value in extras.items() if value})
+            snapshot = replace(snapshot, size=len(chunks))
             self.save_chunks(snapshot, chunks)
-            # A subclass such as defaultdict is saved as its base, which would behave differently, and prints so too.
-            if printed_length(self.read_state(snapshot)["machine"]) != printed_length(state["machine"]):
-                raise TypeError("a part of it would lose its class")
-        except (TypeError, ValueError) as error:
+            self._check_copy(snapshot, state["machine"], outline)
+        except (TypeError, ValueError, RecursionError) as error:
             self.delete_chunks(snapshot)
             remedy = "give it a __getstate__ that returns plain values, and a __setstate__"
             raise TypeError(f"a snapshot cannot hold this {type(self.machine).__name__} ({error}); {remedy}") from None
         self.replace_snapshot(snapshot)
         self.discard_up_to(previous.last_index, previous.last_term)
+
+    def _check_copy(self, snapshot: Snapshot, original: Any, outline: Outline) -> None:
+        """Raise ``TypeError`` unless a saved snapshot would restore the machine exactly."""
+        copy = self.read_state(snapshot)["machine"]
+        # A subclass such as defaultdict is saved as its base, which would behave differently, and prints so too.
+        if printed_length(copy) != printed_length(original):
+            raise TypeError("a part of it would lose its class")
+        if snapshot.last_index and Outline(copy).classes != outline.classes:
+            raise TypeError("a part of it would lose its class or an attribute")
+        if changed := outer_variables(self.machine).items() ^ self._outer_variables.items():
+            raise TypeError(f"it uses the variable {min(changed)[0]}, which has changed, and is none of its attributes")
 
     def fields_of(self, result: Result) -> list[Any]:
         """Return a result as a list, which can be split. A value that cannot be sent was lost for its client too."""
@@ -220,7 +244,8 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
 
     def read_state(self, snapshot: Snapshot) -> Any:
         """Return the state in a saved snapshot."""
-        return join([self.me.storage["snapshot", snapshot.last_index, offset] for offset in range(snapshot.size)])
+        state = join([self.me.storage["snapshot", snapshot.last_index, offset] for offset in range(snapshot.size)])
+        return state | {"machine": restore_links(state["machine"], state.get("links", []))}
 
     def replace_snapshot(self, snapshot: Snapshot) -> None:
         """Make a snapshot whose chunks are saved the only one."""
@@ -232,7 +257,10 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
     def load_snapshot(self) -> None:
         """Continue from the state in the snapshot."""
         state = self.read_state(self.snapshot)
-        restore_state(self.machine, state["machine"])
+        if self.snapshot.last_index:
+            restore_state(self.machine, state["machine"])
+            return_to_class(self.machine, state.get("of class", ()))
+        self._restore_session_tables(state)
         self.restore_results(state["results"], state["sessions"])
         self.executed = state["executed"]
         self.commit_index = self.attempted_index = self.snapshot.last_index

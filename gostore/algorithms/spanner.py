@@ -8,7 +8,7 @@ from typing import Any, Final
 import gostore as gs
 from gostore.algorithms.multi_paxos import MultiPaxos
 from gostore.algorithms.parameters import check_seconds
-from gostore.algorithms.shards import Shards
+from gostore.algorithms.shards import Leaders, Shards
 from gostore.algorithms.tablet import TICK_S, Attempt, Tablet, Values
 from gostore.algorithms.transactions import Step, run_steps, steps_of
 
@@ -26,13 +26,18 @@ class TrueTime:
         self.me = me
         self.epsilon_s = check_seconds("epsilon_s", epsilon_s)
 
+    def _now(self) -> float:
+        """Return a time that continues across launches, because the versions on disk carry it."""
+        epoch_s: float = getattr(self.me, "epoch_s", 0.0)
+        return self.me.now() + epoch_s if epoch_s else self.me.now()
+
     def earliest(self) -> float:
         """Return a time that has certainly passed."""
-        return self.me.now() - self.epsilon_s
+        return self._now() - self.epsilon_s
 
     def latest(self) -> float:
         """Return a time that has certainly not passed."""
-        return self.me.now() + self.epsilon_s
+        return self._now() + self.epsilon_s
 
     async def wait_past(self, timestamp: float) -> None:
         """Wait until a timestamp has certainly passed. The clock may be set back meanwhile."""
@@ -83,6 +88,7 @@ class Spanner:
         log: The class of the shards' logs, such as ``Raft``.
         epsilon_s: The uncertainty of TrueTime. Random faults shift clocks by the ``clock_error_s`` of ``gs.assumes``.
         timeout_s: The timeout of the logs and of calls, by default 0.5. After it, a lock's holder may be aborted.
+        leaders: The first leader of each shard, as a list or by the shard's number, such as ``["n1", "n4"]``.
     """
 
     tablet: type[Tablet] = Tablet
@@ -96,11 +102,18 @@ class Spanner:
         log: Any = MultiPaxos,
         epsilon_s: float = EPSILON_S,
         timeout_s: float | None = None,
+        leaders: Leaders | None = None,
     ) -> None:
         self.me = me
         self.clock = TrueTime(me, epsilon_s)
         self.shards = me.use(
-            Shards, state_machine=self.tablet, count=shards, replicas=replicas, log=log, timeout_s=timeout_s
+            Shards,
+            state_machine=self.tablet,
+            count=shards,
+            replicas=replicas,
+            log=log,
+            timeout_s=timeout_s,
+            leaders=leaders,
         )
         self.timeout_s = self.shards.timeout_s
         self.attempts = 0

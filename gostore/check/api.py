@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -33,10 +34,12 @@ from gostore.check.run_records import recorded
 from gostore.check.specification import Specification, specification_of
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
 from gostore.compat.renames import renamed_keywords
+from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, VIOLATED, CheckCoverage
 from gostore.protocol.assumptions import overridden_bounds
+from gostore.protocol.groups import UNGROUPED, groups_of
 from gostore.protocol.notices import caveat_bounds
 from gostore.system.files.input_limits import deep_values
 
@@ -124,6 +127,8 @@ def check(
         for one in spec.invariants
     ]
     answers += [_check_predicate(run, *one, spec.names) for one in spec.single_predicates]
+    if answers and answers[0].outcome == VIOLATED and spec.check is not None:
+        _warn_of_separate_groups(run)
     answer = _combined(answers or [inconclusive("the specification has no property")])
     if answer.outcome != VIOLATED and (failed := why_nodes_failed(_failures(source, run))):
         answer = replace(
@@ -137,6 +142,22 @@ def check(
         model = spec.always if spec.check is None else spec.check
     checked = replace(answer.checked, bounds={**answer.checked.bounds, **overridden_bounds(run), **caveat_bounds(run)})
     return replace(answer, seed=seed, run=run, model=model, spec=spec, checked=checked)
+
+
+def _warn_of_separate_groups(run: Any) -> None:
+    """Warn if the clients have used several groups of roles, whose separate states can look like a violation."""
+    origin = getattr(run, "origin", None)
+    if origin is None or not isinstance(origin.protocol, Mapping):
+        return
+    asked = {operation.argument["node"] for operation in run.history}
+    groups = [group for group in groups_of(origin.protocol, run.nodes) if group.name != UNGROUPED]
+    names = [group.name for group in groups if asked.intersection(group.nodes)]
+    if len(names) > 1:
+        text = (
+            f"gs.check has treated the groups {', '.join(names)} as one object. If each has its own state, use other "
+            "keys in each group, as in write('a', 1), or check one group in a run"
+        )
+        warnings.warn(text, RuntimeWarning, stacklevel=user_stacklevel())
 
 
 def _specification(

@@ -59,4 +59,10 @@ CORRECTIONS: Final[list[Correction]] = [
     Correction("raft", SECOND_LIBRARY_RELEASE, "Raft now refills a lost log, and late rivals lengthen its timeout"),
     Correction("signed_replica", SECOND_LIBRARY_RELEASE, "an edited request now keeps its client's signature"),
     Correction("primary_backup", SECOND_LIBRARY_RELEASE, "a backup now keeps commands that have overtaken others"),
+    Correction("dynamo", SECOND_LIBRARY_RELEASE, "Dynamo now marks the versions of put, and never reconciles them"),
+    Correction("cops", SECOND_LIBRARY_RELEASE, "COPS now repeats writes as fast as they are acknowledged"),
+    Correction("hyparview", SECOND_LIBRARY_RELEASE, "HyParView now spreads the walks of simultaneous joins"),
+    Correction("raft_membership", SECOND_LIBRARY_RELEASE, "Raft now checks its quorum before it removes a server"),
+    Correction("raft_snapshots", SECOND_LIBRARY_RELEASE, "a snapshot now keeps shared parts and all IDs of submit"),
+    Correction("shards", SECOND_LIBRARY_RELEASE, "Shards now has sessions, and trusts no single Byzantine replica"),
 ]

@@ -848,7 +848,7 @@ class Request:
     value that ``on_request`` returns is the reply, unless it is None. Annotate it as ``request: gs.Request``.
     """
 
-    __slots__ = ("_core", "_sent", "answered", "args", "id", "kind", "number", "session")
+    __slots__ = ("_core", "_pooled", "_sent", "answered", "args", "id", "kind", "number")
 
     def __init__(self, core: Core, number: int, kind: str, args: tuple[Any, ...]) -> None:
         self.kind: str = kind
@@ -862,13 +862,20 @@ class Request:
         """The client's name and the count of its requests, such as ``("ann", 3)``. No other request has this
         identity, but a client that retries the request uses it again, at any node.
         """
-        self.session: Session | None = getattr(number, "session", None)
-        """For a one-time client of ``cluster.load``, its connection and the count of that connection's requests, and
-        otherwise None. A connection serves one client after another, so state that is kept for each stays bounded.
-        """
+        self._pooled: tuple[RequestId, Session | None] = (self.id, getattr(number, "session", None))
         self.answered: bool = False
         """Whether :meth:`reply` or :meth:`fail` has been called."""
         self._sent = (kind, args)
+
+    @property
+    def session(self) -> Session | None:
+        """For a one-time client of ``cluster.load``, its connection and the count of that connection's requests.
+
+        A connection serves one client after another, so state that is kept for each stays bounded. The value is None
+        for other clients, and for a request whose :attr:`id` has been replaced.
+        """
+        identity, session = self._pooled
+        return session if identity == self.id else None
 
     @property
     def signature(self) -> str:

@@ -1,0 +1,161 @@
+"""One contract for command IDs: every owner of a log, over every log, executes each command exactly once."""
+
+import asyncio
+
+import pytest
+
+import gostore as gs
+from gostore import algorithms
+from gostore.algorithms.shards import Shards, Watch
+from gostore.algorithms.state_machines import Command, Result
+from gostore.protocol.assumptions import assumptions_of
+
+CLIENTS = 32
+LOGS = [
+    name
+    for name in algorithms.MODULES
+    if (gs.solved_problem(getattr(algorithms, name)) or [None])[0] == "state machine replication"
+]
+QUICK = ("SnapshotRaft", "PBFT")
+
+
+class Counter:
+    total = 0
+
+    def add(self):
+        self.total += 1
+        return self.total
+
+
+class Forgetful(algorithms.SnapshotRaft):
+    RESULTS_MAX = 64  # one batch, so that a short run reaches the sessions
+
+
+class Sharded:
+    def __init__(self, me, log):
+        self.shards = me.use(Shards, state_machine=Counter, count=1, replicas=4, log=log)
+
+    async def on_request(self, request):
+        return await self.shards.ask(0, "add")
+
+
+class Numbering:
+    """A user's class, which numbers its concurrent commands as those of one client."""
+
+    def __init__(self, me, log):
+        self.me = me
+        self.log = me.use(log, state_machine=Counter)
+        self.count = 0
+
+    async def on_request(self, request):
+        self.count += 1
+        number = request.args[0] if request.args else self.count
+        return await self.log.submit(Command((self.me.name, self.me.life, number), self.me.name, "add"))
+
+
+def run_with_faults(protocol, log, nodes, request, **options):
+    """Load the last two nodes during the faults that ``log`` tolerates, and return the cluster and the results."""
+    assumed = assumptions_of(log)
+    byzantine = {"n2": "tampering"} if assumed.faults == "byzantine" else None
+
+    async def disturb():
+        if assumed.channels == "lossy":
+            await cluster.faults.loss(0.03)
+        await cluster.sleep(0.02)
+        victim = "n2" if byzantine else "n1"
+        await cluster.faults.kill(victim)
+        if assumed.faults != "crash-stop":
+            await cluster.faults.restart(victim)
+
+    async def run():
+        load = cluster.load(list(cluster.nodes)[-2:], request, clients=CLIENTS, timeout_s=600, **options)
+        return (await asyncio.gather(load, disturb()))[0]
+
+    with gs.simulate(protocol, nodes, seed=1, latency=0.005, channels=assumed.channels, byzantine=byzantine) as cluster:
+        await_leader = {"clients": 1, "count": 1, "timeout_s": 600}
+        cluster.load_sync("n3", request, **(options | await_leader))
+        table = cluster.run(run())
+    assert not cluster.failures
+    assert set(table.outcome) == {"ok"}
+    return cluster, list(table.result)
+
+
+def every_log(*quick):
+    cases = [pytest.param(name, marks=() if name in quick else pytest.mark.slow) for name in LOGS]
+    return pytest.mark.parametrize("name", cases)
+
+
+def log_called(name):
+    return gs.role(Forgetful, snapshot_interval=5) if name == "SnapshotRaft" else getattr(algorithms, name)
+
+
+@every_log(*QUICK)
+@pytest.mark.parametrize(("owner", "nodes"), [(Sharded, 5), (Numbering, 4)])
+def test_an_owner_gets_each_command_executed_once(owner, nodes, name):
+    log = log_called(name)
+    count = 250 if name == "SnapshotRaft" else 2 * CLIENTS
+    _, totals = run_with_faults(gs.role(owner, log=log), log, nodes, "add", count=count)
+    assert sorted(totals) == list(range(2, count + 2))
+
+
+@every_log("SnapshotRaft")
+@pytest.mark.filterwarnings("ignore:.*Spanner assumes")  # Only its logs tolerate a Byzantine node.
+def test_spanner_is_strictly_serializable_over_every_log(name):
+    log = log_called(name)
+    spanner = gs.role(algorithms.Spanner, log=log, shards=1, replicas=4)
+    cluster, _ = run_with_faults(spanner, log, 5, "txn", count=CLIENTS + 8, transactions="append", keys=200)
+    assert gs.check(cluster, "transactions", consistency="strict-serializable")
+
+
+def test_the_master_of_a_chain_decides_each_change_once():
+    chain = gs.role(algorithms.ChainWithMaster, state_machine=Counter)
+    _, totals = run_with_faults(chain, chain, 4, "add", count=2 * CLIENTS)
+    assert sorted(totals) == list(range(2, 2 * CLIENTS + 2))
+
+
+class LyingShards(Shards):
+    async def on_call(self, sender, message):
+        for replica in ("n2", "n3", "n4"):
+            await self.me.call(replica, Watch(0, "add", (), 1), 5)
+        return Result(message.command.id, -1), self.me.name
+
+
+class NamedShards:
+    layer = Shards
+
+    def __init__(self, me):
+        self.shards = me.use(self.layer, name="shards", state_machine=Counter, count=1, replicas=4, log=algorithms.PBFT)
+
+    async def on_request(self, request):
+        return await self.shards.ask(0, "add")
+
+
+class Liar(NamedShards):
+    layer = LyingShards
+
+
+def test_shards_believes_no_single_byzantine_replica():
+    with gs.simulate(NamedShards, 5, channels="reliable", byzantine={"n1": Liar}) as cluster:
+        assert [cluster.ask_sync(node, "add") for node in ("n5", "n2", "n5")] == [1, 2, 3]
+
+
+def test_submitted_ids_do_not_expire_in_any_order():
+    with gs.simulate(gs.role(Numbering, log=log_called("SnapshotRaft")), 1) as cluster:
+        for _ in range(2):
+            assert [cluster.ask_sync("n1", "add", number) for number in range(80, 0, -1)] == list(range(1, 81))
+
+
+def test_a_series_of_submitted_ids_takes_one_session():
+    with gs.simulate(gs.role(Numbering, log=Forgetful), 1) as cluster:
+        cluster.load_sync("n1", "add", clients=1, count=100)
+        assert len(cluster.instances()["n1"].log.sessions) == 1
+
+
+def test_one_time_clients_leave_no_sessions_and_are_served_once(tmp_path):
+    protocol = gs.role(Forgetful, state_machine=Counter, leader="n1", snapshot_interval=10)
+    with gs.simulate(protocol, 3, seed=1, latency=0.005) as cluster:
+        table = cluster.load_sync(None, "add", rate=200, count=200, retry=0.015)
+        cluster.faults.restart_sync("n2")
+        assert sorted(table.result) == list(range(1, 201))
+        assert all(0 < len(node.sessions) < 30 for node in cluster.instances().values())
+        assert gs.replay(cluster.recording_sync().save(tmp_path / "run.gsrec"), protocol).reproduced
