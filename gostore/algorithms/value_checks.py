@@ -53,6 +53,8 @@ def fits_into_message(me: gs.Me, value: object) -> bool:
 
 def is_comparable(value: object, levels: int = DEPTH_MAX) -> bool:
     """Return whether ``==`` recognizes a copy of ``value``, and it has at most so many levels of nesting."""
+    if type(value) is tuple and levels and len(value) <= 4:  # a fast path for the fields of a command
+        return all([is_comparable(part, levels - 1) for part in value if type(part) not in _SCALARS])
     parts = _parts_of(value)
     if parts is None:
         return _equals_its_copy(value)

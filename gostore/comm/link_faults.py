@@ -8,6 +8,7 @@ closes the connection, because TCP either delivers everything or breaks.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from gostore.core.errors import BadRequest
@@ -21,16 +22,20 @@ DIRECTIONS: Final = ("out", "in", "both")
 class Links:
     """The faults injected on one endpoint's links, by peer. Without faults, each direction costs a single check."""
 
-    __slots__ = ("incoming", "outgoing")
+    __slots__ = ("incoming", "on_set", "outgoing")
 
     def __init__(self) -> None:
         self.outgoing: dict[str, LinkFault] = {}
         self.incoming: dict[str, LinkFault] = {}
+        self.on_set: Callable[[], None] | None = None
+        """An observer that is called before a fault is set."""
 
     def set(self, peer: str, fault: LinkFault, direction: str = "both") -> None:
         """Replace the faults between this endpoint and ``peer`` (``LinkFault(drop=1.0)`` is a partition)."""
         if direction not in DIRECTIONS:
             raise BadRequest(f"direction must be one of {', '.join(DIRECTIONS)}, got {direction!r}")
+        if self.on_set is not None:
+            self.on_set()
         for name, faults in (("out", self.outgoing), ("in", self.incoming)):
             if direction in (name, "both"):
                 if fault == NO_FAULT:

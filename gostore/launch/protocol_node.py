@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import gc
 import os
 import socket
 import time
@@ -65,6 +66,9 @@ EARLY_MAX: Final = 10_000
 
 JOURNAL_TIMEOUT_S: Final = 2.0
 """How long a failed node waits for its failure event to reach the journal before it exits, in seconds."""
+
+COLLECT_AFTER_OBJECTS: Final = 20_000
+"""The growth after which the garbage collector runs. With Python's default, it scans a growing log again and again."""
 
 Take = tuple[str, int, int, float, str, bytes]
 """A message that has arrived: its sender, number, logical timestamp, time of sending, label and serialized value."""
@@ -275,11 +279,7 @@ class ProtocolService:
 
     async def _answer(self, call: Call, identity: RequestId, operation: int, kind: str) -> Reply:
         current_cause.set(None)
-        try:
-            async with asyncio.timeout_at(call.deadline_s):
-                return Reply(*await self._node.ask(identity, operation, kind, bytes(call.data)))
-        except TimeoutError:
-            raise Timeout(f"the protocol has not answered {kind} in time") from None
+        return Reply(*await self._node.ask(identity, operation, kind, bytes(call.data), call.deadline_s))
 
 
 class ProtocolNode(StoppableNode):
@@ -340,7 +340,6 @@ class ProtocolNode(StoppableNode):
         # The endpoint's own traffic is not part of the protocol, so it is published on a separate bus.
         endpoint_env = copy.copy(env)
         endpoint_env.events = Events(env.name, stamp=lambda: 0, time_s=asyncio.get_running_loop().time)
-        endpoint_env.events.subscribe(self._on_comm, ["message"])
         self.endpoint = Endpoint(
             endpoint_env,
             cluster=config.cluster,
@@ -351,6 +350,7 @@ class ProtocolNode(StoppableNode):
             resolver=self._peers,
             config=config.comm,
         )
+        self.endpoint.links.on_set = partial(self._watch_drops, endpoint_env.events)
         self.ordered = FifoChannelEndpoint(env, self.endpoint, self.life)
         self._admin = ProtocolAdmin(env, self.endpoint, self)
         self.endpoint.register(self._admin)
@@ -473,22 +473,27 @@ class ProtocolNode(StoppableNode):
         delay_s = max(0.0, self.shared_clock.wall_s() - sent_s)  # the two clocks may differ
         self.driver.on_message(sender, number, stamp, delay_s, label, data)
 
-    async def ask(self, identity: RequestId, operation: int, kind: str, args: bytes) -> tuple[bool, bytes]:
+    async def ask(
+        self, identity: RequestId, operation: int, kind: str, args: bytes, deadline_s: float
+    ) -> tuple[bool, bytes]:
         """Pass a client's request to the protocol, and return whether it has succeeded and the serialized reply.
 
         ``operation`` is the request's number in the client history. With synchronous channels, the request is handled
-        between two rounds.
+        between two rounds. Raises :class:`Timeout` at the loop's time ``deadline_s``.
         """
         if self.driver is None or self._ended.is_set():
             raise Unavailable(f"{self.env.name} has not started")
         self._last_request = number = self._last_request + 1
-        future: asyncio.Future[tuple[bool, bytes]] = asyncio.get_running_loop().create_future()
+        loop = asyncio.get_running_loop()
+        future: asyncio.Future[tuple[bool, bytes]] = loop.create_future()
+        timer = loop.call_at(deadline_s, _time_out, future, kind)  # asyncio.timeout takes several times as long
         self._asked[number] = future
         try:
             numbered = RequestNumber(number, identity)
             self.rounds.between_rounds(partial(self._request, self.driver, numbered, operation, kind, args))
             return await future
         finally:
+            timer.cancel()
             del self._asked[number]
 
     def _request(self, driver: Driver, number: int, operation: int, kind: str, args: bytes) -> None:
@@ -572,6 +577,11 @@ class ProtocolNode(StoppableNode):
                 future.set_exception(Unavailable(f"{self.env.name} has failed", definite=False))
         self.request_stop()
 
+    def _watch_drops(self, events: Events) -> None:
+        """Subscribe to the endpoint's events. That waits for the first fault, because it slows every message down."""
+        if not events.active:
+            events.subscribe(self._on_comm, ["message"])
+
     def _on_comm(self, event: Event) -> None:
         """Forward a drop that an injected fault has caused from the endpoint's event bus to the node's."""
         if event.kind == "drop" and event.data["reason"] == "fault":
@@ -590,6 +600,7 @@ async def _serve(
     config: NodeConfig, sockets: dict[str, socket.socket], on_ready: Callable[[dict[str, Any]], None]
 ) -> int:
     """Run a protocol node within its resource limits until it ends, and return its exit status."""
+    gc.set_threshold(COLLECT_AFTER_OBJECTS)
     async with open_real_node(ProtocolNode, config, sockets) as node:
         with limit_node_process() as restart_watchdog:
             _repeat(restart_watchdog)
@@ -598,6 +609,11 @@ async def _serve(
             await node.wait_ended()
             await node.stop()
         return node.status_code
+
+
+def _time_out(reply: asyncio.Future[Any], kind: str) -> None:
+    if not reply.done():
+        reply.set_exception(Timeout(f"the protocol has not answered {kind} in time"))
 
 
 def _left_s(steady_deadline_s: float, wall_deadline_s: float) -> float:

@@ -6,7 +6,7 @@ import enum
 import re
 import sys
 from collections.abc import Iterable, Iterator
-from functools import partial
+from functools import lru_cache, partial
 from itertools import islice
 from typing import Any, Final
 
@@ -19,7 +19,7 @@ from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers, LayerFlat
 from gostore.protocol.object_attributes import own_attributes
 from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_text import stable_repr
-from gostore.protocol.values import short, unpack
+from gostore.protocol.values import short, unpack, unpack_beginning
 
 ARGUMENTS_CHARACTERS: Final = 10_000
 """The most characters with which a step shows the arguments of a request."""
@@ -72,10 +72,13 @@ def _word_of(value: Any) -> str:
 
 def content_of(data: bytes) -> bytes:
     """Return what the event journal stores for a serialized message: all of it if small, else a description."""
-    if len(data) <= LARGE_BYTES:
-        return data
+    return data if len(data) <= LARGE_BYTES else _packed_description(data)
+
+
+@lru_cache(maxsize=1)  # a node often sends one message to each of its peers
+def _packed_description(data: bytes) -> bytes:
     # Any thread may read a journal, so this does not use the packers that a running simulation shares.
-    description: bytes = msgpack.packb(text_of(unpack(data), large=True))
+    description: bytes = msgpack.packb(text_of(unpack_beginning(data, CHARACTERS), large=True))
     return description
 
 

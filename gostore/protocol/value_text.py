@@ -26,10 +26,14 @@ _SETS_DEEP_MAX: Final = 20
 
 def stable_repr(value: Any, characters: int) -> str:
     """Return a text that begins like :func:`format_value`. It is faster, because most values need only ``repr``."""
+    if type(value) in (list, dict) and len(value) > characters:  # such as a log, most of which is never shown
+        return format_value(value, characters)
     try:
         text = repr(value)
     except (RecursionError, ValueError):  # Python refuses the decimal digits of a huge integer
         return format_value(value, characters)
+    if "{" not in text and "<" not in text:  # much faster than the search
+        return text
     return format_value(value, characters) if _DIFFERS.search(text, 0, characters) else text
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Iterable, Iterator
-from itertools import chain
+from functools import partial
+from itertools import chain, filterfalse
 from operator import itemgetter
 from typing import Any, Final
 
@@ -72,6 +73,9 @@ def _dict_of(parts: list[Any]) -> dict[Any, Any]:
     return dict(zip(parts[::2], parts[1::2], strict=True))
 
 
+_is_class: Final = partial(type.__instancecheck__, type)
+
+
 def types_by_level(value: Any) -> Iterator[set[type]]:
     """Yield the types that occur at each level of a value without cycles, from the outside to the innermost parts."""
     level = [value]
@@ -112,15 +116,18 @@ def is_deeper(values: Iterable[Any], depth_max: int) -> bool:
     return True
 
 
-def is_shallow(value: Any, parts_max: int) -> bool:
+def is_shallow(value: Any, parts_max: int, *, is_typed: bool = False) -> bool:
     """Return whether a value of built-in types has at most :data:`DEPTH_MAX` levels and ``parts_max`` parts.
 
-    This takes a tenth of the time of :func:`types_by_level`, and may return False just below the limit.
+    This takes a tenth of the time of :func:`types_by_level`, and may return False just below the limit. With
+    ``is_typed``, the value may contain other objects, whose attributes then count as their parts.
     """
     level = [value]
     for _ in range(DEPTH_MAX):
         # The next level consists of the items of all containers in this one.
         level = gc.get_referents(*level)
+        if is_typed:  # an object also refers to its class
+            level = list(filterfalse(_is_class, level))
         parts_max -= len(level)
         if not level or parts_max < 0:
             break

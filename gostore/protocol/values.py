@@ -115,7 +115,7 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
                 # The head of a small dataclass is in a table. It is within the limits of size and depth.
                 if code == DATACLASS and (size := len(data)) < 256:
                     return _DATACLASS_HEADS[size] + data
-                _has_converted[0] = True  # tells _check_limits that its test for built-in types does not apply
+                _has_converted[0] = True  # tells _check_limits that the value has other than built-in types
                 data = _packer.pack(_new_tuple(_ExtType, (code, _limited(data))))
         except RecursionError:  # too deep for the hooks, so start again without recursion
             _reset_packers()
@@ -162,8 +162,7 @@ def _reset_packers() -> None:
 
 def _check_limits(value: Any, data: bytes) -> None:
     """Raise ``ValueError`` if a value is too large or too deep. Most values pass one of two quick tests of depth."""
-    # The second quick test is valid only if the value consists of built-in types, which need no hook.
-    is_builtin = not _has_converted[0]
+    is_typed = _has_converted[0]
     _has_converted[0] = False
     if len(data) > VALUE_SIZE_BYTES_MAX:
         raise ValueError(f"this value takes {len(data):,} bytes; at most {VALUE_SIZE_BYTES_MAX:,} can be sent at once")
@@ -171,7 +170,7 @@ def _check_limits(value: Any, data: bytes) -> None:
     containers_max = len(data.translate(None, _NO_CONTAINER))
     if containers_max <= DEPTH_MAX:
         return
-    if is_builtin and is_shallow(value, len(data)):
+    if is_shallow(value, len(data), is_typed=is_typed):
         return
     levels_beyond_limit = islice(types_by_level(value), DEPTH_MAX + 1, None)
     if next(levels_beyond_limit, None) is not None:
@@ -200,6 +199,25 @@ def unpack(data: bytes, classes: ClassTable = NO_CLASSES) -> Any:
     if (hook := classes.hook) is None:
         hook = classes.hook = _new_reader(classes, 0)
     return _unpack(data, ext_hook=hook, strict_map_key=False)
+
+
+def unpack_beginning(data: bytes, characters: int) -> Any:
+    """Deserialize a value for its description. None replaces each dataclass that follows so many printed characters."""
+    printed = 0
+
+    def read(depth: int, code: int, content: bytes) -> Any:
+        nonlocal printed
+        if code == DATACLASS and printed > characters:
+            return None
+        if code not in (TUPLE, DATACLASS) or depth >= _RECURSION_MAX:
+            return _new_reader(NO_CLASSES, depth)(code, content)
+        before = printed
+        value = _built(NO_CLASSES, code, _unpack(content, ext_hook=partial(read, depth + 1), strict_map_key=False))
+        if code == DATACLASS and printed == before:  # otherwise, its parts have been counted
+            printed += len(stable_repr(value, characters).replace("'", "").replace('"', ""))
+        return value
+
+    return _unpack(data, ext_hook=partial(read, 0), strict_map_key=False)
 
 
 def unpack_pairs(pairs: Sequence[tuple[str, bytes]], classes: ClassTable) -> list[tuple[str, Any]]:
