@@ -278,7 +278,7 @@ class Dynamo(QuorumRegister):
     async def present_versions(self, key: str) -> list[Version]:
         """Return the versions that a write should rank above. A write never needs more than ``w`` replicas."""
         replies = None
-        if self.w < self.r:
+        if self.w < self.r and type(self).get is Dynamo.get:  # a subclass has its own way to ask the replicas
             try:
                 replies = await self.me.quorum(Get(key), self.r, self.timeout_s, nodes=self.replicas(key))
             except TimeoutError:
