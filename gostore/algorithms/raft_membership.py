@@ -160,6 +160,9 @@ class ReconfigurableRaft(ConfiguredRaft):
             return
         if reply.success and reply.index + BATCH_ENTRIES_MAX >= self.commit_index:
             self.caught_up.add(follower)
+        elif not reply.success and follower not in self.members and reply.index < self.match_index[follower]:
+            self.match_index[follower] = 0  # the spare has a new disk
+            self.caught_up.discard(follower)
         super().on_append_reply(follower, reply)
         self.reconfigure()
 
@@ -199,6 +202,8 @@ class ReconfigurableRaft(ConfiguredRaft):
         spares = [spare for spare in before.spares if spare != node]
         if kind == ADD:
             members.append(node)
+            if node not in before.members and node in self.match_index:
+                self.match_index[node] = 0  # only what it confirms from now on counts, in case it has a new disk
         else:
             spares.append(node)
         present = tuple(spare for spare in spares if spare in self.me.nodes())

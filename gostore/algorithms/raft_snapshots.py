@@ -24,7 +24,6 @@ from gostore.algorithms.raft import AppendReply
 from gostore.algorithms.raft_configuration import Configuration, ConfiguredRaft
 from gostore.algorithms.snapshot_fidelity import Outline, outer_variables, restore_links
 from gostore.algorithms.state_machines import Command, Result
-from gostore.protocol.notices import notify
 
 
 @dataclass(frozen=True)
@@ -183,7 +182,7 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
         try:
             self.take_snapshot()
         except TypeError as error:  # every replica would meet it, so letting it through would crash the whole cluster
-            notify(self.me, f"{error}. The log is kept meanwhile")
+            self.me.notify(f"{error}. The log is kept meanwhile")
         else:
             self.me.explain("replaces its entries up to {} by a snapshot", self.commit_index)
 

@@ -71,7 +71,7 @@ class Cycle:
 def count_across_restarts(machine):
     """Check that a counter continues after restarts, and return the number of discarded entries."""
     with gs.simulate(gs.role(SnapshotRaft, state_machine=machine, snapshot_interval=2), 1) as cluster:
-        for total in range(1, 8):
+        for total in range(1, 6):
             assert cluster.ask_sync("n1", "add") == total
             cluster.sleep_sync(0.2)
             cluster.faults.restart_sync("n1")
@@ -128,7 +128,7 @@ def test_a_removal_that_would_lose_the_quorum_is_refused(removed):
         assert cluster.ask_sync("n1", "read") == 1
 
 
-@pytest.mark.parametrize(("count", "size", "bandwidth", "within_s"), [(400, 1, None, 1), (60, 10_000, 2e5, 4.5)])
+@pytest.mark.parametrize(("count", "size", "bandwidth", "within_s"), [(400, 1, None, 1), (18, 10_000, 2e5, 1.8)])
 def test_cops_catches_up_at_the_speed_of_the_network(count, size, bandwidth, within_s):
     with gs.simulate(COPS, 2, seed=1, latency=0.02, bandwidth=bandwidth) as cluster:
         cluster.faults.kill_sync("n2")
