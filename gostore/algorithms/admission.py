@@ -48,6 +48,10 @@ BUSY_MIN: Final = 6
 """The number of commands in replication from which their messages can delay the timers of a slow node."""
 
 
+WAVE_MIN: Final = 8
+"""The size of a batch whose clients get their replies together, and so return as a *wave* of requests."""
+
+
 class Window:
     """A queue of commands, and the limit on the *flights*: the commands and batches that have left it.
 
@@ -58,6 +62,9 @@ class Window:
     bytes_min: float = BYTES_MIN
     spread_s = 0.0
     """By how much the protocol's own latency varies on idle nodes."""
+
+    measured: tuple[list[Hashable], float] | None = None
+    """The IDs and the size of the latest large batch."""
 
     waits = 0
     control: DelayControl | None = None
@@ -109,11 +116,22 @@ class Window:
         """Remove as many of the first ``candidates`` from the queue as fit into a batch."""
         if not self.is_fixed:
             bytes_max = min(bytes_max, max(BYTES_MIN, int(self.bytes_max() / 2)))
+        if len(candidates) >= WAVE_MIN and printed_length(candidates[0]) * len(candidates) <= bytes_max:
+            size_bytes = printed_length(tuple(candidates))
+            if size_bytes <= bytes_max:  # the usual case under load, in one step
+                self.measured = ([command.id for command in candidates], size_bytes)
+                return [self.waiting.pop(command.id) for command in candidates]
         return take_commands(self.waiting, candidates, bytes_max)
+
+    def size_of(self, command: Command) -> float:
+        """Return the size of the arguments of a command or batch. Measuring takes longer than replicating them."""
+        if self.measured and command.kind == BATCH and self.measured[0] == [part.id for part in command.args]:
+            return self.measured[1]
+        return printed_length(command.args)
 
     def start(self, command: Command, is_query: bool = False) -> None:
         """Count a command or batch as under way."""
-        size_bytes = HEADER_BYTES + printed_length(command.args)
+        size_bytes = HEADER_BYTES + self.size_of(command)
         self.used_bytes += size_bytes - self.flights.get(command.id, 0)
         self.flights[command.id] = size_bytes
         if self.control is not None:
@@ -178,6 +196,9 @@ class Admission:
     is_pausing = False
     """Whether new commands wait for a timer, so that they share a batch."""
 
+    wave = 0
+    """How many further commands may belong to a wave. They wait until the node has read all that have arrived."""
+
     is_unpacking = False
     """Whether the leader is taking the commands out of a batch, so that more of them follow."""
 
@@ -215,6 +236,8 @@ class Admission:
     def await_parts(self, batch: Command) -> None:
         """Note that a batch ends with the last result of its commands."""
         self.unanswered[batch.id] = len(batch.args)
+        if len(batch.args) >= WAVE_MIN and not self.origin.is_fixed:
+            self.wave = len(batch.args)
         self.batch_ids.update({command.id: batch.id for command in batch.args})
 
     def finish_part(self, command_id: Hashable) -> Hashable:

@@ -221,8 +221,13 @@ class ClientPath(ABC):
         elif command.id in self.pending:
             return
         elif not admission.origin.waiting and not admission.is_pausing and self._has_room():
-            self.attempt(self.seal(command))
-            self._pause()
+            if admission.wave:  # Otherwise, the first of them would fill the window one by one.
+                admission.wave -= 1
+                self.pending[command.id] = admission.origin.waiting[command.id] = command
+                self._release()
+            else:
+                self.attempt(self.seal(command))
+                self._pause()
         else:
             self.pending[command.id] = command
             admission.origin.hold(command)

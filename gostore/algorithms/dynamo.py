@@ -144,7 +144,7 @@ class Dynamo(QuorumRegister):
     Left out: Virtual nodes, membership changes, gossip, truncated version vectors, anti-entropy with Merkle trees, and
     a limit on the requests under way. Any node coordinates, not only an owner. Unlike the paper's, the vectors have
     exceptions. Beyond 16 siblings, or as many as fit into a message, a replica refuses a ``put``, and reconciles the
-    values of ``write``.
+    values of ``write``. A subclass's own :meth:`reconcile` gets both.
 
     Source: DeCandia and others, "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007, sections 4.2 to 4.6.
 
@@ -306,7 +306,9 @@ class Dynamo(QuorumRegister):
                 [Version(context["clock"], None, tuple(sorted(map(tuple, context["gaps"]))), context["rank"])]
             )
         version = self.successor_of(key, seen, value)
-        await self.replicate(key, PutVersion(version.clock, version.value, version.gaps, version.rank), [seen])
+        if type(self).reconcile is Dynamo.reconcile:  # it would drop values, whereas a subclass knows how to merge them
+            version = PutVersion(version.clock, version.value, version.gaps, version.rank)
+        await self.replicate(key, version, [seen])
 
     def successor_of(self, key: str, context: Version, value: Any) -> Version:
         """Return a new version that has seen ``context``, but no other write of this node to the key."""

@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
+from gostore.algorithms.state_machines import Command
 from gostore.protocol.message_labels import CHARACTERS, content_of, text_of, text_of_content
-from gostore.protocol.values import pack
+from gostore.protocol.values import pack, unpack
 
 
 @pytest.mark.parametrize(
@@ -42,3 +43,11 @@ def test_the_content_survives_the_file_of_a_journal() -> None:
     data = pack(["may I?", 3])
     assert text_of_content(content_of(data)) == text_of_content(data.hex()) == "may I? 3"
     assert text_of_content("no digits") == text_of_content(b"") == ""
+
+
+@pytest.mark.parametrize("text", ["", "'" * 90, '"a' * 9, "x" * 200])
+@pytest.mark.parametrize("container", [list, tuple, frozenset])
+def test_a_batch_is_described_as_if_all_of_it_were_read(text: str, container: Any) -> None:
+    commands = container(Command(-number, "", text) for number in range(60))
+    for data in (pack(commands), pack(Command(0, "", "", commands))):
+        assert text_of_content(content_of(data)) == text_of(unpack(data), large=True)
