@@ -485,7 +485,7 @@ def one_vote_per_term(leader, rng):
         play(leader, rng, all_restart, 3, "Every node was restarted. Did they save their terms?")
         play(leader, rng, asked_twice, 3, SAVED_VOTE)
         rng.number += 1
-    hints = {"nobody restarts": CLEARED_VOTE, "the voter restarts": CLEARED_VOTE, "the winner restarts": OWN_VOTE}
+    hints = {"nobody restarts": CLEARED_VOTE, "the voter restarts": SAVED_VOTE, "the winner restarts": OWN_VOTE}
     for hops, case in product([(0, 2), (0, 4), (2, 4), (2, 6)], hints):  # without and with a pre-vote
         play(leader, rng, partial(race, hops=hops, case=case), 3, hints[case])
     for _ in range(8):
