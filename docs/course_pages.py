@@ -17,15 +17,39 @@ TEACHING_PAGE: Final = ROOT / "docs" / "teaching" / "teaching.md"
 
 INTRODUCTION: Final = """# The GoStore course
 
-GoStore teaches distributed systems with clusters that really run. A *notebook* demonstrates one idea, and you change \
-it and run it again. In a *lab*, you implement an algorithm yourself, and an autograder tests it under faults.
+![Raft elects a leader and replicates a write, beside the message diagram of the run](../docs/images/demo-raft.gif)
+
+GoStore teaches distributed systems with clusters that really run. **Begin with [notebook 01](01_first_cluster.ipynb).**
+
+## Which call answers which question
+
+After `import gostore as gs`, pass a class of your own or of [the library](../docs/protocols/algorithms.md). \
+For example, `gs.demo(gs.algorithms.Raft)` plays the film above.
+
+| question | call |
+|---|---|
+| How does this algorithm work? | [`gs.demo`](../docs/start/demonstrations.md) |
+| What does it compute on my network, and at what cost? | [`gs.run`](../docs/protocols/problems.md) |
+| Does my class have a bug? | [`gs.find_bugs`](../docs/protocols/find-bugs.md) |
+| What happens if I send this request, or crash that node? | [`gs.simulate`](../docs/protocols/simulation.md) |
+| Does it work on real processes? | [`gs.launch`](../docs/protocols/protocols.md) |
+| Does a property hold in every execution of a small instance? | [`gs.explore`](../docs/protocols/explore.md) |
+| Can the state of a running simulation lead to a violation? | \
+[`gs.explore(..., start=cluster)`](../docs/protocols/explore.md#starting-from-a-running-simulation) |
+| Does it survive long runs with faults, or with more than 16 nodes? | \
+[`gs.search_faults`](../docs/protocols/fault-search.md) |
+| Were the replies of a cluster or an external program correct? | [`gs.check`](../docs/protocols/checks.md) |
+
+The first three calls take `nodes=`, as a number or a networkx graph, and return a finished result with `film()` and \
+`message_diagram()`. `gs.simulate` and `gs.launch` return a running cluster, which you control. Other pages say \
+[what a class must do](../docs/reference/api-problems.md) for each problem, and \
+[how to choose a picture's colours and labels](../docs/protocols/view.md)."""
+
+ABOUT_PATHS: Final = """A *notebook* demonstrates one idea, and you change it and run it again. In a *lab*, you \
+implement an algorithm yourself, and an autograder tests it under faults.
 
 Choose a short path to begin, or follow the whole course below. The numbers of the notebooks and labs are only names; \
-this page gives their order. A notebook's time does not include its exercises.
-
-Every algorithm of [the library](../docs/protocols/algorithms.md) also has a [demonstration]\
-(../docs/start/demonstrations.md), which plays it step by step and gives the reason for each step. To watch one, run \
-`gs.demo(gs.algorithms.Paxos)` in a notebook, after `import gostore as gs`."""
+this page gives their order. A notebook's time does not include its exercises."""
 
 
 def course_files() -> dict[Path, str]:
@@ -125,7 +149,10 @@ def _lab_settings(unit: Unit) -> str:
 
 def _contents(course: Course) -> str:
     paths = "\n\n".join(_short_path(course, path) for path in course.paths)
-    cells = [_markdown_cell("introduction", INTRODUCTION), _markdown_cell("paths", f"## Three short paths\n\n{paths}")]
+    cells = [
+        _markdown_cell("introduction", INTRODUCTION),
+        _markdown_cell("paths", f"## Three short paths\n\n{ABOUT_PATHS}\n\n{paths}"),
+    ]
     for number, part in enumerate(course.parts, 1):
         items = [f"- {unit.link(CONTENTS)} ({unit.duration}{_after(unit)})" for unit in part.units]
         text = "\n".join([f"## Part {number}: {part.title}", "", part.about, "", *items])

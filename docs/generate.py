@@ -54,6 +54,8 @@ LIMITS: Final[dict[str, tuple[tuple[str, str, str], ...]]] = {
         ("real processes", "launch.process_cluster:NODES_MAX", ""),
         ("simulated nodes of the store", "sim.cluster:NODES_MAX", ""),
         ("simulated nodes of a protocol", "sim.protocol_membership:NODES_MAX", ""),
+        ("nodes of a demonstration", "demonstration.playing:NODES_MAX", ""),
+        ("nodes of `gs.run` for a problem on graphs, without a graph", "problems.solved_run:COMPLETE_NODES_MAX", ""),
         ("virtual time of one call", "sim.world:VIRTUAL_S_MAX", "virtual_s_max="),
         ("callbacks of one call", "sim.world:CALLBACKS_MAX", "callbacks_max="),
         ("events kept", "trace.journal:EVENTS_KEPT_MAX", ""),
@@ -402,6 +404,15 @@ def problems() -> str:
     return _with_table("protocols/problems.md", rows)
 
 
+def problems_reference() -> str:
+    """Return the reference of the problems, with the interface and the parameters of each."""
+    sys.path.append(str(ROOT))  # as a script, this file is not in the package docs
+    from docs.problem_reference import problem_sections
+
+    before, mark, rest = (DOCS / "reference/api-problems.md").read_text(encoding="utf-8").partition(TABLE_BEGIN)
+    return f"{before}{mark}\n\n{problem_sections(_text)}\n{rest[rest.index(TABLE_END) :]}"
+
+
 def faults() -> str:
     """Return the page on fault injection, with the faults that each injector implements."""
 
@@ -537,6 +548,7 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "protocols/problems.md": problems,
     "protocols/protocols.md": protocols_guide,
     "reference/api-protocols.md": protocols_reference,
+    "reference/api-problems.md": problems_reference,
     "reference/api.md": api_index,
 }
 

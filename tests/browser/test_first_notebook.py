@@ -75,7 +75,7 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
     processes: list[psutil.Process] = []
     for index, source in enumerate(code_of(lab, NOTEBOOK)):
         if KILL in source:
-            tools.wait_for("forty dots", lambda: len(page.find(".gs-stage .gs-chunk")) == 40)
+            tools.wait_for("twenty dots", lambda: len(page.find(".gs-stage .gs-chunk")) == 20)
             tools.wait_for("a ring of five", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
             processes = lab.processes_of(lab.kernel_of(NOTEBOOK))[1:]
             assert len(processes) >= 6, "a zygote and five nodes"

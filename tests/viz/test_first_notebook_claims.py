@@ -16,7 +16,7 @@ from gostore.viz.cluster.networkx_graph import turn_of
 
 CELLS = json.loads((Path(__file__).parents[2] / "notebooks" / "01_first_cluster.ipynb").read_text("utf-8"))["cells"]
 TEXT = "\n".join("".join(cell["source"]) for cell in CELLS if cell["cell_type"] == "markdown")
-FILES = [f"/notes/{number}.txt" for number in range(40)]
+FILES = [f"/notes/{number}.txt" for number in range(20)]
 
 
 async def run_cell(words, names):
@@ -74,10 +74,18 @@ def dot_of(chunk):
 
 
 def test_each_node_is_drawn_once_and_stays_in_place(seen):
-    claim("The setting gives each one a single place in the picture")
+    claim("The settings give each one a single place in the picture")
     claim("the large circles are nodes")
     assert re.findall(r"<text[^>]*>(n\d)</text>", seen.still.partition(">Events<")[0]) == ["n1", "n2", "n3", "n4", "n5"]
     assert turns_of_nodes(seen.repaired) == turns_of_nodes(seen.written)
+
+
+def test_the_nodes_spread_over_the_ring_and_the_shown_file_is_repaired(seen):
+    claim("real positions are uneven. Here, `SpreadRing` spreads them out.")
+    turns = sorted(turns_of_nodes(seen.written).values())
+    assert all(0.14 < (turn - turns[index - 1]) % 1 < 0.25 for index, turn in enumerate(turns))
+    claim("The chunk has three owners again, without `n2`.")
+    assert "n2" in seen.chunks[7][0]["owners"]
 
 
 def test_each_file_has_one_chunk_which_is_a_dot(seen):
