@@ -270,8 +270,8 @@ class Specification:
         is_names = isinstance(nodes, list | tuple) and all(isinstance(name, str) and name for name in nodes)
         if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
             raise ConfigError(
-                f"nodes = {nodes!r:.100}: expected a number of nodes from 1 to {NODES_MAX:,}, a list of so many "
-                "distinct names, or a networkx graph, which nx.Graph(edges) makes from a list of edges"
+                f"nodes = {nodes!r:.100}: expected a number of nodes from 1 to {NODES_MAX:,}, a list of distinct "
+                "names in quotes, or a networkx graph, which nx.Graph(edges) makes from a list of edges"
                 + ("; to get the graph of this function, call it" if inspect.isfunction(nodes) else "")
             )
         if roles_in(self.protocol) and is_count and nodes not in (DEFAULT_NODES, len(self.names)):

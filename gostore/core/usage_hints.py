@@ -18,8 +18,18 @@ SCENARIO_KEYWORDS: Final = (
 )  # fmt: skip
 NETWORK_KEYWORDS: Final = ("latency", "regions", "bandwidth", "service_time", "net")
 SEARCH_KEYWORDS: Final = ("limit_s", "runs", "jobs")
-NODES_KEYWORDS: Final = ("n", "size", "count", "graph", "network", "topology", "processes", "replicas")
-"""Keywords that users carry from one call to another, or guess, grouped by their remedy."""
+"""Keywords that users carry from one call to another, grouped by their remedy."""
+
+_GUESSES: Final = {
+    "nodes": ("n", "size", "count", "graph", "network", "topology", "processes", "replicas"),
+    "crashes": ("crash", "kill", "fail", "failures", "faults"),
+    "channels": ("loss", "drop", "lossy"),
+    "always": ("invariant", "invariants", "property"),
+    "ask": ("requests", "workload"),
+    "latency": ("delay",),
+    "within_s": ("timeout", "timeout_s", "seconds", "time", "duration"),
+}
+"""The words that users guess for each keyword."""
 
 KeywordRemedies = Mapping[tuple[str, ...], str]
 """What to do instead of passing each of these keywords, for which ``{keyword}`` stands in the text."""
@@ -89,10 +99,11 @@ def suggests_keywords(function: Callable[P, T]) -> Callable[P, T]:
 
 def keyword_remedy(keyword: str, known: Collection[str], remedies: KeywordRemedies) -> str:
     """Return what to do instead of passing ``keyword`` to a call that takes only the ``known`` ones, or ""."""
+    keyword = next((meant for meant, guesses in _GUESSES.items() if keyword in guesses), keyword)
     for keywords, remedy in remedies.items():
-        if keyword in keywords:
+        if keyword in keywords and keyword not in known:
             return remedy.format(keyword=keyword)
-    near = get_close_matches("nodes" if keyword in NODES_KEYWORDS else keyword, known, 1)
+    near = get_close_matches(keyword, known, 1)
     return f"did you mean {near[0]}?" if near else ""
 
 

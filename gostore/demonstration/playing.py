@@ -246,7 +246,7 @@ def demo(
                 or "; to choose its parameters, use gs.run(...).film(), or declare them with gs.shows"
             )
         )
-    if nodes is None and not isinstance(mistake, str | type | list | tuple):
+    if nodes is None and not isinstance(mistake, str | bool | type | list | tuple):
         nodes, mistake = mistake, None
     rules = inherited_rules(cls)
     chosen = _chosen_mistake(cls, rules, mistake)

@@ -64,14 +64,13 @@ SCENARIO_OPTIONS: Final = ("channels", "byzantine", "others")
 SIMULATOR_OPTIONS: Final = ("latency", "regions", "bandwidth", "service_time", "net", "actions_per_s_max")
 
 _REMEDIES: Final[KeywordRemedies] = {
-    (*FAULT_KEYWORDS, "faults", "loss"): "gs.run injects no faults. gs.find_bugs(TheClass) tries those that the class "
+    FAULT_KEYWORDS: "gs.run injects no faults. gs.find_bugs(TheClass) tries those that the class "
     "tolerates, and with gs.simulate you inject your own",
     SCENARIO_KEYWORDS: "gs.run checks the properties of the class's problem. To check others, use "
     "gs.find_bugs(gs.problems.specify(TheClass, {keyword}=...))",
     SEARCH_KEYWORDS: "it is an argument of gs.find_bugs. gs.run makes one run, whose virtual time within_s limits",
     ("mistake",): "to watch a classic mistake, use gs.demo(TheEntry, mistake=...)",
     ("color", "label", "edges", "layout", "hide"): "pass it to the film, as in gs.run(...).film({keyword}=...)",
-    ("requests", "workload"): 'pass the requests as ask={{"n1": [("write", 5), "read"]}}',
 }
 
 

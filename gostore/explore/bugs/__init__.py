@@ -29,7 +29,7 @@ LIMIT_S: Final = 30.0
         "gs.problems.specify(TheClass, {keyword}=...) in place of the class",
         SCENARIO_KEYWORDS: "pass gs.problems.specify(TheClass, {keyword}=...) in place of the class",
         NETWORK_KEYWORDS: "it chooses the delays itself; for one run on such a network, use gs.run",
-        ("within_s", "timeout", "timeout_s", "seconds", "time"): "its time limit is limit_s",
+        ("within_s",): "its time limit is limit_s",
         ("mode", "max_states"): "that is an argument of gs.explore",
         ("mistake",): "pass the class of that mistake, gs.rules(TheEntry).mistakes[name].cls, or watch it with gs.demo",
     },

@@ -6,14 +6,14 @@ import math
 import warnings
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import traitlets
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.core.plural import plural
-from gostore.core.usage_hints import FinishedResult
+from gostore.core.usage_hints import FinishedResult, raise_missing_attribute
 from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.class_loading import Program
 from gostore.protocol.layer_views import Hide
@@ -83,6 +83,11 @@ class FilmPlayer(PictureView, FinishedResult):
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} of {plural(len(self.picture['nodes']), 'node')}>"
+
+    if not TYPE_CHECKING:  # A type checker should still report the mistake.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            raise_missing_attribute(self, name, "a film plays as the last line of a cell, or after save('film.html')")
 
     @property
     def headlines(self) -> list[str]:
