@@ -261,7 +261,7 @@ def trace_lines(function: Callable[[], T], filename: str, calls: CallTracer | No
     def on_line(frame: FrameType, event: str, _: Any) -> Any:
         if len(lines) >= LINES_MAX:
             sys.settrace(None)
-        elif event == "line":
+        elif event == "line" and frame.f_code.co_filename == filename:
             lines.append(frame.f_lineno)
         elif event == "return" and calls is not None:
             calls.leave(frame)
@@ -269,11 +269,8 @@ def trace_lines(function: Callable[[], T], filename: str, calls: CallTracer | No
 
     def on_call(frame: FrameType, *_: Any) -> Any:
         """Return the tracer for the further events of a new frame, or None if they are not needed."""
-        is_in_source = frame.f_code.co_filename == filename
-        if calls is not None and calls.enter(frame):
-            frame.f_trace_lines = is_in_source
-            return on_line
-        return on_line if is_in_source else None
+        is_followed = calls is not None and calls.enter(frame)
+        return on_line if is_followed or frame.f_code.co_filename == filename else None
 
     previous = sys.gettrace()
     sys.settrace(on_call)

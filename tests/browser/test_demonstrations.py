@@ -46,18 +46,18 @@ def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, tmp_path
 
 @pytest.mark.slow
 def test_the_switch_plays_a_mistake_and_returns(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
-    def wait_for_title(name: str) -> None:
-        tools.wait_for(name, lambda: any(name in one.text for one in chromium.find_elements("css selector", "h2")))
+    def is_broken() -> bool:
+        return bool(chromium.find_elements("css selector", ".gs-mistakes[data-broken=true]"))
 
     page = gs.demo(gs.algorithms.TwoPhaseCommit).save(tmp_path / "commit.html")
     chromium.get(f"{page.as_uri()}#ForgetsDecision")
-    wait_for_title("ForgetsDecision")
+    tools.wait_for("the film of the mistake", is_broken)
     chromium.find_element("css selector", ".gs-film-next").send_keys(tools.Keys.END)
     assert chromium.find_element("css selector", ".gs-story b").text.startswith("Violation: ")
     chromium.find_element("css selector", ".gs-mistakes summary").click()
     assert "saves the decision" in chromium.find_element("css selector", ".gs-mistakes li[data-broken=true]").text
     chromium.find_element("css selector", '.gs-mistakes option[value=""]').click()
-    wait_for_title("TwoPhaseCommit")
+    tools.wait_for("the correct film", lambda: not is_broken())
     chromium.execute_script(FIGURE)
     assert len(chromium.find_elements("css selector", ".gs-figure")) == 1
     assert chromium.find_elements("css selector", ".gs-mistakes li[data-broken=true]") == []
@@ -78,7 +78,7 @@ def test_a_notebook_takes_over_and_gets_the_films_of_mistakes(tools: ModuleType,
         page.click(page.find(".gs-back-to-film")[0])
         tools.wait_for("the switch", lambda: page.find('.gs-mistakes option[value="ForgetsDecision"]'))[0].click()
         tools.wait_for("the film of the mistake", lambda: page.find(".gs-mistakes[data-broken=true]"))
-        page.expect_output(0, "ForgetsDecision")
+        page.expect_output(0, "is broken. The decision is not saved.")
         assert page.errors() == []
     finally:
         lab.end_kernel(lab.kernel_of("switch.ipynb"))

@@ -14,7 +14,7 @@ ACTIONS_MAX: Final = 6
 ACTION_CHARACTERS_MAX: Final = 120
 """A longer action is replaced by its topic."""
 BRIEF_ACTIONS_MAX: Final = 2
-BRIEF_CHARACTERS_MAX: Final = 56
+BRIEF_CHARACTERS_MAX: Final = 42
 """The same limits for the headline of a film."""
 
 
@@ -29,6 +29,7 @@ class Deviation(NamedTuple):
     own_reason: str
     """What the subclass's own code has said with ``me.explain``. The entry's reasons need not be true of this step."""
     entry_reason: str
+    shared_reason: str
     is_setup: bool = False
     """Whether the node only starts with other attributes."""
 
@@ -50,6 +51,12 @@ class Deviation(NamedTuple):
         if self.own_reason:
             return self.own_reason
         return _listed(list(map(third_person, own)), "and") if own else f"does not {_listed(other, 'or')}"
+
+    @property
+    def reason(self) -> str:
+        """The node's reason in a diagram. One that the entry gives too stays true if only a save or a timer differs."""
+        acts_alike = all(effect.rank >= Rank.SAVE for effect in (*self.own_effects, *self.entry_effects))
+        return f"{self.shared_reason}; but {self.does}" if acts_alike and self.shared_reason else self.does
 
     @property
     def would(self) -> str:

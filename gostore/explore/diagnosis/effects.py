@@ -105,11 +105,11 @@ def action_effects(
                 effects.append(_effect(Rank.OUTPUT, f"deliver {_value_text(data)}", topic, _whole_text(unpack(data))))
             case Reply(number, is_ok, data):
                 topic = f"{'answer' if is_ok else 'refuse'} {requests.get(number, 'an earlier request')}"
-                action = f"{topic} with {_value_text(data)}"
-                effects.append(_effect(Rank.OUTPUT, action, topic, _whole_text(unpack(data))))
+                words = f"{topic} with {_value_text(data)}"
+                effects.append(_effect(Rank.OUTPUT, words, topic, _whole_text(unpack(data))))
             case Failed(_, error, facts):
-                action = f"raise {'an exception' if facts else type(error).__name__}"  # A sandbox reports only facts.
-                effects.append(_effect(Rank.OUTPUT, action, action))
+                words = f"raise {'an exception' if facts else type(error).__name__}"  # A sandbox reports only facts.
+                effects.append(_effect(Rank.OUTPUT, words, words))
     return effects
 
 
@@ -167,4 +167,4 @@ def _save_effect(before: Mapping[str, str], after: Mapping[str, str]) -> Effect:
             parts.append(f"a change ({', '.join(change.text for change in changes)})")
     is_whole = not parts or (SAVED not in before and not saved.startswith("{"))
     what = field_text(saved) if is_whole else ", ".join(parts)
-    return _effect(Rank.SAVE, f"save {what}", "save its state", saved)
+    return _effect(Rank.SAVE, f"save {what}", "update its saved state", saved)

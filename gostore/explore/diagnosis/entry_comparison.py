@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from functools import wraps
 from itertools import takewhile
 from types import FunctionType, SimpleNamespace
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gostore import algorithms
 from gostore.explore.diagnosis.deviations import Deviation, differing_effects
@@ -41,6 +41,9 @@ from gostore.protocol.reasons import Reason, join_reasons
 from gostore.protocol.state_observer import StateTracker, updated_texts
 from gostore.usercode.protocol_code import CALLBACKS, is_protocol_class
 from gostore.usercode.runtime.resource_limits import ResourceLimits
+
+REASON_CHARACTERS_MAX: Final = 130
+"""Of a longer reason of the entry, only those clauses are quoted that the variant has not given."""
 
 
 class NodeInput(NamedTuple):
@@ -109,10 +112,13 @@ def _compare(life: NodeLife, entry: str, *, is_from_same_state: bool) -> Iterato
         differs = bool(own_only or entry_only)
         if differs:
             own_reason = join_reasons([reason for reason, is_entrys in own.reasons.items() if not is_entrys])
-            entry_reason = join_reasons([reason for reason in other.reasons if reason not in own.reasons])
+            entry_reason = join_reasons(list(other.reasons))
+            if len(entry_reason) > REASON_CHARACTERS_MAX:
+                entry_reason = join_reasons([reason for reason in other.reasons if reason not in own.reasons])
+            shared = join_reasons([reason for reason in other.reasons if reason in own.reasons])
             is_setup = not index and all(effect.rank == Rank.CHANGE for effect in (*own_only, *entry_only))
             node = life.core.name
-            yield Deviation(given.step, node, entry, own_only, entry_only, own_reason, entry_reason, is_setup)
+            yield Deviation(given.step, node, entry, own_only, entry_only, own_reason, entry_reason, shared, is_setup)
         if is_from_same_state and (differs or variant.rng.draws != reference.rng.draws):
             reference = _NodeCopy(life, index + 1)
         elif differs and index:
@@ -227,7 +233,8 @@ def _overrides_in(core: Core) -> dict[tuple[type, str], Any]:
     classes += list(filter(is_protocol_class, parts))
     overrides = {}
     for cls in classes:  # The list grows by the subclasses.
-        classes += [subclass for subclass in type.__subclasses__(cls) if subclass not in classes]
+        subclasses: list[type] = type.__subclasses__(cls)
+        classes += [subclass for subclass in subclasses if subclass not in classes]
         inherited = {name for base in cls.__mro__ if is_entry_module(base.__module__) for name in vars(base)}
         inherited.update(CALLBACKS, NETWORK_CALLBACKS)
         for owner in takewhile(lambda base: not is_entry_module(base.__module__), cls.__mro__):

@@ -179,6 +179,6 @@ class StepLog:
         for index, change in enumerate(history.changes):
             key = bisect_right(history.step_starts or (), change.time_s), change.node
             if deviation := deviations.get(key):
-                reason = "" if key in told else deviation.does
+                reason = "" if key in told else deviation.reason
                 history.changes[index] = change._replace(reason=reason, reason_layer="")
                 told.add(key)

@@ -71,6 +71,12 @@ def test_a_class_that_acts_like_its_entry_has_no_mark(protocol):
     assert marks_of(protocol) == []
 
 
+def test_a_diagram_keeps_the_reasons_of_a_step_that_lacks_only_a_save():
+    replay = gs.rules(gs.algorithms.Paxos).mistakes["NeverSaves"].counterexample()
+    reasons = [change.reason for change in replay.cluster.events.states().changes]
+    assert any(reason.startswith("promises") and "but does not save" in reason for reason in reasons)
+
+
 def test_random_draws_saves_and_restarts_cause_no_mark():
     class Wrapped(gs.algorithms.Paxos):
         def save(self):
