@@ -28,7 +28,9 @@ def film_mistake(mistake: ClassicMistake, replay: CounterexampleReplay, colors: 
 
     entry_rules = rules(mistake.cls)
     entry = entry_rules.entry.__name__
-    notes = film_notes(step_log_of(replay).reports, has_changes=False)  # The entry's picture shows those that matter.
+    log = step_log_of(replay)
+    log.correct_reasons(replay.space_time(too_late=None).whole_run().history)  # for the diagram beside the film
+    notes = film_notes(log.reports, has_changes=False)  # The entry's picture shows those that matter.
     film = film_counterexample(replay, Encodings.for_replay(replay), notes, colors, name=entry, too_late=None)
     frames = film.frames
     marked = [index for index, frame in enumerate(frames) if frame.picture.get("is_marked")]

@@ -65,11 +65,6 @@ class DirectedNodes(SteeredNodes):
         self._token = token
         self._draws = draws
 
-    def state_history(self, logged: Callable[[], StateHistory]) -> StateHistory:
-        """Return the states that the nodes have observed, with the inputs of ``logged()``."""
-        self.log.correct_reasons(self.states)
-        return self.states.with_inputs(logged)
-
     def read_clock(self, node: str) -> float:
         return self.clocks.get(node, 0.0)
 

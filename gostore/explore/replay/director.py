@@ -82,7 +82,7 @@ class Director:
         # The debugger shows the states that the nodes have observed, numbered by the steps of the counterexample.
         nodes.states.step_starts = self.began
         logged_states = cast(Callable[[], StateHistory], cluster.events.states)
-        cluster.events.states = partial(nodes.state_history, logged_states)
+        cluster.events.states = partial(nodes.states.with_inputs, logged_states)
         cluster.events.cluster = type(None)  # Calling this returns None, as for a journal without a cluster.
         return nodes, cluster
 

@@ -73,7 +73,10 @@ def test_a_class_that_acts_like_its_entry_has_no_mark(protocol):
 
 def test_a_diagram_keeps_the_reasons_of_a_step_that_lacks_only_a_save():
     replay = gs.rules(gs.algorithms.Paxos).mistakes["NeverSaves"].counterexample()
-    reasons = [change.reason for change in replay.cluster.events.states().changes]
+    history = replay.cluster.events.states()
+    assert not any("does not save" in change.reason for change in history.changes), "only a lesson corrects them"
+    step_log_of(replay).correct_reasons(history)
+    reasons = [change.reason for change in history.changes]
     assert any(reason.startswith("promises") and "but does not save" in reason for reason in reasons)
 
 
