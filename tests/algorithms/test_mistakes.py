@@ -111,7 +111,7 @@ def test_the_film_of_a_mistake_marks_the_broken_rule_and_keeps_the_colours():
     step, rule = (picture["story"] for picture in pictures if picture.get("is_marked"))
     assert step["head"].startswith("Against rule 4, ")
     assert "accepts" not in step["head"], "the entry's reason is false of this step"
-    assert step["more"].startswith("Here, Paxos would not send Accepted to n1. It refuses ballot")
+    assert step["more"].startswith("Here, Paxos would not send Accepted to n1. In Paxos, n3 refuses ballot")
     assert any(reason.endswith("breaks its promise to ballot ⟨1, n2⟩") for reason in played.diagram.reasons)
     assert rule["more"] == gs.rules(Paxos).texts[3]
     types = [label for label, _ in gs.demo(Paxos)._shots[-1].frame.picture["types"]]

@@ -50,7 +50,7 @@ class Deviation(NamedTuple):
         own, other = self._actions(is_brief=True)
         if self.own_reason:
             return self.own_reason
-        return _listed(list(map(third_person, own)), "and") if own else f"does not {_listed(other, 'or')}"
+        return _listed(list(map(third_person, own)), "and") if own else f"does not {' or '.join(other)}"
 
     @property
     def reason(self) -> str:
@@ -64,8 +64,8 @@ class Deviation(NamedTuple):
         return self._would(*self._actions(is_brief=True))
 
     def _would(self, own: list[str], other: list[str]) -> str:
-        would = _listed(other, "and") if other else f"not {_listed(own, 'or')}"
-        reason = f" It {self.entry_reason}." if self.entry_reason else ""
+        would = _listed(other, "and") if other else _negated(own)
+        reason = f" In {self.entry}, {self.node} {self.entry_reason}." if self.entry_reason else ""
         return f"Here, {self.entry} would {would}.{reason}"
 
     def __str__(self) -> str:
@@ -93,6 +93,10 @@ def _listed(actions: list[str], conjunction: str) -> str:
         actions = [*actions[:ACTIONS_MAX], f"{len(actions) - ACTIONS_MAX:,} more"]
     *first, last = actions
     return f"{', '.join(first)}, {conjunction} {last}" if first else last
+
+
+def _negated(actions: list[str]) -> str:
+    return f"not {actions[0]}" if len(actions) == 1 else f"neither {_listed(actions, 'nor')}"
 
 
 def differing_effects(own: list[Effect], other: list[Effect]) -> tuple[list[Effect], list[Effect]]:

@@ -68,10 +68,11 @@ def film_notes(reports: Sequence[StepReport], *, has_changes: bool = True) -> di
             notes[steps[-1].number] = {
                 "head": text if any(step.label for step in steps) else text[0].upper() + text[1:]
             }
-    marks = [(report.number, deviation) for report in reports for deviation in report.deviations]
+    marks = [(report, deviation) for report in reports for deviation in report.deviations]
     # Other initial values matter only through the steps that they change.
-    for number, deviation in reversed([mark for mark in marks if not mark[1].is_setup] or marks):
-        notes[number] |= {"node": deviation.node, "does": deviation.does, "would": deviation.would}
+    for report, deviation in reversed([mark for mark in marks if not mark[1].is_setup] or marks):
+        arrival = f"receives {report.label}, and " if report.label else ""
+        notes[report.number] |= {"node": deviation.node, "does": arrival + deviation.does, "would": deviation.would}
     return notes
 
 

@@ -172,7 +172,7 @@ def _story(run: Run, rows: Sequence[Row], changes: Mapping[Row, StateChange]) ->
 
 
 def _joined(sentences: Sequence[str]) -> str:
-    return "; ".join(sentence.removesuffix(".") for sentence in sentences) + "." if sentences else ""
+    return "; ".join(sentence.removesuffix(".") for sentence in dict.fromkeys(sentences)) + "." if sentences else ""
 
 
 def _flights(run: Run, step: int) -> list[dict[str, Any]]:
