@@ -44,7 +44,7 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("The replicas share a set, and must end up equal without ever waiting for each other.")
-    view.caption("An element is present while it has a tag, such as 1·n1: the first update of n1.")
+    view.caption("An element is present while it has a tag, such as 1·n1: a logical time and a replica.")
     view.caption("A replica adds an element at once, with a new tag, and sends the update to the others.")
     cluster.ask_sync("n1", "add", "milk")
     cluster.ask_sync("n1", "add", "tea")
@@ -59,7 +59,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(0.3)
     cluster.faults.heal_sync()
     view.caption("The replicas exchange the missing updates, and apply them in causal order.")
-    view.caption("The removal of milk has not observed the new tag, which therefore stays.")
+    view.caption("The removal of milk has not observed the new tag 3·n3, which therefore stays.")
     view.step(0.8)
     view.caption("All agree without coordination: the concurrent addition has won, and the tea is gone.")
     assert all(node.value == {"milk"} for node in cluster.instances().values())

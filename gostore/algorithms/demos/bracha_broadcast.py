@@ -53,4 +53,4 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A node delivers at 2f + 1 Ready messages: f + 1 are correct, so all will follow.", figure="Ready")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == [("n1", "a")] for node in ("n2", "n3", "n4"))
-    view.caption("All correct nodes have delivered a, although the origin has told n4 b.")
+    view.caption("All correct nodes have delivered a, although the origin has sent b to n4.")

@@ -70,6 +70,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("The neighbour rejects the edge if it is in the same fragment, and else accepts.")
     view.caption("A neighbour of a lower level delays its answer, because its name may be out of date.")
     view.caption("Here n5 tests n3, which it then absorbs, so that test is rejected.")
+    view.caption("The other tests reach the other fragment, so their edges are outgoing.")
     cluster.eventually_sync(lambda nodes: nodes["n2"].best_weight[0] == 5)
     view.caption("Reports carry the lightest outgoing edge of each subtree to the core, which picks the best.")
     cluster.eventually_sync(lambda nodes: not any(node.is_searching for node in nodes.values()))

@@ -11,7 +11,7 @@ from gostore.algorithms.demos import Cluster
 
 
 def text_of(timestamp: Any) -> Any:
-    return f"{timestamp.time_s % 100:.1f} s + {timestamp.counter}"
+    return f"({timestamp.time_s % 100:.1f} s, {timestamp.counter})"
 
 
 def figure(node: Any) -> Any:
@@ -34,10 +34,9 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Timestamps shall stay close to real time, and yet put every cause before its effect.")
-    view.caption("So a timestamp is a physical time and a counter.")
+    view.caption("So a timestamp is a pair: a physical time, and a counter that breaks ties.")
     cluster.ask_sync("n2", "tick")
     cluster.faults.skew_sync("n1", 5)
-    view.caption("The clock of n1 is 5 s ahead.")
     view.caption("While a node's clock is ahead of all that it has seen, an event gets that time and the counter 0.")
     first = cluster.ask_sync("n1", "send", "n2", "a")
     view.step(0.5)

@@ -37,10 +37,10 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A read needs no round trip. n1 serves it at once, though it has just been cut off.")  # thumbnail
     assert cluster.ask_sync("n1", "read", timeout_s=0.01) == 1
     view.caption("The others keep their promise until the lease has ended.", figure="Lease")
-    view.caption("Only then do they elect a leader, and overwrite the value.")
+    view.caption("Only then do they elect a leader, and overwrite the value.", figure="Lease")
     cluster.ask_sync("n2", "write", 2)
     view.caption("A client asks n1 again, which could not renew its lease.", figure="Lease")
     with suppress(gs.GoStoreError):
-        assert cluster.ask_sync("n1", "read", timeout_s=0.3) != 1
+        assert cluster.ask_sync("n1", "read", timeout_s=0.1) != 1
     view.caption("Leases are safe only while the clocks run at about the same rate.", figure="log")
     view.caption("n1 has not served its stale value.", figure="log")

@@ -75,7 +75,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.eventually_sync(lambda nodes: any(tablet.decisions for tablet in tablets_of(nodes)))
     view.caption("That timestamp is still in the future: compare the true time above.", figure="Commit")
     view.caption("Commit wait: nobody may see the writes until the clock minus ε has passed the timestamp.")
-    view.caption("Only then are the versions stored, and the locks released.")
+    view.caption("Only then are the versions stored, and the locks released.", figure=["Latest", "Commit"])
     cluster.eventually_sync(lambda nodes: not any(tablet.locks for tablet in tablets_of(nodes)))
     view.caption("n1, whose clock is slow, reads a snapshot at its clock plus ε, without locks.")
     view.caption("Thanks to the wait, that is after the commit timestamp, so it sees both writes.")
