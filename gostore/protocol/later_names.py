@@ -139,7 +139,8 @@ class _Subclass:
             return Finding(name, not is_marked and (is_read or is_state), in_library, "")
         if not is_marked and not self._fits(name, own, _member(self._library, in_library)):
             return Finding(name, True, in_library, "")
-        is_usual = name in DOCUMENTED | REPLACED_BY_VARIANTS and not is_read
+        # The course teaches a variant of Raft that both overrides and calls is_quorum.
+        is_usual = name == "is_quorum" or (name in DOCUMENTED | REPLACED_BY_VARIANTS and not is_read)
         is_override = is_marked or is_usual or self._knows_later_names
         is_created = own is not _ABSENT or name in self._uses.initialized
         is_own = not is_override and is_created and is_read and name not in DOCUMENTED
