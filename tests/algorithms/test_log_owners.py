@@ -10,6 +10,8 @@ from gostore.algorithms.shards import Shards, Watch
 from gostore.algorithms.state_machines import Command, Result
 from gostore.protocol.assumptions import assumptions_of
 
+pytestmark = pytest.mark.filterwarnings("ignore:.*as ill-formed")  # Tampering breaks signatures.
+
 CLIENTS = 32
 LOGS = [
     name
