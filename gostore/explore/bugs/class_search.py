@@ -110,8 +110,7 @@ class _SharedSampler(FaultSampler):
         if not (self._may_drop_requests and healing.missed_goals()) or guidance.stalls >= STALLS_MAX:
             return False
         healing.run(STEADY_STEPS)
-        is_steady = healing.is_idle or len(healing.execution.steps) - healing.active_steps >= STEADY_STEPS
-        if not (healing.missed_goals() and is_steady):
+        if not healing.missed_goals():
             return False
         guidance.stalls += 1
         self._note_false_goals(healing, STEADY_STEPS)

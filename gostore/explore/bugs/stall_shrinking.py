@@ -41,9 +41,12 @@ class _Repetition(FaultSampler):
     def sample(self) -> Iterator[Found]:
         self._begin()
         healing = self._heal(self._system.run(self._moves), 0)
+        moments = [healing.first, healing.last]
         healing.run(model_checks.STEADY_STEPS)
         for goal in healing.missed_goals():
-            yield from filter(None, [self._endless_stall(healing, goal)])
+            # A run with random timeouts never repeats, but the model may find a cycle near its beginning.
+            if found := self._endless_stall(healing, goal) or self._short_violation(goal, moments):
+                yield found
 
 
 def confirm_with_fewer_requests(sampler: FaultSampler, stall: Healing) -> Violation | None:
