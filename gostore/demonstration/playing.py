@@ -53,7 +53,7 @@ from gostore.viz.static_image import can_be_replaced
 if TYPE_CHECKING:
     from gostore.public_types import MessageDiagramOptions
 
-NODES_MAX: Final = 100
+DEMO_NODES_MAX: Final = 100
 """Nobody could follow the steps of more nodes."""
 DIAGRAM_NODES_MAX: Final = 7
 """The diagram of more nodes would not fit beside the film."""
@@ -258,7 +258,7 @@ def demo(
             )
         played = _play_mistake(chosen)
         return Demonstration(played.film, played.diagram, rules, chosen.name, draw=played.draw)
-    size = None if nodes is None else size_from(cls, nodes, call="gs.demo", nodes_max=NODES_MAX)
+    size = None if nodes is None else size_from(cls, nodes, call="gs.demo", nodes_max=DEMO_NODES_MAX)
     played = _play_script(cls, size)
     # The stored counterexamples are those of the entry on its own nodes, and say nothing about a user's subclass.
     has_switch = rules is not None and rules.entry is cls and size is None
