@@ -43,7 +43,7 @@ class ModelPolling(ProtocolCluster):
 
     async def stop(self) -> None:
         """Stop all nodes. Calling it again has no effect."""
-        await self._poll_further_models()
+        await self._poll_models()
         await super().stop()
 
     async def _poll_further_models(self) -> None:
@@ -52,7 +52,10 @@ class ModelPolling(ProtocolCluster):
             await self._poll_models()
 
     def _may_have_reports(self) -> bool:
-        """Return whether a node may report anything after its start: a layer, a slow message or a condition."""
+        """Return whether a node may report a layer, a slow message or a condition after its start.
+
+        Any class may have a notice. It is fetched for a verdict and at the end, since a poll waits for a busy node.
+        """
         if self.model_watch.has_delay_limit or self.model_watch.has_conditions:
             return True
         programs = self.original_programs().values()
@@ -62,7 +65,7 @@ class ModelPolling(ProtocolCluster):
         return self._running and self._time()[0] >= self._polled_s + POLL_INTERVAL_S and self._may_have_reports()
 
     def _update_model(self) -> None:
-        if self._running and client_thread().may_block and self._may_have_reports():
+        if self._running and client_thread().may_block:
             client_thread().run_sync(self._poll_models())
 
 

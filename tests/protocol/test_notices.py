@@ -36,3 +36,18 @@ def test_a_search_names_only_its_own_caveats(search):
     for protocol, count in ((Doubtful, 1), (Sure, 0)):
         spec = gs.Specification(protocol, 2, ask={"n1": ["read"]}, check="register")
         assert search(spec).summary.count(TEXT) == count
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("is_checked", [True, False])
+def test_real_nodes_of_a_class_without_assumptions_warn_once(is_checked):
+    def run():
+        with gs.launch(Doubtful, 2) as cluster:
+            for node in cluster.nodes:
+                cluster.ask_sync(node, "read")
+            if is_checked:
+                assert TEXT in gs.check(cluster, "register").summary
+
+    with pytest.warns(RuntimeWarning, match=TEXT) as caught:
+        run()
+    assert len(caught) == 1
