@@ -47,7 +47,6 @@ BURST_MIN: Final = 16
 BUSY_MIN: Final = 6
 """The number of commands in replication from which their messages can delay the timers of a slow node."""
 
-
 WAVE_MIN: Final = 8
 """The size of a batch whose clients get their replies together, and so return as a *wave* of requests."""
 

@@ -17,13 +17,7 @@ from typing import TYPE_CHECKING, Final
 import gostore as gs
 from gostore import printed_length
 from gostore.algorithms.admission import Admission, Window
-from gostore.algorithms.batches import (
-    BATCH_CHARACTERS_MAX,
-    BATCH_ENTRIES_MAX,
-    Results,
-    commands_in,
-    is_batch,
-)
+from gostore.algorithms.batches import BATCH_CHARACTERS_MAX, BATCH_ENTRIES_MAX, Results, commands_in, is_batch
 from gostore.algorithms.delay_control import FLIGHTS_MAX
 from gostore.algorithms.log_members import moved_member, single_command_rule
 from gostore.algorithms.parameters import check_count, check_seconds
@@ -368,14 +362,16 @@ class ClientPath(ABC):
         """Forget a pending command, and free its place in the window. A batch ends with the last of its commands."""
         del self.pending[command_id]
         admission = self._admission
-        if command_id in admission.batch_ids:
-            if (batch_id := admission.finish_part(command_id)) is not None:
-                self.answer(Result(batch_id))
-        elif admission.origin.waiting.pop(command_id, None) is None or command_id in admission.attempts:
+        is_batched = command_id in admission.batch_ids
+        was_waiting = admission.origin.waiting.pop(command_id, None) is not None
+        # A subclass may attempt any pending command, also one that waits or is in a batch.
+        if command_id in admission.attempts or not (is_batched or was_waiting):
             admission.attempts.pop(command_id, None)
             admission.origin.finish(command_id)
             self.me.cancel(("retry", command_id))
             self._release()
+        if is_batched and (batch_id := admission.finish_part(command_id)) is not None:
+            self.answer(Result(batch_id))
 
     def _complete_future(self, result: Result) -> None:
         """Pass a result to the owner, if it has submitted that command."""

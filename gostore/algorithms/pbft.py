@@ -31,10 +31,7 @@ import gostore as gs
 from gostore import printed_length
 from gostore.algorithms.admission import LARGE_BYTES
 from gostore.algorithms.batches import Results
-from gostore.algorithms.certificates import (
-    exact_digest,
-    first_signatures,
-)
+from gostore.algorithms.certificates import exact_digest, first_signatures
 from gostore.algorithms.parameters import check_count, nodes_from
 from gostore.algorithms.pbft_forms import FormCheckingReplica
 from gostore.algorithms.pbft_messages import (

@@ -7,12 +7,7 @@ from typing import Final
 
 import gostore as gs
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX, Results
-from gostore.algorithms.certificates import (
-    are_signatures,
-    has_only_fields,
-    is_number,
-    is_text,
-)
+from gostore.algorithms.certificates import are_signatures, has_only_fields, is_number, is_text
 from gostore.algorithms.pbft_messages import (
     Busy,
     Checkpoint,

@@ -57,6 +57,22 @@ def test_commands_that_a_subclass_drops_do_not_block_the_window():
         assert cluster.ask_sync("n2", "read") is None
 
 
+class RepeatsPending(Raft):
+    def restart_timer(self):
+        super().restart_timer()
+        for command in list(self.pending.values()):
+            self.attempt(command)
+
+
+def test_a_subclass_may_attempt_the_commands_that_wait_or_are_in_a_batch():
+    with gs.simulate(gs.role(RepeatsPending, leader="n1"), 3, seed=1, latency=0.02) as cluster:
+        table = cluster.load_sync("n2", ("write", 1), clients=14, count=28)
+        cluster.sleep_sync(3)
+        assert set(table.outcome) == {"ok"}
+        assert not cluster.failures
+        assert not cluster.instances()["n2"].pending
+
+
 class CommitsWithTwo(Raft):
     def may_commit(self, index):
         return max(self.match_index.values()) >= index and self.term_at(index) == self.term
