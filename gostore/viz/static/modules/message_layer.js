@@ -14,7 +14,7 @@ const PULSES_MAX = 240;
 const PULSE_MS = 450;
 const FRAME_MS = 40; // without a GPU, each frame costs CPU time
 const NAME_OFFSETS = [-17, 17, 0, -31, 31, -45, 45]; // from a message to the middle of its name
-const DETOURS = [0, 0.08, -0.08, 0.16, -0.16, 0.24, -0.24, 0.35, -0.35, 0.5, 0.7]; // along its link, to pass a node's labels
+const DETOURS = [0, 0.08, -0.08, 0.16, -0.16, 0.24, -0.24, 0.35, -0.35, 0.5, 0.7]; // along its link, past labels
 
 /** @param {Flight} flight */
 function nameOf({ type, fields }) {
