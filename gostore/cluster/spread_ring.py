@@ -14,7 +14,7 @@ GOLDEN_STEP: Final = 0x9E3779B97F4A7C15
 
 
 class SpreadRing(HashRing):
-    """A :class:`HashRing` on which a node's first token follows from the number in its name (Fibonacci hashing).
+    """A :class:`gostore.HashRing` that derives a node's first token from the number in its name (Fibonacci hashing).
 
     A few hashed tokens may crowd together, whereas these gaps differ by a factor of 2.62 at most. No node moves when
     another joins or leaves. Further tokens, and those of nodes with other names than ``n1``, ``n2``, ..., are hashed.

@@ -76,7 +76,10 @@ def keywords_of(function):
 @pytest.mark.parametrize("function", [gs.simulate, gs.launch.launch])
 def test_the_overloads_list_every_keyword(function):
     store, *protocols = map(keywords_of, typing.get_overloads(function))
-    assert store == keywords_of(function) - {"others", "byzantine", "channels", "actions_per_s_max", "on", "workers"}
+    of_protocols = {"others", "byzantine", "channels", "actions_per_s_max", "on", "workers"}
+    if function.__name__ == "launch":  # It refuses these for the store.
+        of_protocols |= {"latency", "regions"}
+    assert store == keywords_of(function) - of_protocols
     for keywords in protocols:
         assert keywords | {"protocol"} == keywords_of(function) - {"placement", "policies", "services", "settings"}
 

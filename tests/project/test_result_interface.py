@@ -1,5 +1,6 @@
 """Every engine's result has the members of ``Verdict``, with the same meaning."""
 
+import contextlib
 import json
 import re
 import sys
@@ -138,7 +139,9 @@ def test_a_result_has_the_common_interface(engine, outcome):
     except BadRequest:
         assert outcome != "violated" or engine in ("determinism", "lab"), "these two checks have no run to draw"
     else:
-        assert result.film().headlines
+        is_empty = (engine, outcome) == ("check", "inconclusive")
+        with pytest.warns(RuntimeWarning, match="one frame") if is_empty else contextlib.nullcontext():
+            assert result.film().headlines
 
 
 def test_every_kind_of_result_is_listed_above():
