@@ -6,6 +6,8 @@ the shortest counterexample. :mod:`gostore.explore.model.global_state` defines t
 :mod:`gostore.explore.diagnosis.turning_point` diagnoses a counterexample, and
 :mod:`gostore.explore.replay.counterexample` replays it in a simulated cluster.
 
+Each technique has a sub-package. The rest is flat, because all techniques share its configuration, results and tokens.
+
 The path of a search
 --------------------
 1. The specification is compiled into classes, clients and a property monitor (``explore/search_config.py``).

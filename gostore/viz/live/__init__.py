@@ -8,4 +8,6 @@ timing functions and invariants from logs (``sim/duration_log.py``, ``sim/invari
 again could change their state. A view records its frames in one ``Film`` (``viz/film/frames.py``), which serves its
 time bar, its stored output and saved pages; ``viz/live/step_films.py`` films a simulated protocol by re-executing it.
 New front-end code is in ``viz/static/modules/``: ES modules that ``viz/assets.py`` links and ``make front-end`` checks.
+
+The package is flat, because a view makes its films and the films are drawn by the view's own parts.
 """
