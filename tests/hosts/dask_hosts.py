@@ -125,7 +125,8 @@ class DaskHosts(Switch):
         expected = {process.pid for process in self._nodes.values()} | {one.pid for one in self._notebooks}
         found = []
         for host in hosts or ("h1", *WORKERS):
-            found += [str(path) for path in (self._root / host / "tmp").glob("gostore*")]
+            for pattern in ("gostore*", "dask-*/worker-*/gostore*"):  # the second is in a worker's local_directory
+                found += [str(path) for path in (self._root / host / "tmp").glob(pattern)]
             for pid in set(self._processes(host)) - expected:
                 with suppress(psutil.NoSuchProcess):
                     if command := psutil.Process(pid).cmdline():  # It is empty while the kernel removes a process.

@@ -8,6 +8,7 @@ import sys
 import time
 import warnings
 from collections import Counter
+from pathlib import Path
 
 import networkx as nx
 import psutil
@@ -66,11 +67,18 @@ def client():
         yield connected
 
 
+def data_directories(client) -> list[Path]:
+    workers = client.cluster.workers.values()
+    return [path for worker in workers for path in Path(worker.local_directory).glob("gostore-*")]
+
+
 @pytest.fixture(autouse=True)
-def leaves_nothing(tmp_path, monkeypatch):
+def leaves_nothing(tmp_path, monkeypatch, request):
+    client = request.getfixturevalue("client") if "client" in request.fixturenames else None
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     yield
     assert list(tmp_path.rglob("gostore-*")) == []
+    assert client is None or data_directories(client) == []
 
 
 def names_of_workers(client, cluster) -> dict[str, int]:
@@ -298,13 +306,14 @@ class TestRunningNodes:
             gs.launch(Notes, 2, on=client, timeout_s=WAIT_S).start_sync()
 
     @pytest.mark.slow
-    def test_the_nodes_end_with_the_cluster_object_and_with_the_client(self, client, tmp_path):
+    def test_the_nodes_end_with_the_cluster_object_and_with_the_client(self, client):
         cluster = gs.launch(Notes, 1, on=client, timeout_s=WAIT_S).start_sync()
+        assert len(data_directories(client)) == 1
         del cluster
 
         def is_collected() -> bool:
             gc.collect()
-            return not list(tmp_path.rglob("gostore-*"))
+            return not data_directories(client)
 
         wait_for(is_collected)
 
