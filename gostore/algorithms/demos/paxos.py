@@ -17,7 +17,7 @@ def proposal(accept: Any) -> Any:
 
 def figure(node: Any) -> Any:
     state = {"promised": node.promised if node.promised.number else None, "accepted": proposal(node.accepted)}
-    yield gs.figures.Row("Acceptors' state on disk", state)
+    yield gs.figures.Row("Acceptors must save", state)
     if node.ballot.number:
         ballot = plain_text(node.ballot)
         size = len(node.me.nodes())

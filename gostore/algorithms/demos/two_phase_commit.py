@@ -15,7 +15,7 @@ def figure(node: Any) -> Any:
     vote = None
     if node.vote is not None:
         vote = "yes" if node.vote else "no"
-    yield gs.figures.Row("State on disk", {"vote": vote, "decision": node.decision})
+    yield gs.figures.Row("State to save", {"vote": vote, "decision": node.decision})
     if node.in_favour and node.decision != "abort":
         yield gs.figures.Tally("Yes votes: all are needed", node.in_favour, len(node.me.nodes()))
 
