@@ -34,6 +34,27 @@ def shorten(
     return _Shortener(rules, steps, is_target, steps_max).run()
 
 
+def without_loops(rules: Rules, steps: Sequence[Step]) -> list[Step]:
+    """Remove the deliveries and timeouts that only lead back to an earlier state, such as rounds of heartbeats.
+
+    The last state stays the same, with more of its budget left. Unlike :func:`shorten`, this executes each step once.
+    """
+    state = rules.first()
+    kept: list[Step] = []
+    lengths: dict[GlobalState, int] = {}
+    """The number of kept steps that lead to each state, in ascending order."""
+    for step in steps:
+        state = rules.after(state, step)
+        kept.append(step)
+        if step.cut or step.kind not in (StepKind.MESSAGE, StepKind.TIMER, StepKind.LOSE):
+            lengths.clear()
+        length = lengths.setdefault(state._replace(left=rules.budget, node_timers=()), len(kept))
+        del kept[length:]
+        while next(reversed(lengths.values())) > length:
+            lengths.popitem()
+    return kept
+
+
 def shrink_counterexample(
     rules: Rules, failure: Failure, invariants: Invariants, steps_max: int = STEPS_MAX
 ) -> Failure:

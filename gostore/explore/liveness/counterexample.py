@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from gostore.explore.counterexample_token import budget_of
-from gostore.explore.diagnosis.shortening import STEPS_MAX, shorten
+from gostore.explore.diagnosis.shortening import STEPS_MAX, shorten, without_loops
 from gostore.explore.liveness.cycle_search import CycleSearch
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.trace_verdict import stall_at_end
@@ -45,6 +45,7 @@ def build_counterexample(
         cycles.shallow = True
         cycles.visit = lambda: None
         stem = shorten(rules, stem, lambda state: cycles.counterexample(root_in(state)) is not None, steps_max)
+        stem = without_loops(rules, stem)  # A long stem uses up ``steps_max`` in a few attempts.
         root = root_in(_states_along(rules, stem)[-1])
     if not is_reliable:
         rules = rules.again(Network.ONCE, rules.budget._replace(doubles=len(stem)))

@@ -99,3 +99,21 @@ def test_a_wait_that_ends_after_the_patience_of_the_search_is_no_violation(monke
 def test_a_stall_is_reported_although_there_is_no_time_to_shorten_it(monkeypatch):
     monkeypatch.setattr(fault_sampler, "SHORTENING_WORK", 0)
     assert "a fair cycle" in sampled(gs.role(Beating, period=2)).violation
+
+
+def test_a_stall_that_is_not_shortened_still_loses_its_rounds_of_heartbeats(monkeypatch):
+    class SendsOnce(Beating):
+        def on_request(self, request):
+            self.me.send("n1", "done")
+            return "sent"
+
+        def on_message(self, sender, message):
+            self.is_done = True
+
+    # The model confirms the stall only at the end of a long run, and has no time to shorten it.
+    monkeypatch.setattr(model_checks, "misses_goal", lambda sampler, moment, goal: len(moment.steps) > 100)
+    monkeypatch.setattr(fault_sampler.FaultSampler, "_short_violation", lambda *arguments: None)
+    spec = gs.Specification(gs.role(SendsOnce, period=2), 2, ask={"n2": ["send"]}, eventually=is_done)
+    found = gs.explore(spec, mode="random", max_states=3_500, limit_s=600)
+    assert len(found.steps) <= 15
+    assert gs.replay(found.token, found.spec).outcome == "violated"
