@@ -33,6 +33,7 @@ PARTS_MAX: Final = 30
 """The number of items of each list and dictionary that are considered when a large message is described."""
 
 _LABELLED_BY_CONTENT: Final[tuple[type, ...]] = (dict, tuple, list, str)
+_AMBIGUOUS: Final = re.compile(r" *|-?\d+(\.\d+)?|None|True|False")
 _QUOTED: Final = re.compile(r"""'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)\"""")
 """Matches a string literal. Its content is group 1 if it has single quotes, and group 2 if it has double ones."""
 
@@ -122,7 +123,14 @@ def text_with_all_fields(message: Any) -> str:
     if is_layer_message(message):
         return f"{sender_text(message)}: {text_with_all_fields(message[-1])}"
     message = _with_type_first(message)
-    return _without_brackets(_without_quotes(simplify(abridge(stable_repr(message, sys.maxsize)))), message)
+    text = simplify(abridge(stable_repr(message, sys.maxsize)))
+    return _without_brackets(_QUOTED.sub(_unquoted_if_clear, text), message)
+
+
+def _unquoted_if_clear(quoted: re.Match[str]) -> str:
+    """Remove the quotes of a string, unless it would vanish or pass for another type, as "", "7" and "None" would."""
+    content = quoted[0][1:-1]
+    return quoted[0] if _AMBIGUOUS.fullmatch(content) else content
 
 
 def _with_type_first(message: Any) -> Any:

@@ -173,7 +173,7 @@ def entries_of(text: str) -> dict[str, str]:
     """Return the texts of the entries of a dictionary, a record or a sequence by key. Another value has the key ""."""
     collection = _split(text)
     if collection is not None and collection.opening in ("(", "["):
-        return {f"value[{index}]": item for index, item in enumerate(collection.items)}
+        return {f"item {index}": item for index, item in enumerate(collection.items)}
     return {"": text} if collection is None or collection.members is None else collection.members
 
 

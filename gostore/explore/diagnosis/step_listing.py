@@ -18,6 +18,8 @@ from gostore.explore.timing.ticks import describe_seconds
 
 WAIT_S_MIN: Final = 1e-4
 """A shorter wait only puts two events in order, and is not listed."""
+LINES_MAX: Final = 96
+"""A longer listing has one line for each step."""
 FUNCTIONS_MAX: Final = 8
 CLAUSES_MAX: Final = 40
 """The number of a row's changes, and that of its actions, beyond which those in the middle are only counted."""
@@ -140,14 +142,29 @@ def _printable(text: str) -> str:
 
 
 def lines_of(rows: Iterable[StepRow]) -> list[str]:
-    """Return the rows as lines of text. The effects stand below their step, and a deviation is marked with "!"."""
+    """Return the rows as lines of text. The effects stand below their step, and a deviation is marked with "!".
+
+    In a long listing, they stand beside it. That leaves nothing out, because any step may be the faulty one.
+    """
+    rows = list(rows)
+    is_long = sum(1 + bool(row.effects) + len(row.deviations) for row in rows) > LINES_MAX
     lines = []
-    for row in rows:
+    for row in _one_line_rows(rows) if is_long else rows:
         lines.append(f"{row.numbers:>3}. {row.text}" + (f"  [{row.functions}]" if row.functions else ""))
         if row.effects:
             lines.append(f"       {'; '.join(row.effects)}")
         lines += [f"     ! {deviation}" for deviation in row.deviations]
     return list(map(_printable, lines))
+
+
+def _one_line_rows(rows: Iterable[StepRow]) -> Iterator[StepRow]:
+    """Move the effects behind their event. To make room, refer to an earlier row that has the same functions."""
+    references: dict[str, str] = {}
+    for row in rows:
+        functions = min(row.functions, references.get(row.functions, row.functions), key=len)
+        references.setdefault(row.functions, f"as in {row.numbers}")
+        text = f"{row.text}  ⇒ {'; '.join(row.effects)}" if row.effects else row.text
+        yield row._replace(text=text, functions=functions, effects=())
 
 
 def table_of(rows: Iterable[StepRow]) -> str:

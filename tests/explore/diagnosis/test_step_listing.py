@@ -89,6 +89,39 @@ def test_a_users_text_stays_text():
     assert "<script>" not in found._repr_html_().partition("</table>")[0]
 
 
+def test_a_string_does_not_pass_for_another_value_nor_a_saved_item_for_an_attribute():
+    class Saver:
+        value = 0
+
+        def on_start(self):
+            self.me.save((0, 0))
+            self.me.send(self.me.name, ("set", "", "7", 7, "None", "two words"))
+
+        def on_message(self, sender, message):
+            self.value = 1
+            self.me.save((0, 7))
+
+    text = str(gs.explore(Saver, 1, always=lambda nodes: not nodes["n1"].value))
+    assert """receives "set '', '7', 7, 'None', two words" from""" in text
+    assert text.endswith("saves item 1 = 7")
+
+
+def test_a_long_listing_has_one_line_for_each_step_with_all_its_effects():
+    class Counter:
+        count = 0
+
+        def on_request(self, request):
+            self.count += 1
+            return "ok"
+
+    found = gs.explore(Counter, 1, ask={"n1": ["add"] * 60}, always=lambda nodes: nodes["n1"].count < 60)
+    lines = str(found).splitlines()[1:]
+    assert len(lines) == 60
+    assert all(f"⇒ count {index} → {index + 1}; answers" in line for index, line in enumerate(lines))
+    assert lines[0].endswith("[on_request]")
+    assert lines[-1].endswith("[as in 1]")
+
+
 class Doubler:
     total = 1
 
