@@ -265,7 +265,7 @@ class Specification:
             object.__setattr__(self, field, named(getattr(self, field)))
 
     def _validate_scenario(self) -> None:
-        nodes = self.nodes
+        nodes: object = self.nodes
         is_count = is_exact_int(nodes, at_least=1, at_most=NODES_MAX)
         is_names = isinstance(nodes, list | tuple) and all(isinstance(name, str) and name for name in nodes)
         if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
