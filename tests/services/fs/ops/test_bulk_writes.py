@@ -7,7 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import gostore as gs
 from gostore.core.errors import Unavailable
+from gostore.services.fs.content.replicas import Replicas
 from gostore.services.fs.ops import write_path
 from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
 
@@ -61,3 +63,22 @@ def test_the_window_opens_only_for_fast_owners(kit, monkeypatch, delay_s, fails,
 
     kit.run(main)
     assert max(widths) == window
+
+
+def test_a_bulk_write_survives_the_node_that_received_it(monkeypatch):
+    monkeypatch.setattr(write_path, "BULK_FROM_BYTES", 4 * CHUNK)
+    content = random.Random(1).randbytes(40 * CHUNK + 5)
+    windows = set()
+    store = Replicas.store
+
+    def store_and_note(self, pieces, **options):
+        windows.add(options["window"])
+        return store(self, pieces, **options)
+
+    monkeypatch.setattr(Replicas, "store", store_and_note)
+    with gs.simulate(3, fs={"chunk_size_bytes": CHUNK}) as cluster:
+        cluster.fs.write_sync("/large", content, via="n1")
+        assert cluster.fs.read_sync("/large", via="n1") == content
+        cluster.faults.kill_sync("n1")
+        assert cluster.fs.read_sync("/large") == content
+    assert windows == {1, write_path.BULK_WINDOW}
