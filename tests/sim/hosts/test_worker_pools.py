@@ -46,6 +46,26 @@ def submit(job):
     pool.submit(job)
 """
 
+STARTED_ONCE = """
+class Pool:
+    def __init__(self):
+        self.jobs = queue.{queue}()
+        self.started = threading.Event()
+
+    def start(self):
+        if not self.started.is_set():
+            self.started.set()
+            threading.Thread(target=work, args=[self.jobs], daemon=True).start()
+
+    def submit(self, job):
+        self.start()
+        self.jobs.put(job)
+        self.last_job = job
+
+pool = Pool()
+submit = {submit}
+"""
+
 VARIABLES = """
 jobs = queue.{queue}()
 workers = []
@@ -107,6 +127,13 @@ def test_each_process_has_its_own_copy_of_a_pool_that_real_threads_use_too(insta
     library.submit(None)
     (worker,) = library.pool.workers
     worker.join()
+
+
+@pytest.mark.parametrize("submit", ["pool.submit", "lambda job: (pool.start(), pool.jobs.put(job))"])
+def test_an_alias_of_a_method_and_a_function_of_the_module_reach_the_same_copy(install, submit):
+    name = install(STARTED_ONCE, submit=submit)
+    assert [hosts_of_jobs(name) for _ in range(2)] == ["aba", "aba"]
+    assert not hasattr(sys.modules[name].pool, "last_job")
 
 
 def test_a_job_for_a_dead_worker_is_refused_with_a_remedy_that_works(install):

@@ -4,9 +4,9 @@ All processes share an installed module. If it keeps a pool of threads in a glob
 to an idle worker of another host, of a crashed process, or of an earlier simulation. In the last two cases, the job
 would never run.
 
-A *pool* is a global object that has a lock or a queue, and a method that creates threads. Each process calls its
-methods on a copy that starts without threads. Workers that a library keeps in another way cannot be separated, so a job
-for a dead one is refused, with the remedy.
+A *pool* is a global object that has a lock or a queue, and a method that creates threads. Each process uses the
+methods and attributes of a copy that starts without threads. Workers that a library keeps in another way cannot be
+separated, so a job for a dead one is refused, with the remedy.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import threading
 import traceback
 import weakref
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple
@@ -29,7 +29,8 @@ from gostore.sim.hosts.process import HostProcess, Replacement
 from gostore.usercode.module_origin import is_library, is_standard_library
 
 _RLOCK: Final = type(threading.RLock())
-_SYNCHRONIZERS: Final = (_thread.LockType, _RLOCK, threading.Condition, queue.Queue, queue.SimpleQueue)
+_QUEUES: Final = (queue.Queue, queue.LifoQueue, queue.PriorityQueue)
+_SYNCHRONIZERS: Final = (_thread.LockType, _RLOCK, threading.Condition, *_QUEUES, queue.SimpleQueue)
 
 _pools: Final[dict[type, list[object]]] = {}
 """The pools that have been found, by their class."""
@@ -57,6 +58,8 @@ def _is_pool(value: object, package: str) -> bool:
     cls = type(value)
     if _package(cls.__module__) != package or not cls.__dictoffset__ or issubclass(cls, type | threading.Thread):
         return False
+    if any(cls is known for known in _pools):  # its methods have been replaced
+        return True
     if not any(map(_creates_threads, _methods(cls).values())):
         return False
     return any(type(part) in _SYNCHRONIZERS for part in vars(value).values())
@@ -74,9 +77,14 @@ def _without_threads(part: Any, copies: dict[int, Any]) -> Any:
         own = kind()
     elif kind is threading.Condition:
         own = kind(_without_threads(part._lock, copies))
+    elif kind is threading.Event:
+        own = kind()
+        own._flag = part.is_set()
     elif kind is threading.Semaphore:
         own = kind(part._value)
-    elif kind is queue.Queue:
+    elif kind is threading.BoundedSemaphore:
+        own = kind(part._initial_value)
+    elif kind in _QUEUES:
         own = kind(part.maxsize)
     elif issubclass(kind, threading.Thread):
         own = None
@@ -93,15 +101,22 @@ class _OwnPools(dict[int, object]):
     """The copies that a process uses, by the id of the shared pool."""
 
 
-def _call_on_copy(method: FunctionType, process: HostProcess, pool: object, /, *args: Any, **options: Any) -> Any:
+def _call_on_copy(method: Callable[..., Any], process: HostProcess, pool: object, /, *args: Any, **options: Any) -> Any:
     if not any(pool is shared for shared in _pools.get(type(pool), ())):
         return NotImplemented
     own = process.part(_OwnPools)
     if id(pool) not in own:
         own[id(pool)] = object.__new__(type(pool))
         copies: dict[int, Any] = {}
-        vars(own[id(pool)]).update({name: _without_threads(part, copies) for name, part in vars(pool).items()})
+        parts = object.__getattribute__(pool, "__dict__")
+        vars(own[id(pool)]).update({name: _without_threads(part, copies) for name, part in parts.items()})
     return method(own[id(pool)], *args, **options)
+
+
+def _read_from_copy(process: HostProcess, pool: object, name: str) -> Any:
+    # A method stays bound to the shared pool, because a module may keep it for all processes.
+    is_method = isinstance(getattr(type(pool), name, None), FunctionType)
+    return NotImplemented if is_method else _call_on_copy(getattr, process, pool, name)
 
 
 def replacements(name: str, library: ModuleType) -> Iterator[Replacement]:
@@ -114,6 +129,9 @@ def replacements(name: str, library: ModuleType) -> Iterator[Replacement]:
             if cls not in _pools:
                 for method_name, method in _methods(cls).items():
                     yield Replacement(cls, method_name, partial(_call_on_copy, method))
+                # A module's functions reach the attributes directly, and so does an alias `submit = pool.submit`.
+                yield Replacement(cls, "__getattribute__", _read_from_copy)
+                yield Replacement(cls, "__setattr__", partial(_call_on_copy, setattr))
             _pools.setdefault(cls, []).append(value)
 
 
