@@ -19,6 +19,7 @@ import json
 import re
 import sys
 import warnings
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from operator import attrgetter
 from types import FrameType, FunctionType
@@ -29,7 +30,7 @@ from gostore.protocol import node_models
 from gostore.protocol.groups import is_from_library
 from gostore.system.package_root import PACKAGE_ROOT
 from gostore.usercode.protocol_code import LIBRARY
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.syntax_trees import parse, preorder, structure_of, unparse
 
 TABLE: Final = PACKAGE_ROOT / "compat" / "later_names.json"
 """For each protocol class of the first release, the "methods" and "attributes" that the second one added."""
@@ -46,6 +47,8 @@ REPLACED_BY_VARIANTS: Final = frozenset(
 """Further members that variants for the second release replace. A class that does not use one itself overrides it."""
 
 _ABSENT: Final = object()
+_INITIALIZERS: Final = ("__init__", "on_start")
+_WRAPPED_METHODS: Final = (functools.partialmethod, functools.singledispatchmethod, type(functools.cache(id)))
 
 _issued: Final[WeakKeyDictionary[type, set[str]]] = WeakKeyDictionary()
 
@@ -66,23 +69,27 @@ class _Uses:
 
     def __init__(self, statements: Iterable[ast.ClassDef], bases: set[str]) -> None:
         self.read: set[str] = set()
-        self.assigned: set[str] = set()
+        self.assigned: Counter[str] = Counter()
+        self.read_first: set[str] = set()
         self.changed: set[str] = set()
         self.initialized: set[str] = set()
         self.inherited: set[str] = set()
         self._bases = bases
         for method in (part for statement in statements for part in statement.body):
-            if isinstance(method, ast.FunctionDef | ast.AsyncFunctionDef) and method.args.args:
-                self._add(method, method.args.args[0].arg)
+            if isinstance(method, ast.FunctionDef | ast.AsyncFunctionDef):
+                for instance in [*method.args.posonlyargs, *method.args.args][:1]:
+                    self._add(method, instance.arg)
 
     def _add(self, method: ast.FunctionDef | ast.AsyncFunctionDef, instance: str) -> None:
         augmented = {node.target for node in ast.walk(method) if isinstance(node, ast.AugAssign)}
         for node in ast.walk(method):
             match node:
                 case ast.Attribute(ast.Name(owner), name, ast.Store()) if owner == instance and node not in augmented:
-                    self.assigned.add(name)
-                    if method.name in ("__init__", "on_start"):
+                    self.assigned[name] += 1
+                    if method.name in _INITIALIZERS:
                         self.initialized.add(name)
+                        if _is_read_before(node, method.body):
+                            self.read_first.add(name)
                 case ast.Attribute(ast.Name(owner), name) if owner == instance:
                     self.read.add(name)
                     if node in augmented:
@@ -91,6 +98,17 @@ class _Uses:
                     self.inherited.add(name)
                 case ast.Attribute(ast.Name(id=owner) | ast.Attribute(attr=owner), name) if owner in self._bases:
                     self.inherited.add(name)
+
+
+def _is_read_before(target: ast.Attribute, body: list[ast.stmt]) -> bool:
+    """Return whether an assignment in ``body`` reads an attribute before it is set: ``self.x = 2 * self.x``."""
+    values = [part.value for part in body if isinstance(part, ast.Assign) and part.lineno <= target.lineno]
+    nodes = [node for value in values for node in preorder(value, _evaluated_parts)]
+    return any(isinstance(node, ast.Attribute) and unparse(node) == unparse(target) for node in nodes)
+
+
+def _evaluated_parts(node: ast.AST) -> Iterable[ast.AST]:
+    return () if isinstance(node, ast.Lambda) else ast.iter_child_nodes(node)
 
 
 class _Subclass:
@@ -105,9 +123,14 @@ class _Subclass:
         self._methods = set(row.get("methods", ()))
         later = self._methods | set(row.get("attributes", ()))
         names = {base.__name__ for base in self._own}
-        statements = [statement for text in texts for statement in _class_statements(text) if statement.name in names]
+        found = [statement for text in texts for statement in _class_statements(text) if statement.name in names]
+        # A captured class appears again in its module, if the source imports that.
+        statements = list({structure_of(statement): statement for statement in found}.values())
         self._uses = uses = _Uses(statements, {base.__name__ for base in self._library})
-        self._defined = uses.assigned.union(*map(vars, self._own))
+        members = {name for base in self._own for name in vars(base)}
+        self._defined = members.union(uses.assigned)
+        # A value that is read before its only assignment can only be the entry's.
+        uses.inherited |= {name for name in uses.read_first - members if uses.assigned[name] == 1}
         # Between two classes of the user, super() may reach the user's own member.
         uses.inherited -= {name for name in later if self._is_handed_down(name, statements)}
         relied_on = later & (uses.inherited | (uses.read - self._defined))
@@ -279,14 +302,14 @@ def _member(classes: Iterable[type], name: str) -> Any:
 
 
 def _is_method(member: object) -> bool:
-    return isinstance(member, FunctionType | staticmethod | classmethod)
+    return isinstance(member, (FunctionType, staticmethod, classmethod, *_WRAPPED_METHODS))
 
 
 @functools.cache
 def _assigned_in(module: str, name: str) -> set[str]:
     """Return the attributes that a class of the library assigns to its instances."""
     statements = _class_statements(inspect.getsource(sys.modules[module]))
-    return _Uses([statement for statement in statements if statement.name == name], set()).assigned
+    return set(_Uses([statement for statement in statements if statement.name == name], set()).assigned)
 
 
 @functools.lru_cache(maxsize=32)

@@ -1,5 +1,6 @@
 """A subclass's member with a name that its entry has gained since the first release."""
 
+import functools
 import json
 import warnings
 from types import SimpleNamespace
@@ -55,6 +56,29 @@ class CallsIt(Unsettled):
         self.release(1, 2)
 
 
+class WrapsIt(Counting):
+    def on_start(self, /):
+        self.release = functools.partial(self.counted, self.release)
+
+    def counted(self, release, *args):
+        self.calls += 1
+        release(*args)
+
+
+class ReadsItLater(Counting):
+    def on_start(self):
+        self.version = lambda: self.release
+        self.release = 3
+        self.calls = self.release + self.version()
+
+
+class Partial(Counting):
+    def add(self, amount, origin, source):
+        self.calls += amount
+
+    release = functools.partialmethod(add, 2)
+
+
 def override(method):
     method.__override__ = True
     return method
@@ -70,6 +94,9 @@ class Marked(Counting):
     ("protocol", "result", "warning"),
     [
         (Extends, (True, 1), ""),
+        (WrapsIt, (True, 1), ""),
+        (ReadsItLater, (True, 6), ""),
+        (Partial, (False, 2), "Partial.release replaces"),
         (Marked, (False, 1), ""),
         (OtherParameters, (True, 0), ""),
         (InheritsOwn, (True, 2), ""),
