@@ -100,7 +100,10 @@ def is_same_program(recorded: str, present: str) -> bool:
     for released in (_first_text(*marked.library_class), _second_text(*marked.library_class)):
         if released is not None and text.definitions.startswith(released.definitions):
             text = text._replace(first_line=marked.first_line)
-    return identity_of(str(text)) == identity_of(present)
+    try:
+        return identity_of(str(text)) == identity_of(present)
+    except SyntaxError:  # The recorded class needs a later version of Python, so it is not the present one.
+        return False
 
 
 def without_group(source: PolicySource) -> PolicySource:

@@ -1,4 +1,4 @@
-"""Tokens, recordings and saved state of the library's entries, as the first two releases with a library wrote them."""
+"""Tokens, recordings and saved state of the library's entries, as each release with a library wrote them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 import pytest
 
 import gostore as gs
-from gostore.compat.entry_corrections import CORRECTIONS, FIRST_LIBRARY_RELEASE, Correction
+from gostore.compat.entry_corrections import CORRECTIONS, FIRST_LIBRARY_RELEASE, SECOND_LIBRARY_RELEASE, Correction
 from gostore.core.errors import BadRequest
 from gostore.core.policy_slots import PolicySource
 from gostore.explore import library_releases
@@ -23,6 +23,7 @@ from gostore.recordings.recording import Recording
 from gostore.replay.divergence import has_run
 from gostore.usercode.module_bundle import BundledModule, append_bundle
 from tests.formats import write_library_v2 as second
+from tests.formats import write_library_v3 as third
 from tests.formats.write_library_v1 import (
     FOLDER,
     INSTALLATION,
@@ -37,6 +38,7 @@ from tests.formats.write_library_v1 import (
 
 STORED = json.loads((FOLDER / "samples.json").read_text(encoding="utf-8"))
 SECOND = json.loads((second.FOLDER / "samples.json").read_text(encoding="utf-8"))
+THIRD = json.loads(third.FILE.read_text(encoding="utf-8"))
 
 CORRECTED_TOKENS: dict[str, str] = {"Chord": "chord"}
 """The samples whose token no longer applies, each with the module whose correction is the reason."""
@@ -147,6 +149,25 @@ def test_a_reworded_docstring_keeps_tokens_and_recordings(name):
     assert hash_of(reworded) == hash_of(program)
     assert has_hash(reworded, token.classes[node])
     assert has_run(Recording.load(second.FOLDER / f"{name}.gsrec"), node, reworded)
+
+
+def test_a_recorded_tampering_node_of_the_second_release_alters_no_calls():
+    assert gs.replay(second.FOLDER / "tampering.gsrec", gs.algorithms.ABD, byzantine={"n3": "tampering"}).reproduced
+
+
+@pytest.mark.parametrize("name", THIRD)
+def test_a_token_that_identifies_its_class_by_name_replays(name):
+    assert gs.replay(THIRD[name], third.samples()[name].protocol).reproduced
+
+
+def test_a_stored_revision_still_counts_the_same_corrections():
+    last = CORRECTIONS[Token.parse(THIRD["Raft"]).revision - 1]
+    assert (last.module, last.release) == ("raft", SECOND_LIBRARY_RELEASE)
+
+
+def test_a_recorded_class_that_this_python_cannot_parse_is_another_program():
+    present = Program.of(user.Tree).source.source
+    assert not library_releases.is_same_program(present.replace("class Tree(", "class Tree[T]("), present)
 
 
 @pytest.mark.parametrize("constant", ["swim.UPDATES_MAX", "swim.SWIM.extra"])

@@ -94,9 +94,18 @@ def shared_imports(captured):
     return [f"from {cls.__module__} import {cls.__name__} as {cls.__name__}\n" for cls in classes]
 
 
+def write_tampering():
+    with gs.simulate(library.ABD, 3, seed=1, byzantine={"n3": "tampering"}) as cluster:
+        for value in range(3):
+            cluster.ask_sync("n1", "write", value)
+            cluster.ask_sync("n2", "read")
+        cluster.recording_sync().save(FOLDER / "tampering.gsrec")
+
+
 def main(first_python):
     write_archive(first_python)
     FOLDER.mkdir(exist_ok=True)
+    write_tampering()
     first.FOLDER = FOLDER
     runs = {
         name: {"token": first.token_of(sample), "recorded": first.write_recording(name, sample)}

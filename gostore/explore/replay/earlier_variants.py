@@ -1,7 +1,7 @@
-"""Replays a variant without the parameters of the role that it replaces, if the original run did not give it these.
+"""Replays a variant as an earlier release prepared it, if the original run had it that way.
 
 A class in ``others`` or ``byzantine`` inherits the parameters of a single role, as in ``gs.role(Raft, timeout_s=2)``.
-Earlier releases left it with its defaults, and their tokens and recordings need it that way.
+Earlier releases left it with its defaults. Their tampering nodes also altered no calls.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 from gostore.check.specification import Specification
 from gostore.protocol import prepare, prepare_nodes
-from gostore.protocol.byzantine import with_byzantine
-from gostore.protocol.class_loading import Runnable
+from gostore.protocol.byzantine import with_byzantine, without_altered_calls
+from gostore.protocol.class_loading import Program, Runnable
 from gostore.protocol.roles import Role
 
 
@@ -22,8 +22,14 @@ def as_in_earlier_run(
     overrides: Mapping[str, Runnable],
     has_run: Callable[[str, Runnable], bool],
 ) -> dict[str, Runnable]:
-    """Return ``overrides``, but without inherited parameters for each node that ``has_run`` its class like that."""
+    """Return ``overrides``, but with the earlier form of its class for each node that ``has_run`` that form."""
     differing = [name for name, program in overrides.items() if not has_run(name, program)]
+    for name in differing:
+        present = overrides[name]
+        if isinstance(present, Program) and (source := without_altered_calls(present.source)) != present.source:
+            released = present.with_source(source)
+            if has_run(name, released):
+                overrides = {**overrides, name: released}
     if not differing or not isinstance(spec.protocol, Role):
         return dict(overrides)
     program = prepare(spec.protocol)  # A prepared class hands nothing down.
