@@ -81,7 +81,12 @@ class CapturedText(NamedTuple):
     @property
     def users_imports(self) -> set[str]:
         """The import statements whose names :attr:`users_part` uses."""
-        names = {node.id for node in ast.walk(parse(self.users_part)) if isinstance(node, ast.Name)}
+        # A source may be a whole file, in which a docstring or an import continues on further lines.
+        code = "".join([self.first_line, *self.imports, self.users_part])
+        try:
+            names = {node.id for node in ast.walk(parse(code)) if isinstance(node, ast.Name)}
+        except SyntaxError:  # An external program's source need not be Python.
+            return set(self.imports)
         return {line for line in self.imports if name_bound_by(line) in names}
 
 

@@ -194,6 +194,18 @@ def test_a_source_with_a_module_of_the_user_keeps_its_text():
     assert identity_of(source.source) == source.source
 
 
+@pytest.mark.parametrize(
+    "head",
+    [
+        '"""A variant.\n\nOf Raft.\n"""\nfrom gostore.algorithms import Raft',
+        "import math\nfrom gostore.algorithms import (\n    Raft,\n)",
+    ],
+)
+def test_a_whole_file_has_a_hash(head):
+    one, other = (Program(PolicySource("Own", f"{head}\nclass Own(Raft):\n    size = {size}\n")) for size in (1, 2))
+    assert not has_hash(one, hash_of(other))
+
+
 def test_a_new_token_of_ghs_does_not_depend_on_the_installation():
     assert "ghs.py" not in identity_of(Program.of(gs.algorithms.GHS).source.source)
 
