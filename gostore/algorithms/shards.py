@@ -102,7 +102,7 @@ class Shards:
         self.logs: dict[int, Any] = {}
         for shard, group in enumerate(self.groups):
             if me.name in group:
-                own = parameters | ({"leader": placed[shard]} if shard in placed else {})
+                own: dict[str, Any] = parameters | ({"leader": placed[shard]} if shard in placed else {})
                 self.logs[shard] = me.use(log, name=f"shard{shard}", nodes=group, state_machine=state_machine, **own)
 
     def _place_leaders(self, log: Any, leaders: Leaders | None) -> dict[int, str | None]:
