@@ -48,7 +48,8 @@ class ReconfigurableRaft(ConfiguredRaft):
 
     Guarantee: That of Raft, with a majority of the members in place of a majority of all nodes.
 
-    Cost: One entry per change, and a no-op at the start of each term.
+    Cost: One entry per change, and a no-op at the start of each term. A removal from an odd number of members first
+    takes a round of heartbeats.
 
     Left out: Joint consensus, which changes several members at once, and leadership transfer.
 
