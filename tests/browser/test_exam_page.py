@@ -50,7 +50,8 @@ def test_a_page_is_answered_saved_and_marked(tools, chromium, tmp_path):
             chromium.find_element("name", label).send_keys("" if label == "1a" else part.key)
         else:
             first, *rest = part.key.replace("impossible", "This is impossible").split("; ")
-            for text in (first, "Undo the last step", first, *rest):
+            slip = ("This is impossible", "Undo the last step") if rest else ()
+            for text in (first, "Undo the last step", first, *slip, *rest):
                 click(chromium, game_button(chromium, label, text))
     chromium.refresh()  # The answers survive a reload.
     assert chromium.find_element("id", "status").text == f"{len(parts) - 1} of {len(parts)} parts are answered."

@@ -53,7 +53,8 @@ function isEnabled(table, world, step) {
   return table.isFifo ? onChannel[0] === step : onChannel.includes(step);
 }
 
-function drawGame(element) {
+// `previous` has the steps before the latest click, so that a click on "This is impossible" can be undone.
+function drawGame(element, previous = []) {
   const label = element.dataset.label;
   const table = dataOf(`table-${label}`);
   const input = inputs.find((one) => one.name === label);
@@ -62,7 +63,7 @@ function drawGame(element) {
   const world = run(table, [...table.prefix, ...own]);
   const change = (steps) => {
     input.value = steps.join(SEPARATOR);
-    drawGame(element);
+    drawGame(element, own);
     element.focus({ preventScroll: true }); // The clicked button is gone, and the keyboard should stay here.
     noteChange();
   };
@@ -74,7 +75,7 @@ function drawGame(element) {
     const buttons = enabled.map((step) => button(step, () => change([...own, step])));
     nodes.append(make("div", make("b", node), make("p", text), ...buttons));
   }
-  const undo = button("Undo the last step", () => change(own.slice(0, -1)));
+  const undo = button("Undo the last step", () => change(isImpossible ? previous : own.slice(0, -1)));
   undo.disabled = own.length === 0 && !isImpossible;
   const impossible = button("This is impossible", () => change([IMPOSSIBLE]));
   impossible.disabled = isImpossible;
@@ -134,7 +135,7 @@ for (const input of inputs) {
   else input.value = draft[input.name] ?? "";
   input.addEventListener("input", noteChange);
 }
-document.querySelectorAll(".game").forEach(drawGame);
+document.querySelectorAll(".game").forEach((element) => drawGame(element));
 statusLine.textContent = progress();
 document.getElementById("save").addEventListener("click", save);
 window.addEventListener("beforeunload", (event) => isSaved || event.preventDefault());
