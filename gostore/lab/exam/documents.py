@@ -24,6 +24,11 @@ from gostore.lab.exam.step_tables import step_table
 STEP_LINES: Final = 12
 """The number of lines for an execution on paper."""
 
+_MARKING: Final = (
+    "A part about several cases earns its points only if all are right. An execution that gets at least halfway earns "
+    "a share of its points. A wrong answer costs no points."
+)
+
 _PATTERNS: Final = {AnswerType.NUMBERS: r"[\d\s,;\[\]\(\)]*", AnswerType.LETTERS: r"[A-Za-z\s,;]*"}
 """A page marks an answer that does not match, so that a slip of the finger is noticed."""
 
@@ -53,12 +58,8 @@ def _static(name: str) -> str:
 def sheets_html(title: str, sheets: Iterable[Sheet]) -> Iterator[str]:
     """Yield the document with all sheets to print. Each begins on a new page."""
     yield _head(title)
-    note = (
-        "A part about several cases earns its points only if all are right. An execution that gets at least halfway "
-        "earns a share of its points. A wrong answer costs no points."
-    )
     for sheet in sheets:
-        yield _sheet(title, sheet, note, _paper_part)
+        yield _sheet(title, sheet, _MARKING, _paper_part)
     yield _FOOT
 
 
@@ -77,7 +78,7 @@ def page_html(title: str, sheet: Sheet) -> str:
     script = _static("page.js")
     digest = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
     identity = {"format": FORMAT, "version": VERSION, "exam": title, "student": sheet.student.id, "sheet": sheet.code}
-    note = "When you have finished, press Save answers, and hand in that file. A wrong answer costs no points."
+    note = f"When you have finished, press Save answers, and hand in that file. {_MARKING}"
     return "".join(
         [
             _head(f"{title}: {sheet.student.name or sheet.student.id}", f"; script-src 'sha256-{digest}'"),
