@@ -46,14 +46,14 @@ CHANGES_CHARACTERS_MAX: Final = 70
 _SELECTING: Final = frozenset({"since_s", "until_s", "nodes", "categories", "events_max"})
 
 
-def draw_failure(cluster: Any, wrong: Wrong, rows_max: int = WHOLE_ROWS_MAX, **options: Any) -> SpaceTime:
+def draw_failure(cluster: Any, wrong: Wrong, *, is_excerpt: bool = False, **options: Any) -> SpaceTime:
     """Return the diagram of a failure. ``options`` are those of ``space_time``, and may select a part of the run.
 
-    A long run is reduced to about ``rows_max`` events.
+    A long run is reduced to its most telling events, and to fewer still if the diagram ``is_excerpt``.
     """
     diagram = None
     if isinstance(cluster, UserCodeCluster) and _SELECTING.isdisjoint(options):
-        diagram = _draw_run(cluster, wrong, rows_max, options)
+        diagram = _draw_run(cluster, wrong, EXCERPT_ROWS_MAX if is_excerpt else WHOLE_ROWS_MAX, options)
     diagram = _with_states(cluster, diagram or cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options))
     diagram = replace(diagram, panels=_panels(cluster, diagram))
     if "width_px" in options:
@@ -66,7 +66,7 @@ def failure_html(cluster: Any, wrong: Wrong) -> str:
     diagram = draw_failure(cluster, wrong, too_late=wrong.too_late)
     if len(diagram.rows) <= 1.5 * EXCERPT_ROWS_MAX:
         return wrong.steps_table + diagram.svg()
-    excerpt = draw_failure(cluster, wrong, EXCERPT_ROWS_MAX, too_late=wrong.too_late)
+    excerpt = draw_failure(cluster, wrong, is_excerpt=True, too_late=wrong.too_late)
     longer = f"<details><summary>The same run with {len(diagram.rows):,} events</summary>{diagram.svg()}</details>"
     return wrong.steps_table + excerpt.svg() + longer
 
