@@ -127,7 +127,12 @@ def weighted(cls: type, weights: list[float], *, is_within_model: bool) -> Outco
 
 
 def few_nodes(cls: type, size: int) -> Outcome:
-    return solve(cls, size, is_within_model=size >= (assumptions_of(cls).nodes_min or 1))
+    outcome = solve(cls, size, is_within_model=size >= (assumptions_of(cls).nodes_min or 1))
+    if size == 1 and isinstance(declared_problem(cls), gs.problems.PerfectLinks):
+        # A single node has no link, so nothing is sent, and the verdict must not be "holds".
+        says_so = outcome.detail.startswith("Inconclusive: no property had a request or a delivery to judge")
+        return outcome._replace(kind="right" if says_so else "wrong")
+    return outcome
 
 
 def disconnected(cls: type) -> Outcome:
