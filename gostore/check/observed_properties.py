@@ -29,7 +29,7 @@ class _Evaluator:
 
     def evaluate(self, function: Callable[..., object], nodes: RecordedNodes, in_flight: tuple[Any, ...]) -> object:
         version = None if in_flight else nodes.source.version()
-        key = version and (version, len(nodes), id(nodes.topology))
+        key = version and (version, nodes.source.memory_version, len(nodes), id(nodes.topology))
         if key is not None and key == self._key:
             return self._result
         if nodes.view is None or nodes.view.scenario is not self.scenario:

@@ -6,7 +6,7 @@ because the model checker merges the executions that differ only in that.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple
 
@@ -60,13 +60,17 @@ class RecordSource:
 
     cluster: Any = None
     """The cluster whose records these are, if the engine has one."""
-    on_memory: Callable[[str], None] | None = None
-    """Receives the name of a problem that keeps state, if this source lasts for one global state, and not for a run."""
+    memory_version = 0
+    """The number of changes of :attr:`memory`. Each may change the result of a property."""
 
     @cached_property
     def memory(self) -> dict[Hashable, Any]:
         """What the properties keep for as long as this source lasts."""
         return {}
+
+    def note_memory(self, problem: str) -> None:
+        """Note that a property of the ``problem`` with this name has changed :attr:`memory`."""
+        self.memory_version += 1
 
     def whole(self) -> Records:
         """Return the record of each node."""

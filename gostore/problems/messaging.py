@@ -210,8 +210,16 @@ class Broadcast(Service):
         super().__init__(**parameters)
         if self.gapless and self.order != "total":
             raise ConfigError('gs.solves: gapless=True needs one order of all deliveries; pass order="total" too')
+        if self.repeats_values and self._needs_distinct_values():
+            raise ConfigError(
+                "gs.solves: repeats_values=True cannot be tested with FIFO order, causal order or check=, which "
+                "identify a broadcast by its origin and its value; leave repeats_values out"
+            )
         if not self.gapless:  # the verdict must not list a property that checks nothing
             vars(self)["deliveries_have_no_gaps"] = None
+
+    def _needs_distinct_values(self) -> bool:
+        return self.check is not None or self.order in ("fifo", "causal")
 
     def check_for(self, view: RunView) -> Any:
         return super().check_for(view) or ("total-order" if self.order == "total" else self.order)
@@ -306,11 +314,12 @@ class Broadcast(Service):
         if rng.random() < SHORT_WORKLOAD_SHARE:
             spec = self._with_short_workload(rng, spec)
         if self.check is None and rng.random() < EQUAL_VALUES_SHARE:
-            # The checks of FIFO and causal order identify a broadcast by its origin and its value.
-            return _with_equal_values(spec, repeats=self.repeats_values and self.order in (None, "total"))
+            return _with_equal_values(spec, repeats=self.repeats_values)
         return spec
 
     def _untried_requests(self, kinds: Collection[str]) -> list[str]:
+        if self._needs_distinct_values():
+            return ["equal values from one node"]
         return [] if self.repeats_values else [_REPEATED_VALUES]
 
     def _with_short_workload(self, rng: Random, spec: Specification) -> Specification:

@@ -40,12 +40,10 @@ def _evaluate(method: Any, view: RunView, *in_flight: object) -> object:
     if id(problem) not in source.memory:
         source.memory[id(problem)] = problem, _copy_of(problem)  # The original must outlive its ID.
     _, own = source.memory[id(problem)]
-    if source.on_memory is None:
-        return function(own, view, *in_flight)
     before = _state_of(own)
     result = function(own, view, *in_flight)
     if _state_of(own) != before:
-        source.on_memory(problem.name)
+        source.note_memory(problem.name)
     return result
 
 

@@ -31,5 +31,6 @@ def with_default_inputs(data: dict[str, Any], me: Me) -> dict[str, Any]:
     else:
         return data
     completed = _WithDefaults(data)
-    completed.defaults = {name: core.parameters.get(name, value) for name, value in defaults.items()}
+    given = {name: core.parameters[name] for name in defaults if core.parameters.get(name) is not None}
+    completed.defaults = defaults | given
     return completed

@@ -129,7 +129,9 @@ class StateRecords(RecordSource):
     def __init__(self, monitor: RecordMonitor, packed: Sequence[PackedRecord]) -> None:
         self._monitor = monitor
         self._packed = packed
-        self.on_memory = monitor.note_memory
+
+    def note_memory(self, problem: str) -> None:
+        self._monitor.note_memory(problem)
 
     def whole(self) -> Records:
         return self._with_detail(Detail.WHOLE)

@@ -158,6 +158,34 @@ def test_a_property_remembers_its_own_run_and_no_other():
     assert "remembers earlier states" in gs.explore(gs.problems.specify(KeepsTheLatest, 2)).reason
 
 
+class PassesThrough(gs.Problem):
+    was_between = False
+
+    @gs.safety
+    def watch(self, view):
+        self.was_between |= any(0 < count < 3 for count in view.attribute("count").values())
+
+    @gs.goal
+    def has_passed(self, view):
+        return self.was_between
+
+
+@gs.solves(PassesThrough)
+class CountsInSteps(Counts):
+    pass
+
+
+def test_a_goal_sees_what_a_safety_property_has_remembered():
+    assert not find(CountsInSteps, 5, nodes=2).violation
+    assert gs.explore(gs.problems.specify(CountsInSteps, 2)).outcome == "inconclusive"
+
+
+@pytest.mark.parametrize("order", ["fifo", "causal"])
+def test_repeated_values_are_refused_if_no_workload_can_have_them(order):
+    with pytest.raises(gs.GoStoreError, match="leave repeats_values out"):
+        gs.problems.Broadcast(order=order, repeats_values=True)
+
+
 class ReplaysItsLog:
     position = 0
 
@@ -223,6 +251,16 @@ def test_every_engine_gives_a_node_its_proposal():
     assert gs.run(FirstDecides, 3).result == "n1"
     assert gs.explore(gs.problems.specify(FirstDecides, 2))
     assert not find(FirstDecides, 5).violation
+
+
+class TakesAProposal(FirstDecides):
+    def __init__(self, me, proposal):
+        self.me = me
+
+
+@pytest.mark.parametrize(("proposal", "decision"), [(None, "n1"), (0, 0)])
+def test_a_parameter_replaces_the_default_proposal_unless_it_is_none(proposal, decision):
+    assert gs.run(TakesAProposal, 2, proposal=proposal).result == decision
 
 
 def test_a_run_says_that_a_timer_could_still_undo_its_result():
