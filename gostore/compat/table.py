@@ -69,7 +69,7 @@ MOVED_MODULES: Final[dict[str, str]] = {
     "gostore.client.writes": "gostore.client.transfer.upload",
     "gostore.cluster.anchored": "gostore.cluster.classroom_placement",
     "gostore.cluster.members": "gostore.cluster.member_state",
-    "gostore.cluster_arguments": "gostore.testbed.cluster_arguments",
+    "gostore.cluster_arguments": "gostore.protocol.cluster_arguments",
     "gostore.comm.answers": "gostore.comm.rpc_server",
     "gostore.comm.counts": "gostore.comm.counters",
     "gostore.comm.decoder": "gostore.comm.stream_framing",

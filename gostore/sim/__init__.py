@@ -211,9 +211,9 @@ def simulate(
     from gostore.config import refuse_misspelled
     from gostore.core.call_site import user_stacklevel
     from gostore.core.default_seed import choose_seed
+    from gostore.protocol.cluster_arguments import cluster_arguments
     from gostore.protocol.parameter_clashes import check_arguments_against
     from gostore.sim.base import SimOptions
-    from gostore.testbed.cluster_arguments import cluster_arguments
 
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
     # Searches and sweeps pass a seed of their own, which is certainly not meant for the class.

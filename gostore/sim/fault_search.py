@@ -45,6 +45,7 @@ from gostore.faults.generators import KINDS, LASTING_S, NETWORK, FaultKinds, kin
 from gostore.faults.nemesis import CRASH_STOP, Step
 from gostore.faults.scripted_scenario import PlannedStep, Schedule, read_schedule
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of
+from gostore.protocol.cluster_arguments import cluster_arguments
 from gostore.protocol.graph_conversion import keyed_by_name
 from gostore.protocol.notices import CAVEATS, collecting_caveats
 from gostore.sim import simulate
@@ -56,7 +57,6 @@ from gostore.sim.host_program import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.watched_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
-from gostore.testbed.cluster_arguments import cluster_arguments
 
 if TYPE_CHECKING:
     from gostore.protocol import NodesArgument
