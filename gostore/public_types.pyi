@@ -136,7 +136,7 @@ class MessageDiagramOptions(TypedDict, total=False):
     fields: Fields
     idle: bool
     title: str
-    width_px_max: int
+    width_px_max: int | None
 
 class ViewOptions(TypedDict, total=False):
     """The arguments of `cluster.view` that choose what is drawn."""

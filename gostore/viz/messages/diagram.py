@@ -77,9 +77,9 @@ class DrawnMessage(NamedTuple):
 class MessageDiagram:
     """The message diagram of a run. A notebook displays it; ``cluster.message_diagram()`` returns one."""
 
-    def __init__(self, drawing: Drawing, width_px_max: int = WIDTH_PX_MAX) -> None:
+    def __init__(self, drawing: Drawing, row_px: float = math.inf) -> None:
         self._drawing = drawing
-        self._rows = rows_of(drawing, width_px_max)
+        self._row_px = row_px
 
     @property
     def phases(self) -> list[str]:
@@ -109,7 +109,7 @@ class MessageDiagram:
 
     def svg(self) -> str:
         """Return the diagram as a self-contained SVG document that follows the reader's light or dark theme."""
-        return svg_of(self._drawing, self._rows)
+        return svg_of(self._drawing, self._row_px)
 
     def save(self, path: str | Path) -> Path:
         """Write the diagram to a file, and return the path.
@@ -121,7 +121,7 @@ class MessageDiagram:
             ValueError: The file has another type.
             OSError: The file cannot be written.
         """
-        return save(svg_of(self._drawing, self._rows, follows_reader=False), path)
+        return save(svg_of(self._drawing, self._row_px, follows_reader=False), path)
 
     @html_output
     def _repr_html_(self) -> str:
@@ -149,7 +149,7 @@ def message_diagram(
     fields: Fields = None,
     idle: bool = False,
     title: str = "",
-    width_px_max: int = WIDTH_PX_MAX,
+    width_px_max: int | None = None,
 ) -> MessageDiagram:
     """Draw a protocol's run as textbooks do: a line for each node and client, and a column for each phase.
 
@@ -165,7 +165,8 @@ def message_diagram(
             or to a function. The default is what the class declares, or else the fields that vary.
         idle: Whether to draw the messages of timers that only repeat earlier ones, such as heartbeats.
         title: The title.
-        width_px_max: The width at which the diagram wraps into another row. A row has at least 420 pixels.
+        width_px_max: Keeps the diagram in one row, which counts as unreadable beyond this width. By default, the
+            diagram wraps into rows of 860 pixels.
 
     Returns:
         The diagram, which a notebook displays. Its ``save`` method writes a PDF, SVG or PNG file.
@@ -209,8 +210,11 @@ def message_diagram(
         title, lanes, frozenset(lanes.keys() - names.keys()), selection, columns, wording, geometry, tones,
         run.facts if run.is_violation else (), _notes(run, selection), run.origin_s,
     )  # fmt: skip
-    _refuse_above(len(rows_of(drawing, width_px_max)), ROWS_MAX, "rows", everything)
-    return MessageDiagram(drawing, width_px_max)
+    if width_px_max is not None:
+        _refuse_above(math.ceil(geometry.edges[-1]), width_px_max, "pixels of width (width_px_max)", everything)
+        return MessageDiagram(drawing)
+    _refuse_above(len(rows_of(drawing, WIDTH_PX_MAX)), ROWS_MAX, "rows", everything)
+    return MessageDiagram(drawing, WIDTH_PX_MAX)
 
 
 def diagram_of_beginning(cluster: Any) -> MessageDiagram:
@@ -240,7 +244,7 @@ def _check_arguments(since_s: object, until_s: object, idle: object, title: obje
         raise BadRequest(f"idle must be True or False, got {idle!r:.40}")
     if not isinstance(title, str):
         raise BadRequest(f"title must be a string, got {title!r:.40}")
-    if not is_exact_int(width_px_max, at_least=1):
+    if width_px_max is not None and not is_exact_int(width_px_max, at_least=1):
         raise BadRequest(f"width_px_max must be a positive integer, got {width_px_max!r:.40}")
 
 

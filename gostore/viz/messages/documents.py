@@ -23,7 +23,7 @@ PLAYER_WIDTH_PX: Final = 456
 """The room beside the nodes of a film, in a notebook on a screen of 1366 x 768 pixels."""
 
 
-def rows_of(drawing: Drawing, width_px: int, *, fills_last: bool = False) -> list[DiagramRow]:
+def rows_of(drawing: Drawing, width_px: float, *, fills_last: bool = False) -> list[DiagramRow]:
     """Return the rows of a diagram that is at most ``width_px`` wide, with the names of its lanes."""
     return cut_rows(drawing.geometry.edges, max(width_px, WIDTH_PX_MIN) - _frame_px(drawing), fills_last=fills_last)
 
@@ -32,8 +32,9 @@ def _frame_px(drawing: Drawing) -> float:
     return drawing.names_px + INDENT_PX + MARGIN_PX
 
 
-def svg_of(drawing: Drawing, rows: Sequence[DiagramRow], *, follows_reader: bool = True) -> str:
+def svg_of(drawing: Drawing, row_px: float = math.inf, *, follows_reader: bool = True) -> str:
     """Return the whole diagram. With ``follows_reader``, a browser in dark mode shows it in dark colours."""
+    rows = rows_of(drawing, row_px)
     width = max(round(_frame_px(drawing) + max(row.offset(row.end) for row in rows)), WIDTH_PX_MIN)
     title = wrap(drawing.title, width - 2 * MARGIN_PX, 15 * 1.12)
     parts = [text_element(MARGIN_PX, 20 + 20 * index, line, ink("title")) for index, line in enumerate(title)]

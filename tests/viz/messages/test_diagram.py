@@ -20,7 +20,7 @@ from gostore.protocol.layer_messages import payload_of
 from gostore.protocol.values import unpack_foreign
 from gostore.trace import Journal
 from gostore.viz import message_diagram
-from gostore.viz.messages.diagram import UnreadableDiagram
+from gostore.viz.messages.diagram import MessageDiagram, UnreadableDiagram
 
 SVG = "{http://www.w3.org/2000/svg}"
 WIDE = 1_000_000
@@ -163,7 +163,7 @@ def test_arrows_are_true_and_every_message_is_drawn_or_counted(seed):
     between_nodes = Counter(arrow[:2] for arrow in in_picture if "client" not in arrow[0] + arrow[1])
     assert between_nodes == Counter(message[1:3] for message in drawn if message.arrives_px is not None)
 
-    wrapped = message_diagram(drawn_from, width_px_max=500, **options).svg()
+    wrapped = MessageDiagram(diagram._drawing, row_px=500).svg()
     assert int(ElementTree.fromstring(wrapped).get("width")) <= 500
     assert Counter(arrow[1] for arrow in arrows_in(wrapped)) == Counter(arrow[1] for arrow in in_picture)
     assert all(0 < leaves_px <= arrives_px < 500 for *_, leaves_px, arrives_px in arrows_in(wrapped))
@@ -237,6 +237,7 @@ def test_a_request_that_waits_for_an_election_includes_it():
         ({"fields": 3}, "fields must be names"),
         ({"idle": "yes"}, "True or False"),
         ({"width_px_max": 0}, "positive"),
+        ({"width_px_max": 100}, "pixels of width .* where 100 fit"),
     ],
 )
 def test_a_wrong_option_is_refused_with_a_remedy(raft, options, words):
@@ -388,7 +389,7 @@ def test_a_node_is_dotted_from_its_crash_to_its_restart_and_then_runs_again(widt
                 cluster.wait_settled_sync()
 
     def dotted_parts(**options):
-        root = ElementTree.fromstring(cluster.message_diagram(width_px_max=width_px, **options).svg())
+        root = ElementTree.fromstring(MessageDiagram(cluster.message_diagram(**options)._drawing, width_px).svg())
         lines = [line for line in root.findall(f"{SVG}line") if lanes_in(root)[float(line.get("y1"))] == "n2"]
         return [is_dotted for is_dotted, _ in groupby("stroke-dasharray" in line.attrib for line in lines)]
 
