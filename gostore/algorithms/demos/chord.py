@@ -75,6 +75,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("n1 checks that the owner answers.", figure="Identifiers")
     view.step(0.2)
     assert cluster.history.operations[0].result == "n2"
+    view.caption("The lookup has found the owner, n2. Next, a node joins the ring.")
     cluster.add_node_sync("n17")
     view.step(0.05)
     successor = cluster.instances()["n17"].successors[0]

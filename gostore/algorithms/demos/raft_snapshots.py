@@ -41,7 +41,9 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     assert len(cluster.instances()["n1"].log.entries) < 5
     cluster.faults.restart_sync("n3")
     view.caption("n3 returns, and lacks entries that the leader has discarded.", figure="Snapshots")
-    view.caption("So the leader sends its snapshot, which replaces the state and the log of n3.", figure="Snapshots")
+    view.caption("Once the leader notices that, it sends its snapshot instead.", figure="Snapshots")
+    cluster.eventually_sync(lambda nodes: nodes["n3"].snapshot.last_index > 0)
+    view.caption("The snapshot has replaced the state and the log of n3.", figure=["log", "Snapshots"])
     cluster.eventually_sync(lambda nodes: nodes["n3"].machine.read() == 4)
     view.caption("n3 has the latest state, although it has received only the last entries.")  # thumbnail
     assert len(cluster.delivered("n3")) < 5
