@@ -316,7 +316,7 @@ def _play_mistake(mistake: ClassicMistake, correct: Film | None = None) -> _Play
 def _play_script(cls: type, size: Size | None = None, declared: Presentation | None = None) -> _Played:
     """Film the script. If it does not fit the ``size`` that the user has chosen, film the default workload."""
     declared = declared or presentation_of(cls)
-    scenario = None if declared.simulation or declared.script else _scenario_of(cls, size)
+    scenario = None if declared.simulation or declared.script or declared.requests else _scenario_of(cls, size)
     simulation = declared.simulation(cls) if declared.simulation else _simulate(cls, scenario, size)
     if not isinstance(simulation, SimProtocolCluster):
         raise BadRequest(f"the simulation of {cls.__name__} must return gs.simulate(cls, ...), got {simulation!r:.60}")
@@ -378,7 +378,7 @@ def _send_requests(
     """The script of a class that declares none."""
     names = list(cluster.nodes)
     requests = [(names[0], kind, args) for kind, *args in declared.requests]
-    if scenario is not None and not requests:
+    if scenario is not None:
         clients = parse_client_requests(scenario.ask, cluster.topology or names)
         requests = [(names[request.node], request.kind, list(request.args)) for client in clients for request in client]
     for node, kind, args in requests:

@@ -83,7 +83,7 @@ def shows(
         fields: The fields that messages show, such as ``["term"]``, or a mapping from types of message to such names or
             to a function.
         requests: Typical requests, each a kind or a tuple of a kind and its arguments. A view suggests the first, and a
-            demonstration without a ``script`` sends them all.
+            demonstration without a ``script`` sends them all. It then has five nodes by default.
         simulation: A function that takes the class, and returns the ``gs.simulate(...)`` of the demonstration.
         script: A function of that cluster and its view, which sends requests, injects faults and adds captions.
 

@@ -125,7 +125,7 @@ def test_taking_over_continues_from_the_state_of_each_frame(played, monkeypatch)
     assert cluster.sim.scheduler.dead
 
 
-def test_declared_requests_do_not_change_the_number_of_nodes():
+def test_declared_requests_play_on_five_nodes_unless_others_are_chosen():
     @gs.solves(gs.problems.Register)
     class Cell:
         def on_request(self, request):
@@ -135,7 +135,8 @@ def test_declared_requests_do_not_change_the_number_of_nodes():
     class Asked(Cell):
         pass
 
-    assert len(gs.demo(Asked).picture["nodes"]) == len(gs.demo(Cell).picture["nodes"])
+    assert len(gs.demo(Asked).picture["nodes"]) == 5
+    assert len(gs.demo(Asked, nodes=3).picture["nodes"]) == 3
 
 
 def test_the_nodes_of_a_graph_without_roles_get_the_colours_of_their_results():
