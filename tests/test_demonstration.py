@@ -146,11 +146,10 @@ def test_a_caption_is_not_paired_with_a_routine_step_or_with_the_next_fault():
 
     declare = gs.shows(simulation=lambda cls: gs.simulate(cls, 3, latency=1), script=two_chapters)
     pictures = [frame["picture"] for frame in frames_in(gs.demo(declare(Listener)).playback)]
-    assert [(one["caption"], *one["story"].values()) for one in pictures][:5] == [
+    assert [(one["caption"], *one["story"].values()) for one in pictures] == [
         ("first", "", ""),
         ("", "n1 tells n2.", "first"),
         ("", "n3 is killed.", ""),
-        ("second", "", ""),
         ("second", "", ""),
     ]
 
