@@ -40,7 +40,7 @@ FRAME_S: Final = 0.1
 SPEED: Final = 1.5
 """The animation plays this much faster than the cluster ran."""
 PLAYED_FRAMES: Final = 8
-DEMONSTRATION_FRAMES_MAX: Final = 16
+DEMONSTRATION_FRAMES_MAX: Final = 18
 """An animation has the beginning of a demonstration."""
 MOVES: Final = 5
 """The number of places at which a message is shown between two frames of a demonstration."""
@@ -336,7 +336,7 @@ def photograph_protocol_view(target: Path) -> None:
 
 
 def controls_in(file: Path) -> list[str]:
-    """Return the labels of the controls that a screenshot, or the last frame of an animation, shows."""
+    """Return the labels of the controls that a screenshot, or one frame of an animation, shows."""
     with Image.open(file) as image:
         return json.loads(image.info["comment"])
 
@@ -393,6 +393,8 @@ def film_demonstration(cls: type, target: Path) -> None:
                     return save_screenshot(images[0], target)
                 durations_s.append((following["t"] - frame["t"]) / moves)
                 page.driver.execute_script("playFor(arguments[0])", 1000 * durations_s[-1])
+    # The buttons of the figures vary, and the animation is compared with a PNG file of its first frame.
+    images[-1].info["comment"] = images[0].info["comment"]
     return save_animation(images, target, durations_s)
 
 
