@@ -22,6 +22,13 @@ def plot(cluster):
     cluster.plot(ax=Figure().subplots())
 
 
+def film(cluster):
+    cluster.sleep_sync(1)
+    cluster.faults.kill_sync("a")
+    cluster.sleep_sync(1)
+    cluster.film()  # would warn if it had only one frame
+
+
 WORKING = {
     "add_node": lambda cluster: cluster.add_node_sync("c", program=idle),
     "attribute_hint": lambda cluster: cluster.attribute_hint("a", "term"),
@@ -33,6 +40,7 @@ WORKING = {
     "enter_next_graph": lambda cluster: cluster.run(cluster.enter_next_graph(None)),
     "eventually": lambda cluster: cluster.eventually_sync(lambda given: given is cluster),
     "explain": lambda cluster: cluster.explain("a title"),
+    "film": film,
     "flush_events": lambda cluster: cluster.flush_events_sync(),
     "graph": lambda cluster: cluster.graph(),
     "hidden_layers": lambda cluster: cluster.hidden_layers(None),
