@@ -197,9 +197,9 @@ async def stall(cluster: Any, data: bytes) -> tuple[str, Any]:
     holder, disk, goes_on = cluster.nodes[slow].fs.holder, cluster.disks[slow], asyncio.Event()
     put, puts = disk.put, []
 
-    async def put_slowly(*args: Any) -> Any:
+    async def put_slowly(*args: Any, **options: Any) -> Any:
         await goes_on.wait()
-        return await put(*args)
+        return await put(*args, **options)
 
     def call(_from: str, to: str, _service: str, function: str, _args: Any) -> Any:
         if function != "put_all" or to != slow:
@@ -327,10 +327,10 @@ def test_a_chunk_that_is_stored_while_an_owner_comes_online_gets_its_copy_there(
             for name in ("n1", "n2"):
                 disk = cluster.disks[name]
 
-                async def put_slowly(*args: Any, put: Any = disk.put) -> Any:
+                async def put_slowly(*args: Any, put: Any = disk.put, **options: Any) -> Any:
                     await begun.wait()
                     await goes_on.wait()
-                    return await put(*args)
+                    return await put(*args, **options)
 
                 disk.put = put_slowly
             write = asyncio.ensure_future(cluster.ask("n1", "write", "/f", data=blob(4096)))
@@ -443,11 +443,11 @@ def test_a_view_that_changes_in_the_midst_of_a_batch_leaves_no_chunk_of_it_behin
             for name in ("n1", "n2"):
                 disk = cluster.disks[name]
 
-                async def put_slowly(*args: Any, put: Any = disk.put) -> Any:
+                async def put_slowly(*args: Any, put: Any = disk.put, **options: Any) -> Any:
                     await asyncio.sleep(0.05)  # virtual time
                     if "n3" not in cluster.view.online:
                         cluster.online("n1", "n2", "n3")
-                    return await put(*args)
+                    return await put(*args, **options)
 
                 disk.put = put_slowly
             await cluster.ask("n1", "write", "/d/f", data=blob(6 * 4096))
