@@ -70,9 +70,16 @@ class Trial(ProblemRun):
             if self.is_over:
                 return
             options = {"timeout_s": timeout_s} | ({} if self.is_calm else self.entry.client)
+            node = self.names[request.node]
+            began_s = self.cluster.sim.now
             with suppress(gs.GoStoreError):  # the history records the error
-                node = self.names[request.node]
                 await self.cluster.ask(node, request.kind, *request.args, client=request.client, **options)
+            # Stuck Byzantine logs keep changing views, so each further request would wait in vain at a high cost.
+            is_stuck = self.cluster.sim.now - began_s > timeout_s - 1 and node in self.cluster.running_instances()
+            is_byzantine_log = self.entry.byzantine and isinstance(self.problem, gs.problems.StateMachineReplication)
+            if is_stuck and is_byzantine_log and node not in self.entry.byzantine and not self.is_over:
+                self.unfinished = f"{node} has not answered within {timeout_s} s, although the faults are over"
+                self.end()
 
 
 def write_and_read_everywhere(nodes):
