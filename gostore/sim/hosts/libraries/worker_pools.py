@@ -79,11 +79,12 @@ def _without_threads(part: Any, copies: dict[int, Any]) -> Any:
         own = kind(_without_threads(part._lock, copies))
     elif kind is threading.Event:
         own = kind()
-        own._flag = part.is_set()
+        if part.is_set():
+            own.set()
     elif kind is threading.Semaphore:
         own = kind(part._value)
     elif kind is threading.BoundedSemaphore:
-        own = kind(part._initial_value)
+        own = kind(vars(part)["_initial_value"])
     elif kind in _QUEUES:
         own = kind(part.maxsize)
     elif issubclass(kind, threading.Thread):
