@@ -10,11 +10,14 @@ import gostore as gs
 
 @dataclass(frozen=True)
 class Ask:
+    """A request for the receiver's permission to enter."""
+
     timestamp: int
 
 
 @dataclass(frozen=True)
-class Grant: ...
+class Grant:
+    """The sender's permission to enter."""
 
 
 @gs.solves("mutual exclusion")

@@ -10,6 +10,8 @@ import gostore as gs
 
 @dataclass(frozen=True)
 class Estimate:
+    """A node's value for the coordinator, with the round in which it was adopted."""
+
     round: int
     value: object
     adopted_in: int
@@ -17,18 +19,24 @@ class Estimate:
 
 @dataclass(frozen=True)
 class Proposal:
+    """The coordinator's value for a round."""
+
     round: int
     value: object
 
 
 @dataclass(frozen=True)
 class Reply:
+    """A node's answer on whether it has adopted the proposal of a round."""
+
     round: int
     is_ack: bool
 
 
 @dataclass(frozen=True)
 class Decision:
+    """The decided value."""
+
     value: object
 
 

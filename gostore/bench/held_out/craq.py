@@ -10,6 +10,8 @@ import gostore as gs
 
 @dataclass(frozen=True)
 class Write:
+    """A client's write, on its way to the head of the chain."""
+
     origin: str
     ticket: int
     key: object
@@ -18,24 +20,32 @@ class Write:
 
 @dataclass(frozen=True)
 class Update:
+    """A numbered write, on its way down the chain."""
+
     version: int
     write: Write
 
 
 @dataclass(frozen=True)
 class Ack:
+    """The acknowledgement of a committed write, on its way up the chain."""
+
     version: int
     write: Write
 
 
 @dataclass(frozen=True)
 class Query:
+    """A request to the tail for the committed version of a key."""
+
     ticket: int
     key: object
 
 
 @dataclass(frozen=True)
 class Committed:
+    """The tail's answer to a query."""
+
     query: Query
     version: int
 

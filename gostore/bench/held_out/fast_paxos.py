@@ -14,23 +14,31 @@ TIMEOUT_S = 1.0
 
 @dataclass(frozen=True)
 class Prepare:
+    """A request to promise a ballot (phase 1a)."""
+
     ballot: Ballot
 
 
 @dataclass(frozen=True)
 class Accept:
+    """A request to accept a proposal in a ballot (phase 2a)."""
+
     ballot: Ballot
     value: object
 
 
 @dataclass(frozen=True)
 class Vote:
+    """An acceptor's vote for a value in a ballot (phase 2b)."""
+
     ballot: Ballot
     value: object
 
 
 @dataclass(frozen=True)
 class Promise:
+    """An acceptor's promise, with what it has accepted before (phase 1b)."""
+
     ballot: Ballot
     vote: Vote | None
 

@@ -15,6 +15,8 @@ OPERAND_COUNTS = {"read": 0, "write": 1, "cas": 2}
 
 @dataclass(frozen=True)
 class Command:
+    """A client's request, as the log stores it."""
+
     id: object
     kind: str
     args: tuple[object, ...]
@@ -22,12 +24,16 @@ class Command:
 
 @dataclass(frozen=True)
 class Prepare:
+    """A request to promise a ballot (phase 1a)."""
+
     slot: int
     ballot: Ballot
 
 
 @dataclass(frozen=True)
 class Accept:
+    """A request to accept a proposal in a ballot (phase 2a)."""
+
     slot: int
     ballot: Ballot
     command: Command | None
@@ -35,6 +41,8 @@ class Accept:
 
 @dataclass(frozen=True)
 class Promise:
+    """An acceptor's promise, with what it has accepted before (phase 1b)."""
+
     slot: int
     ballot: Ballot
     vote: Accept | None
@@ -42,11 +50,15 @@ class Promise:
 
 @dataclass(frozen=True)
 class Accepted:
+    """An acceptor's confirmation of a proposal (phase 2b)."""
+
     vote: Accept
 
 
 @dataclass(frozen=True)
 class Chosen:
+    """The command that is chosen for a slot."""
+
     slot: int
     command: Command | None
 

@@ -14,22 +14,29 @@ TIMEOUT_S = 1.0
 
 
 @dataclass(frozen=True)
-class RequestVote: ...
+class RequestVote:
+    """A request to a participant to vote on the transaction."""
 
 
 @dataclass(frozen=True)
 class Prepare:
+    """A request to promise a ballot (phase 1a)."""
+
     ballot: Ballot
 
 
 @dataclass(frozen=True)
 class Promise:
+    """An acceptor's promise, with what it has accepted before (phase 1b)."""
+
     ballot: Ballot
     accepted: dict[str, Acceptance]
 
 
 @dataclass(frozen=True)
 class Accept:
+    """A request to accept a proposal in a ballot (phase 2a)."""
+
     ballot: Ballot
     votes: dict[str, bool]
     leader: str
@@ -37,12 +44,16 @@ class Accept:
 
 @dataclass(frozen=True)
 class Accepted:
+    """An acceptor's confirmation of a proposal (phase 2b)."""
+
     ballot: Ballot
     votes: dict[str, bool]
 
 
 @dataclass(frozen=True)
 class Outcome:
+    """The decision on the transaction."""
+
     value: str
 
 
