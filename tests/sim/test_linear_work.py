@@ -76,6 +76,7 @@ def calls_on(cluster, *, draws):
     yield "wait_until", (lambda statuses: [], "nothing", 1), {}
     if draws:
         yield from (("plot", (), {}), ("view", (), {}), ("space_time", (), {}), ("explain", ("title",), {}))
+        yield "film", (), {}
         yield "message_diagram", (), {"nodes": ["n1", "n2"]}
     yield "heal", (), {}
     if cluster.topology is not None:
@@ -138,6 +139,7 @@ def test_work_grows_linearly(channels):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:this film has")  # A large cluster is not repeated for its film.
 def test_work_of_every_public_call_grows_linearly_on_a_graph():
     measured, cluster = assert_linear("synchronous", has_graph=True, draws=True)
     methods = {name for one in (cluster, cluster.faults) for name in dir(one) if callable(getattr(type(one), name, 0))}

@@ -175,11 +175,13 @@ class Filming(Steering):
         if since_s > until_s:
             raise BadRequest(f"since_s = {since_s:g} is after until_s = {until_s:g}; swap them")
         film = self._film
+        why_still = "nothing has happened yet; let time pass, as with view.step(1)"
         if self._had_steps:
             try:
                 film = self._film_of_steps(since_s, until_s, every_step=every_step)
             except GoStoreError as error:
                 _warn(f"this film has only the moments that the view has drawn, and not every step: {error.message}")
+                why_still = "no view has drawn the run; open cluster.view() before the run, and call its film()"
         with self._drawing:
             film = excerpt(film, since_s, until_s)
         if since_s < (thinned_until_s := film.thinned_until_s):
@@ -193,7 +195,7 @@ class Filming(Steering):
             if problem := describe_missing_figure(film.captions.entries, pictures):
                 _warn(problem)
         if len(film.frames) == 1:
-            _warn("this film has one frame, because nothing has happened yet; let time pass, as with view.step(1)")
+            _warn(f"this film has one frame, because {why_still}")
         return film
 
     def _film_of_steps(self, since_s: float, until_s: float, *, every_step: bool) -> Film:

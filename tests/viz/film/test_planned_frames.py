@@ -4,6 +4,7 @@ import networkx as nx
 import pytest
 
 import gostore as gs
+from gostore.sim import intervention_log
 from gostore.system import progress_line
 from gostore.viz.live import step_films
 from gostore.viz.live.protocol_watch import ProtocolWatch
@@ -89,3 +90,10 @@ def test_only_a_slow_film_shows_its_progress(monkeypatch, capsys, silent_s):
     monkeypatch.setattr(progress_line, "is_interactive", lambda: True)
     disturbed_run(3).film()
     assert ("the film: step" in capsys.readouterr().err) == (silent_s == 0)
+
+
+def test_the_film_of_a_run_that_cannot_be_repeated_says_why_it_has_one_frame(monkeypatch):
+    monkeypatch.setattr(intervention_log, "NODES_MAX", 2)
+    with pytest.warns(RuntimeWarning, match="this film has") as warned:
+        disturbed_run(4).film()
+    assert "one frame, because no view has drawn the run" in str(warned[-1].message)
