@@ -8,7 +8,7 @@ import pytest
 
 from gostore.check import Linearizable, Outcome
 from gostore.core.errors import BadRequest, ConfigError
-from gostore.experiments.lessons import KEYS, run_scenario
+from gostore.experiments.lessons import KEYS, first_violation, run_scenario
 from gostore.experiments.replay import Token
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step
@@ -34,7 +34,7 @@ LESSONS: dict[str, tuple[dict[str, Any], list[Step]]] = {
 )
 def test_weak_policies_violate_linearizability_where_raft_does_not(lesson: str) -> None:
     db, schedule = LESSONS[lesson]
-    found = next((lesson for seed in range(1, 41) if (lesson := run_scenario(seed, schedule, db=db)).is_violated), None)
+    found = first_violation(range(1, 41), schedule, db=db)
     assert found is not None
     assert "no order of" in found.text()
     assert found.focus is not None
@@ -91,3 +91,10 @@ def test_a_token_remembers_the_settings() -> None:
     assert again.reproduced
     with pytest.raises(BadRequest, match="damaged"):
         Token.parse(str(token)[:-4])
+
+
+@pytest.mark.slow
+def test_the_figure_of_a_stale_read_is_saved(tmp_path) -> None:
+    db, schedule = LESSONS["a deposed primary reads"]
+    figure = first_violation(range(1, 41), schedule, db=db).stale_read_diagram(title="a deposed primary")
+    assert "a deposed primary" in figure.save(tmp_path / "stale.svg").read_text("utf-8")

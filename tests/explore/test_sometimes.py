@@ -29,6 +29,9 @@ def test_the_witness_is_shown_replayed_and_played(bounds):
     assert (again.outcome, again.reproduced, has_leader(again.cluster.instances())) == ("holds", True, True)
     assert result.replay().at(2).outcome == "inconclusive"
     assert [bool(position.reached) for position in result.play().game.positions] == [False, False, False, True]
+    player = witness.play()
+    assert player.game.positions[-1].reached
+    assert all(f">{node}<" in player.picture for node in ("n1", "n2", "n3"))
     with pytest.raises(BadRequest, match="pass sometimes="):
         gs.replay(witness.token, Election)
 

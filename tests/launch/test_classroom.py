@@ -136,6 +136,32 @@ def test_a_student_joins_leaves_without_a_word_and_joins_again(enter: Enter) -> 
 
 @pytest.mark.slow
 @pytest.mark.processes
+def test_a_student_leaves_for_good_and_the_teacher_adds_and_pauses_a_node(tmp_path: Path) -> None:
+    with gs.classroom(shards=1, path=tmp_path) as room:
+        anna = gs.join(room.code, "anna")
+        try:
+            anna.fs.write_sync("/answer", b"42")
+            until(lambda: state(room, "anna") == "online", "anna is online")
+        finally:
+            anna.leave_sync()
+        assert not anna.joined
+        until(lambda: state(room, "anna") not in ("online", "offline"), "anna is no member")
+        assert room.fs.read_sync("/answer") == b"42"
+
+        with pytest.raises(BadRequest, match="students join under their names"):
+            room.add_node_sync("ben")
+        added = room.add_node_sync()
+        with (tmp_path / added.name / "node.log").open("a") as log:
+            print("a line of the new node", file=log)
+        assert "a line of the new node" in added.logs()
+        room.faults.pause_sync(added.name)
+        until(lambda: state(room, added.name) == "offline", "the paused node is offline")
+        room.faults.resume_sync(added.name)
+        until(lambda: state(room, added.name) == "online", "it is online again")
+
+
+@pytest.mark.slow
+@pytest.mark.processes
 def test_a_notebook_whose_kernel_is_restarted_joins_again() -> None:
     """Three Jupyter kernels; running the cell again changes nothing."""
     with gs.classroom() as room:

@@ -31,6 +31,7 @@ def test_a_faithful_replay_holds_and_reports_what_it_has_checked():
     assert again
     assert (again.reason, again.checked.properties) == ("", ("register", "<lambda>"))
     assert again.checked.seen["operations"] == 2
+    assert again.cluster.recording_sync() == recording
     assert again.checked.seen["steps"] == again.checked.bounds["steps"] == len(again.steps)
 
     paused = again.at(again.step - 1)

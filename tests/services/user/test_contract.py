@@ -250,3 +250,16 @@ def test_a_search_shows_no_output_but_keeps_it_in_the_counterexample(capfd: pyte
     assert result.outcome == "violated"
     assert capfd.readouterr() == ("", "")
     assert "INFO mine: logged 1" in result.space_time().text()
+
+
+@gs.service("desk")
+class Redirecting:
+    @gs.remote
+    async def name_of(self, node):
+        self.node.redirect(node)
+        return self.node.name
+
+
+def test_a_redirected_call_is_answered_by_the_named_node(engine: Any) -> None:
+    with engine(2, services=[Redirecting], db={"shards": 1}) as cluster:
+        assert [cluster.call_sync("n1", "desk", "name_of", node) for node in ("n1", "n2")] == ["n1", "n2"]
