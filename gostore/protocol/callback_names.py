@@ -29,7 +29,8 @@ def checked_callbacks(texts: tuple[str, ...]) -> list[str]:
 
     A class that makes no calls may be older than ``on_call``, and use that name or a similar one for a helper method.
     """
-    makes_calls = any(re.search(r"\bme\.(call|quorum)\b", text) for text in texts)
+    # The word boundary is tested afterwards, because a pattern that begins with a literal is found much faster.
+    makes_calls = any(re.search(r"me(?<=\bme)\.(call|quorum)\b", text) for text in texts)
     names = [name for name in CALLBACKS if makes_calls or name != "on_call"]
     return [*names, LAYER_CALLBACK] if uses_layers(texts) else names
 

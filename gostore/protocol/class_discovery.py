@@ -22,8 +22,8 @@ def value_classes_in(definitions: Iterable[Any], modules: Iterable[types.ModuleT
     candidates = list(definitions)
     for module in modules:
         candidates += list(vars(module).values())
-    installed_modules = dict.fromkeys(filter(None, map(_installed_module, candidates)))
-    for module in installed_modules:
+    homes = dict.fromkeys(filter(None, map(_home_of, candidates)))
+    for module in filter(None, map(_installed_module, homes)):
         candidates += [cls for cls in _classes(vars(module).values()) if code_of(cls)]
     # Add the classes that are nested in these or in their bases, at any depth.
     found = dict.fromkeys(_classes(candidates))
@@ -42,14 +42,15 @@ def _classes(values: Iterable[Any]) -> Iterator[type]:
     return (value for value in list(values) if issubclass(type(value), type) and not is_standard(value.__module__))
 
 
-def _installed_module(value: Any) -> types.ModuleType | None:
-    """Return the module of an installed package that is ``value`` or that defines it, or None."""
+def _home_of(value: Any) -> str | None:
+    """Return the name of the module that is ``value`` or that defines it, or None."""
     if type(value) is types.ModuleType:
-        name = value.__name__
-    elif issubclass(type(value), type | types.FunctionType):
-        name = value.__module__
-    else:
-        return None
+        return value.__name__
+    return value.__module__ if issubclass(type(value), (type, types.FunctionType)) else None
+
+
+def _installed_module(name: str) -> types.ModuleType | None:
+    """Return the module ``name`` if it belongs to an installed package and is not protocol code."""
     module = sys.modules.get(name)
     # An installed module has a file. A name that is not imported gives None, which has none.
     is_installed = name != "__main__" and hasattr(module, "__file__") and not is_standard(name)

@@ -140,9 +140,10 @@ def variables_of(function: ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda) 
     return frozenset(arguments.union(*map(bound_in, body)))
 
 
-def definition_time_names(node: ast.AST) -> set[str]:
+@functools.lru_cache(maxsize=500)
+def definition_time_names(node: ast.AST) -> frozenset[str]:
     """Return the names that a statement needs when it executes. For a function, only decorators and defaults count."""
-    return {part.id for part in preorder(node, _evaluated_parts) if isinstance(part, ast.Name)}
+    return frozenset(part.id for part in preorder(node, _evaluated_parts) if isinstance(part, ast.Name))
 
 
 def _evaluated_parts(node: ast.AST) -> Iterable[ast.AST]:

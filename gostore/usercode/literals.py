@@ -6,8 +6,9 @@ import enum
 import math
 from typing import Any, Final
 
-_COLLECTIONS: Final = (list, tuple, set, frozenset)
+_COLLECTIONS: Final = frozenset({list, tuple, set, frozenset})
 ATOMS: Final = (bool, int, float, complex, str, bytes, type(None), type(Ellipsis))
+_ATOM_SET: Final = frozenset(ATOMS)
 
 NOTHING: Final = object()
 """A sentinel for a value that is missing or deleted, or that cannot be determined from the source."""
@@ -19,13 +20,14 @@ RECURSION: Final = "(lambda sys: sys.setrecursionlimit(max({}, sys.getrecursionl
 RECURSION_LIMIT: Final = 1000
 
 
-def is_plain(value: object) -> bool:
+def is_plain(value: Any) -> bool:
     """Return whether a value has only built-in scalars and collections, so that it can be written as a literal."""
-    if isinstance(value, dict):
-        return type(value) is dict and all(is_plain(key) and is_plain(item) for key, item in value.items())
-    if isinstance(value, list | tuple | set | frozenset):
-        return type(value) in _COLLECTIONS and all(map(is_plain, value))
-    return type(value) in ATOMS
+    kind = type(value)
+    if type(kind) is not type:  # A class with a metaclass is not built in, and may not be hashable.
+        return False
+    if kind is dict:
+        return all(map(is_plain, value)) and all(map(is_plain, value.values()))
+    return all(map(is_plain, value)) if kind in _COLLECTIONS else kind in _ATOM_SET
 
 
 def is_fixed(value: object) -> bool:

@@ -254,7 +254,7 @@ def _variables_of(function: types.FunctionType) -> Iterator[tuple[str, Any]]:
             yield name, cell.cell_contents
         except ValueError:
             raise _NotShareable from None
-    for operation, name in (each for code in codes_in(function.__code__) for each in _instructions(code)):
+    for operation, name in _global_accesses(function.__code__):
         if operation in ("STORE_GLOBAL", "DELETE_GLOBAL", "IMPORT_NAME"):
             raise _NotShareable
         if operation in ("LOAD_GLOBAL", "LOAD_NAME"):
@@ -262,6 +262,13 @@ def _variables_of(function: types.FunctionType) -> Iterator[tuple[str, Any]]:
                 yield name, function.__globals__[name]
             elif name in _REPLACED_BUILTINS or not hasattr(builtins, name):
                 raise _NotShareable
+
+
+@functools.lru_cache(maxsize=5_000)
+def _global_accesses(code: types.CodeType) -> tuple[tuple[str, str], ...]:
+    """Return the distinct instructions in and below ``code`` that import a module or use a global name."""
+    instructions = (each for inner in codes_in(code) for each in _instructions(inner))
+    return tuple(dict.fromkeys(each for each in instructions if each[0].endswith(("_GLOBAL", "_NAME"))))
 
 
 def _is_code(value: Any) -> bool:

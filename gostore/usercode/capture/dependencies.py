@@ -45,10 +45,11 @@ from gostore.usercode.declarations import ASSUMPTIONS
 from gostore.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
 from gostore.usercode.literals import NOTHING, format_literal, is_plain
 from gostore.usercode.module_origin import is_library
+from gostore.usercode.program_snapshot import once_per_snapshot
 from gostore.usercode.protocol_code import is_protocol_class, is_protocol_library
 from gostore.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.usercode.runtime.virtual_random import find_random_export, is_generator
-from gostore.usercode.syntax_trees import unparse
+from gostore.usercode.syntax_trees import all_nodes, unparse
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""
@@ -180,9 +181,10 @@ class Collector:
         has_decorators_as_written = definition is written and bool(getattr(definition.node, "decorator_list", ()))
         if isinstance(thing, type):
             self._add_bases(thing, definition.node, scope)
-        set_inside = {name for part in ast.walk(definition.node) if isinstance(part, ast.Global) for name in part.names}
+        parts = _statements_in(definition.node)
+        set_inside = {name for part in parts if isinstance(part, ast.Global) for name in part.names}
         self._uses[name or thing.__name__] = used = _used_by(definition)
-        if any(isinstance(part, ast.ImportFrom) and part.level for part in ast.walk(definition.node)):
+        if any(isinstance(part, ast.ImportFrom) and part.level for part in parts):
             used |= {"__package__"}
         self._runs |= used & definition_time_names(definition.node) - {
             base.__name__ for base in getattr(thing, "__bases__", ()) if _has_no_hooks(base)
@@ -684,6 +686,12 @@ def _missing(thing: Any) -> str:
     return f"the source of {thing.__name__} cannot be found: {file} {how_to_reload(thing.__module__)}"
 
 
+@functools.lru_cache(maxsize=500)
+def _statements_in(definition: ast.AST) -> tuple[ast.stmt, ...]:
+    return tuple(node for node in all_nodes(definition) if isinstance(node, ast.stmt))
+
+
+@once_per_snapshot
 def _is_importable(module: str) -> bool:
     """Return whether another process with the same search path could import ``module``; being loaded here is not
     enough.

@@ -36,6 +36,7 @@ from gostore.usercode.capture.source_match import (
     is_part,
     layers_of,
     made_by,
+    own_functions,
     patched_methods,
     path_of,
 )
@@ -190,7 +191,7 @@ def _note_patched_methods(thing: Any) -> bool:
 
 
 def _best_definition(thing: Any) -> Definition | None:
-    own = [function for function in functions_of(thing) if is_part(function, thing)]
+    own = own_functions(thing)
     flags = _futures_of(own)
     name = path_of(thing).rpartition(".")[2].strip("<>")
     best: Definition | None = None
@@ -334,11 +335,17 @@ def _texts(file: str | None, *, history: bool = True) -> Iterator[str]:
 def texts_of_file(file: str) -> Iterator[str]:
     """Yield the current text of a file, followed by its known earlier versions."""
     known: Any = linecache.cache
-    with contextlib.suppress(OSError, SyntaxError, UnicodeDecodeError), tokenize.open(file) as opened:
-        yield opened.read()
+    with contextlib.suppress(OSError, SyntaxError, UnicodeDecodeError):
+        yield _read_text(file)
     if len(known.get(file, ())) == 4:
         yield "".join(known[file][2])
     yield from list(_right.get(file, ()))
+
+
+@once_per_snapshot
+def _read_text(file: str) -> str:
+    with tokenize.open(file) as opened:
+        return opened.read()
 
 
 def _remember_match(file: str, text: str) -> None:

@@ -64,6 +64,8 @@ A decorator such as fastcore's ``@patch`` adds a function to a class, and rename
 
 def path_of(thing: Any) -> str:
     """Return the qualified name that a class or function has in the source that defines it."""
+    if isinstance(thing, type):
+        return thing.__qualname__
     if patched_methods and isinstance(thing, types.FunctionType) and thing in patched_methods:
         return patched_methods[thing]
     code = getattr(thing, "__code__", None)
@@ -75,6 +77,7 @@ def path_of(thing: Any) -> str:
     return str(thing.__qualname__)
 
 
+@functools.lru_cache(maxsize=5_000)
 def first_line(node: ast.AST) -> int:
     """Return the first line number of a definition, including its decorators."""
     decorators: list[ast.expr] = getattr(node, "decorator_list", [])
@@ -88,8 +91,14 @@ def functions_of(thing: Any) -> list[types.FunctionType]:
     if isinstance(thing, types.FunctionType):
         return [thing]
     held = [*vars(thing).values()] if isinstance(thing, type) else [thing]
-    inside = [each for value in held for each in _held_in(value)]
-    return [inspect.unwrap(value) for value in (*held, *inside) if isinstance(value, types.FunctionType)]
+    inside = [each for value in held if type(value) is not types.FunctionType for each in _held_in(value)]
+    functions = [value for value in (*held, *inside) if isinstance(value, types.FunctionType)]
+    return [inspect.unwrap(function) if hasattr(function, "__wrapped__") else function for function in functions]
+
+
+def own_functions(thing: Any) -> list[types.FunctionType]:
+    """Return those of :func:`functions_of` that are defined inside ``thing``, or are ``thing``."""
+    return [function for function in functions_of(thing) if is_part(function, thing)]
 
 
 def _held_in(value: Any) -> list[Any]:
@@ -152,7 +161,7 @@ def closed_over(function: Any) -> dict[str, Any]:
     """Return a function's closure variables by name, except references to itself. A class has none."""
     variables: dict[str, Any] = {}
     code = getattr(function, "__code__", None)
-    if code is None:
+    if code is None or not code.co_freevars:
         return variables
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         with contextlib.suppress(ValueError):  # not assigned yet
@@ -167,7 +176,7 @@ def resolve_lazy_imports(function: types.FunctionType) -> None:
     Until then, such a global is a placeholder that cannot be sent. It stays one if its module is missing, and the
     caller then reports it like any other value that cannot be sent.
     """
-    placeholder = getattr(types, "LazyImportType", None)  # since Python 3.15
+    placeholder = vars(types).get("LazyImportType")  # since Python 3.15
     if placeholder is None:
         return
     scope = function.__globals__
@@ -183,8 +192,11 @@ def scope_of(thing: Any, variables: Collection[str] = ()) -> dict[str, Any]:
     ``variables`` are the locals of the enclosing functions. They shadow globals, and are included only if the
     definition closes over them.
     """
+    return _scope_of(thing, own_functions(thing), variables)
+
+
+def _scope_of(thing: Any, functions: Sequence[types.FunctionType], variables: Collection[str]) -> dict[str, Any]:
     scope: dict[str, Any] = dict(vars(sys.modules[thing.__module__])) if thing.__module__ in sys.modules else {}
-    functions = [function for function in functions_of(thing) if is_part(function, thing)]
     for function in functions:
         resolve_lazy_imports(function)
     for namespace in {id(function.__globals__): function.__globals__ for function in functions}.values():
@@ -223,16 +235,20 @@ class Changes:
         return Changes(self.values | values, self.contradictions + inner.contradictions, self.untold | untold)
 
 
+_UNCHANGED: Final = Changes()
+
+
 def changes_of(thing: Any, node: ast.AST, codes: Codes, variables: Collection[str]) -> Changes | None:
     """Return the changes made to a class or function since ``node`` defined it, or None if ``node`` does not match it.
 
     ``variables`` has the same meaning as in :func:`scope_of`.
     """
-    if not all(_is_made_in(node, function, codes) for function in functions_of(thing) if is_part(function, thing)):
+    functions = own_functions(thing)
+    if not all(_is_made_in(node, function, codes) for function in functions):
         return None
     if not isinstance(node, ast.ClassDef):
-        return _defaults(thing, node, scope_of(thing, variables))
-    return _Attributes(thing, node, codes, variables).compared()
+        return _defaults(thing, node, _scope_of(thing, functions, variables))
+    return _Attributes(thing, functions, node, codes, variables).compared()
 
 
 def changes_in(
@@ -363,6 +379,8 @@ def _defaults(function: types.FunctionType, node: Any, scope: Mapping[str, Any])
     """Return how a live function's argument defaults differ from its source, and the literal attributes set on it."""
     arguments = getattr(node, "value", node).args
     named = function.__kwdefaults__ or {}
+    if not (arguments.defaults or arguments.kw_defaults or function.__defaults__ or named or vars(function)):
+        return _UNCHANGED
     values: dict[str, Any] = {}
     contradictions = 0
     for attribute, texts, held in (
@@ -395,14 +413,23 @@ def _annotated_in(cls: type) -> Collection[str]:
 class _Attributes:
     """Compares a live class with a ``class`` statement that may have created it."""
 
-    def __init__(self, cls: type, node: ast.ClassDef, codes: Codes, variables: Collection[str]) -> None:
+    def __init__(
+        self,
+        cls: type,
+        functions: Sequence[types.FunctionType],
+        node: ast.ClassDef,
+        codes: Codes,
+        variables: Collection[str],
+    ) -> None:
+        """``functions`` are the :func:`own_functions` of ``cls``."""
         self._cls = cls
+        self._own = frozenset(functions)
         self._node = node
         self._codes = codes
         self._variables = variables
         private = f"_{cls.__name__.lstrip('_')}__"  # the mangled prefix of `__name`
         self._live = {name.replace(private, "__"): value for name, value in vars(cls).items()}
-        self._scope = scope_of(cls, variables) | self._live
+        self._scope = _scope_of(cls, functions, variables) | self._live
         self._is_fixed = isinstance(cls, enum.EnumType) or hasattr(cls, "_fields")
         """Whether the class is an enum or named tuple, whose attributes differ from the assigned values and are
         immutable.
@@ -487,14 +514,13 @@ class _Attributes:
         The result is None if the statement cannot have created the class.
         """
         changes = Changes()
-        is_recognised = any(is_part(function, self._cls) for function in functions_of(self._cls))
         for name, node in {node.name: node for node in self._node.body if isinstance(node, NAMED)}.items():
             value = self._live.get(name, NOTHING)
-            inside: Changes | None = Changes()
-            if value is NOTHING and not is_recognised:
+            inside: Changes | None = _UNCHANGED
+            if value is NOTHING and not self._own:
                 return None
             if isinstance(node, ast.ClassDef) and isinstance(value, type) and is_part(value, self._cls):
-                inside = _Attributes(value, node, self._codes, self._variables).compared()
+                inside = _Attributes(value, own_functions(value), node, self._codes, self._variables).compared()
             elif not self._is_made_from(node, value):
                 changes = Changes(changes.values | {name: value}, changes.contradictions + 1, changes.untold)
             elif isinstance(value, types.FunctionType) and not node.decorator_list:
@@ -510,6 +536,8 @@ class _Attributes:
         """
         if node.name[:2] == "__" == node.name[-2:] and (self._is_fixed or not isinstance(value, types.FunctionType)):
             return True  # Python turns some special methods into class methods
+        if self._is_own(value) and value.__code__.co_name == node.name and _is_made_in(node, value, self._codes):
+            return True  # the usual method, without a wrapper
         matches = [
             decorators_make(around, node, self._scope)
             for *around, inner in layers_of(value, node.name)
@@ -522,6 +550,9 @@ class _Attributes:
             return decorators_make([value], node, self._scope)
         return value is not NOTHING and not is_plain(value) and not isinstance(value, _HOLDERS)
 
+    def _is_own(self, value: object) -> bool:
+        return isinstance(value, types.FunctionType) and value in self._own
+
     def _is_added(self, name: str) -> bool:
         """Return whether the user's program may have added the attribute ``name`` to a class after its definition.
 
@@ -532,11 +563,11 @@ class _Attributes:
             return True
         if name[:2] == "__" or isinstance(value, types.MemberDescriptorType | types.GetSetDescriptorType):
             return name.startswith("__gostore_")
+        if name == "_abc_impl" or self._is_own(value):
+            return False
         functions = functions_of(value)
-        return (
-            name != "_abc_impl"
-            and not any(is_part(each, self._cls) for each in functions)
-            and not (functions and decorators_make(functions, self._node, self._scope))
+        return not any(is_part(each, self._cls) for each in functions) and not (
+            functions and decorators_make(functions, self._node, self._scope)
         )
 
 

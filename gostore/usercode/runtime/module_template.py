@@ -48,7 +48,8 @@ class ModuleTemplate:
         name = PurePath(self._file).name
         has_probes = self._is_own and is_probed(self.text, self._file, lambda line: (name, line))
         code = _compiled(self.text, self._file, has_hooks=has_hooks, has_probes=has_probes)
-        return copy_code(code) if self._loads <= OWN_CODE_LOADS else code
+        # The first copy only serves to check the class, or is the only one in its process.
+        return copy_code(code) if 1 < self._loads <= OWN_CODE_LOADS else code
 
 
 @functools.lru_cache(maxsize=500)
