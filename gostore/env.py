@@ -16,7 +16,7 @@ import random
 import shutil
 import socket
 import time
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from queue import SimpleQueue
@@ -134,6 +134,8 @@ class Env:
     """
     stamps: Callable[[Any], NodeHybridClock] = NodeHybridClock
     """Creates the node's hybrid logical clock from the wall clock ``clock``."""
+    offload: Callable[[Callable[[], None]], Awaitable[None]] | None = None
+    """Runs a computation that releases the GIL, such as a hash, on another core. None if the node has no threads."""
     events: Events = field(init=False)
     hlc: NodeHybridClock = field(init=False)
     tasks: Tasks = field(init=False)
@@ -528,4 +530,5 @@ def real_env(
         memory_bytes=memory_bytes,
         free_bytes=free_bytes,
         aes=has_aes(),
+        offload=asyncio.to_thread,
     )

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -38,7 +39,7 @@ from gostore.services.fs.maintenance.lost_files import damaged_file_error
 from gostore.services.fs.mime import ASCII, CharsetDetector, guess_type, is_text, names_charset
 from gostore.services.fs.namespace.transactions import ClientRequest, Transactions
 from gostore.services.fs.namespace.tree import MakeContent, Tree
-from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
+from gostore.services.fs.ops.chunk_buffer import ChunkBuffer, chunk_of
 from gostore.services.fs.ops.partial_write import check_size, splice
 from gostore.services.fs.path import join
 
@@ -51,7 +52,8 @@ BULK_FROM_BYTES: Final = 16 * 1024 * 1024
 BULK_CHUNK_S_MAX: Final = 0.2
 """A write continues *in bulk* once it has stored this much, while a chunk takes at most this long on average.
 
-On a slower network or disk, concurrent chunks would only push each other past their timeouts.
+On a slower network or disk, concurrent chunks would only push each other past their timeouts. A bulk write keeps
+several cores busy, so it also needs ``Env.offload``.
 """
 BULK_BATCH_CHUNKS: Final = 11
 BULK_WINDOW: Final = 4
@@ -157,6 +159,16 @@ class Writer:
     def take(self, data: bytes | memoryview) -> None:
         """Buffer more content without storing any of it. The caller must limit the amount."""
         self._hash.update(data)
+        self._add(data)
+
+    async def _take_in_bulk(self, data: bytes | memoryview) -> None:
+        """Like :meth:`take`, but hash on other cores. The two hashes would be half of the event loop's work."""
+        offload = self._context.env.offload
+        assert offload is not None, "_store() checks this"
+        self._add(data)
+        await asyncio.gather(offload(functools.partial(self._hash.update, data)), offload(self._buffer.hash_blocks))
+
+    def _add(self, data: bytes | memoryview) -> None:
         if self._detector is not None:
             self._detector.feed(bytes(data))
         self._buffer.add(data)
@@ -169,7 +181,10 @@ class Writer:
         """
         try:
             await self._make_room(len(data))
-            self.take(data)
+            if self._is_bulk:
+                await self._take_in_bulk(data)
+            else:
+                self.take(data)
             if len(self._buffer) >= (BULK_BATCH_CHUNKS if self._is_bulk else BATCH_CHUNKS) * self.chunk_size_bytes:
                 # Only one batch is stored at a time, which bounds the memory and keeps the chunks in order.
                 await self._wait_until_stored()
@@ -252,7 +267,7 @@ class Writer:
         is_small = not self.size or self.size <= self._context.config.inline_size_bytes_max
         if self._intent is None and is_small:  # without an intent, the whole content is still in the buffer
             return Content(self.size, self._hash.hexdigest(), bytes(self._buffer))
-        self._chunks += await self.keep(self._buffer.take_all())
+        self._chunks += await self._keep_pieces(self._buffer.take_all())
         return Content(self.size, self._hash.hexdigest(), None, tuple(self._chunks))
 
     async def _put(self, content: Content | MakeContent) -> tuple[Header, Header | None]:
@@ -346,7 +361,7 @@ class Writer:
         if inline:
             self._content = Content(self.size, self._hash.hexdigest(), bytes(self._buffer), ())
             return []
-        pieces = self._pieces(self._buffer.take_all())
+        pieces = self._buffer.take_all()
         chunks = tuple(chunk for chunk, _ in pieces)
         self._content = Content(self.size, self._hash.hexdigest(), None, chunks)
         return pieces
@@ -391,7 +406,12 @@ class Writer:
         :meth:`.Replicas.store`.
         """
         size = self.chunk_size_bytes
-        pieces = self._pieces(blocks)
+        parts = [block[offset : offset + size] for block in blocks for offset in range(0, len(block), size)]
+        return await self._keep_pieces([(chunk_of(part), part) for part in parts])
+
+    async def _keep_pieces(self, pieces: Sequence[tuple[Chunk, bytes]]) -> list[Chunk]:
+        """Like :meth:`keep`, for chunks that are given with their bytes."""
+        size = self.chunk_size_bytes
         if not pieces:
             return []
         chunks = [chunk for chunk, _ in pieces]
@@ -414,18 +434,8 @@ class Writer:
         window = BULK_WINDOW if self._is_bulk else 1
         await self._context.replicas.store(pieces, wanted=lambda: self.wanted, window=window)
         is_fast = loop.time() - started_s <= BULK_CHUNK_S_MAX * len(pieces)
-        self._is_bulk = is_fast and (len(self._chunks) + len(pieces)) * self.chunk_size_bytes >= BULK_FROM_BYTES
-
-    def _pieces(self, blocks: Sequence[bytes]) -> list[tuple[Chunk, bytes]]:
-        """Split each block into parts of at most the chunk size, and return each part's chunk with its bytes."""
-        size = self.chunk_size_bytes
-        pieces = []
-        for block in blocks:
-            for offset in range(0, len(block), size):
-                data = block[offset : offset + size]
-                key = hashlib.sha256(data).hexdigest()
-                pieces.append((Chunk(key, len(data)), data))
-        return pieces
+        is_long = (len(self._chunks) + len(pieces)) * self.chunk_size_bytes >= BULK_FROM_BYTES
+        self._is_bulk = is_fast and is_long and self._context.env.offload is not None
 
     def _store_full_chunks(self) -> None:
         """Take the full chunks out of the buffer, and start to store them in the background."""
@@ -436,14 +446,14 @@ class Writer:
         self._context.room.storing += self._storing_slots
         self._storing = self._context.env.tasks.start(self._keep_blocks(blocks), name="store a part of an upload")
 
-    async def _keep_blocks(self, blocks: list[bytes]) -> list[Chunk] | GoStoreError:
+    async def _keep_blocks(self, blocks: list[tuple[Chunk, bytes]]) -> list[Chunk] | GoStoreError:
         """Store the ``blocks`` of file content as chunks in a background task, and return the chunks or the error.
 
         The error is returned, not raised, because it belongs to the caller of :meth:`append` or :meth:`commit` and is
         not a failure of the node's task.
         """
         try:
-            return await self.keep(blocks)
+            return await self._keep_pieces(blocks)
         except GoStoreError as error:
             return error
         finally:

@@ -1,6 +1,7 @@
 """A long write sends several chunks to an owner at once, unless that owner is slow, and still stores every byte."""
 
 import asyncio
+import hashlib
 import random
 
 import pytest
@@ -16,6 +17,11 @@ from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
 CHUNK = 256 * 1024
 
 
+async def offload(compute):
+    await asyncio.sleep(0.001)
+    compute()
+
+
 @given(st.lists(st.tuples(st.binary(max_size=12), st.booleans())))
 def test_a_buffer_cuts_its_content_at_multiples_of_the_chunk_size(parts):
     buffer = ChunkBuffer(4)
@@ -24,10 +30,14 @@ def test_a_buffer_cuts_its_content_at_multiples_of_the_chunk_size(parts):
     for data, takes_blocks in parts:
         buffer.add(data)
         content += data
+        if len(data) % 2:
+            buffer.hash_blocks()
         blocks += buffer.take_full_blocks() if takes_blocks else []
         assert bytes(buffer) == content[4 * len(blocks) :]
         assert len(buffer) == len(bytes(buffer))
-    assert blocks + buffer.take_all() == [content[start : start + 4] for start in range(0, len(content), 4)]
+    expected = [content[start : start + 4] for start in range(0, len(content), 4)]
+    taken = [(chunk.key, chunk.size, block) for chunk, block in blocks + buffer.take_all()]
+    assert taken == [(hashlib.sha256(block).hexdigest(), len(block), block) for block in expected]
 
 
 @pytest.mark.parametrize(("delay_s", "fails", "window"), [(0.01, False, 4), (0.01, True, 4), (0.5, False, 1)])
@@ -52,6 +62,7 @@ def test_the_window_opens_only_for_fast_owners(kit, monkeypatch, delay_s, fails,
         async with kit.Cluster(nodes=3, chunk_size_bytes=CHUNK) as cluster:
             cluster.before_call = lambda _, to, __, function, ___: travel(to) if function == "put_all" else None
             fs = cluster.nodes["n1"].fs
+            fs.writer_context.env.offload = offload
             writer = fs.writer("/large")
             for start in range(0, len(content), CHUNK + 1):
                 await writer.append(content[start : start + CHUNK + 1])
@@ -65,13 +76,16 @@ def test_the_window_opens_only_for_fast_owners(kit, monkeypatch, delay_s, fails,
     assert max(widths) == window
 
 
-def test_a_bulk_write_survives_the_node_that_received_it(monkeypatch):
+@pytest.mark.parametrize("has_threads", [True, False])
+def test_a_long_write_survives_the_node_that_received_it(monkeypatch, has_threads):
     monkeypatch.setattr(write_path, "BULK_FROM_BYTES", 4 * CHUNK)
     content = random.Random(1).randbytes(40 * CHUNK + 5)
     windows = set()
     store = Replicas.store
 
     def store_and_note(self, pieces, **options):
+        if has_threads:  # which a simulated node lacks, so that the runs of released seeds stay as they are
+            self._env.offload = offload
         windows.add(options["window"])
         return store(self, pieces, **options)
 
@@ -81,4 +95,14 @@ def test_a_bulk_write_survives_the_node_that_received_it(monkeypatch):
         assert cluster.fs.read_sync("/large", via="n1") == content
         cluster.faults.kill_sync("n1")
         assert cluster.fs.read_sync("/large") == content
-    assert windows == {1, write_path.BULK_WINDOW}
+    assert windows == ({1, write_path.BULK_WINDOW} if has_threads else {1})
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+def test_real_nodes_hash_a_long_write_correctly():
+    content = random.Random(1).randbytes(2 * write_path.BULK_FROM_BYTES + 5)
+    with gs.launch(2) as cluster:
+        header = cluster.fs.write_sync("/large", content, via="n1")
+        assert header["checksum"] == hashlib.sha256(content).hexdigest()
+        assert cluster.fs.read_sync("/large", via="n2") == content
