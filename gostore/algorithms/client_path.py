@@ -82,6 +82,8 @@ class ClientPath(ABC):
         if batch_size is None:
             self._admission.single_rule = single_command_rule(type(self))
             batch_size = 1 if self._admission.single_rule else BATCH_ENTRIES_MAX
+        else:
+            self._admission.is_batch_size_given = True
         self.batch_size = check_count("batch_size", batch_size, BATCH_ENTRIES_MAX)
         self.pending: dict[Hashable, Command] = {}  # the commands and batches of this node that have no result yet
         self.requests: dict[Hashable, gs.Request] = {}

@@ -131,6 +131,7 @@ class Replica(ClientPath):
                 self.execute(command)
                 count += 1
             if is_batch(entry):
+                self._admission.has_implicit_batches = not self._admission.is_batch_size_given
                 self.report(entry)
             self.executing = None
         if self.backlog:
@@ -249,6 +250,7 @@ class LeaderReplica(Replica, Generic[T]):
     """
 
     handles_batches = True
+    _LOGS_BATCHES = True  # A program that reads `log` is warned about them.
 
     HEARTBEATS_PER_TIMEOUT = 5
 

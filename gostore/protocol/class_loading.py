@@ -29,6 +29,7 @@ from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.fixed_membership import is_outsider, peers_seen_by
 from gostore.protocol.later_names import LaterNames
 from gostore.protocol.layer_network import LayerNetwork
+from gostore.protocol.log_readers import LogWatch
 from gostore.protocol.neighbourhood import on_graph
 from gostore.protocol.node import Core
 from gostore.protocol.node_models import NodeModel, model_of_layer
@@ -271,6 +272,9 @@ class Program:
             outside.is_loading = False
         if self._libraries:
             self._later_names.adapt(self._users_definitions(outside.modules))
+            if f"{LIBRARY}.replica" in self._libraries:
+                for names in (self._code.latest, *map(vars, outside.modules.loaded.values())):
+                    self._log_watch.watch(names.values())
         # The node has its own copy of these classes, whose instances must still compare equal to the user's.
         for name, original in self._copied.items():
             loaded = self._code.latest.get(name)
@@ -280,8 +284,12 @@ class Program:
 
     @cached_property
     def _later_names(self) -> LaterNames:
-        own_modules = [text for name, text in self._imported.items() if name not in self._libraries]
-        return LaterNames([module_bundle.without_bundle(self.source.source), *own_modules])
+        return LaterNames(self._code.names())
+
+    @cached_property
+    def _log_watch(self) -> LogWatch:
+        is_entry = any(library_class_in(self.source.source))
+        return LogWatch(self._code.latest["__name__"] if is_entry else "")
 
     def _users_definitions(self, modules: IsolatedModules) -> list[Any]:
         """Return the values of the global names in the latest copy of the user's code."""

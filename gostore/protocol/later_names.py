@@ -2,8 +2,13 @@
 
 The second release gave the library's classes over 200 public names, such as ``release`` and ``store``, and any release
 may add private ones. An older subclass may use such a *later name* for something else, whereas a newer one means the
-entry's member. The way in which the subclass uses the name settles most cases (:meth:`_Subclass.judge`). In the others,
-it means the entry's member, and the user gets a warning.
+entry's member. :meth:`_Subclass.judge` applies the first of these rules to the class in memory:
+
+1. It is an override if the class declares that, with ``@override`` or by calling the inherited member.
+2. It is the class's own if it cannot replace the entry's, because it is of another kind or has other parameters.
+3. It is an override if the class needs the second release anyway, or if it is a rule that only the entry calls.
+4. Otherwise it has two meanings, and a warning says which one applies. A member that the class both creates and uses
+   is its own, except for the documented rules and the settings. Any other is the entry's, as in the second release.
 
 A node then adapts its copy of the subclass. An own member and that of the entry each get a place of their own, and the
 code that accesses the name decides which one it gets. If the entry's member has become private since, an override is
@@ -12,15 +17,12 @@ connected to the private name. Entries thus need no code for either, and a subcl
 
 from __future__ import annotations
 
-import ast
 import functools
 import inspect
 import json
-import re
 import sys
 import warnings
-from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from operator import attrgetter
 from types import FrameType, FunctionType
 from typing import Any, Final, NamedTuple
@@ -28,9 +30,9 @@ from weakref import WeakKeyDictionary
 
 from gostore.protocol import node_models
 from gostore.protocol.groups import is_from_library
+from gostore.protocol.member_uses import METHOD_TYPES, MemberUses, methods_of
 from gostore.system.package_root import PACKAGE_ROOT
 from gostore.usercode.protocol_code import LIBRARY
-from gostore.usercode.syntax_trees import parse, preorder, structure_of, unparse
 
 TABLE: Final = PACKAGE_ROOT / "compat" / "later_names.json"
 """For each protocol class of the first release, the "methods" and "attributes" that the second one added."""
@@ -41,14 +43,15 @@ DOCUMENTED: Final = frozenset(
 )
 """The later names that are meant to be overridden."""
 
-REPLACED_BY_VARIANTS: Final = frozenset(
-    {"adopt", "announce_view", "batch_size", "compacted", "on_get_history", "values_and_context"}
+SETTINGS: Final = frozenset(
+    {"batch_size", "block_interval_s", "first_leader", "is_thrifty", "primaries", "window_size"}
 )
+"""The later attributes that hold an entry's parameters. A subclass may assign them to its instance."""
+
+REPLACED_BY_VARIANTS: Final = frozenset({"adopt", "announce_view", "compacted", "on_get_history", "values_and_context"})
 """Further members that variants for the second release replace. A class that does not use one itself overrides it."""
 
 _ABSENT: Final = object()
-_INITIALIZERS: Final = ("__init__", "on_start")
-_WRAPPED_METHODS: Final = (functools.partialmethod, functools.singledispatchmethod, type(functools.cache(id)))
 
 _issued: Final[WeakKeyDictionary[type, set[str]]] = WeakKeyDictionary()
 
@@ -64,57 +67,10 @@ class Finding(NamedTuple):
     warning: str
 
 
-class _Uses:
-    """The names of the members that some ``class`` statements use in each way."""
-
-    def __init__(self, statements: Iterable[ast.ClassDef], bases: set[str]) -> None:
-        self.read: set[str] = set()
-        self.assigned: Counter[str] = Counter()
-        self.read_first: set[str] = set()
-        self.changed: set[str] = set()
-        self.initialized: set[str] = set()
-        self.inherited: set[str] = set()
-        self._bases = bases
-        for method in (part for statement in statements for part in statement.body):
-            if isinstance(method, ast.FunctionDef | ast.AsyncFunctionDef):
-                for instance in [*method.args.posonlyargs, *method.args.args][:1]:
-                    self._add(method, instance.arg)
-
-    def _add(self, method: ast.FunctionDef | ast.AsyncFunctionDef, instance: str) -> None:
-        augmented = {node.target for node in ast.walk(method) if isinstance(node, ast.AugAssign)}
-        for node in ast.walk(method):
-            match node:
-                case ast.Attribute(ast.Name(owner), name, ast.Store()) if owner == instance and node not in augmented:
-                    self.assigned[name] += 1
-                    if method.name in _INITIALIZERS:
-                        self.initialized.add(name)
-                        if _is_read_before(node, method.body):
-                            self.read_first.add(name)
-                case ast.Attribute(ast.Name(owner), name) if owner == instance:
-                    self.read.add(name)
-                    if node in augmented:
-                        self.changed.add(name)
-                case ast.Attribute(ast.Call(ast.Name("super")), name):
-                    self.inherited.add(name)
-                case ast.Attribute(ast.Name(id=owner) | ast.Attribute(attr=owner), name) if owner in self._bases:
-                    self.inherited.add(name)
-
-
-def _is_read_before(target: ast.Attribute, body: list[ast.stmt]) -> bool:
-    """Return whether an assignment in ``body`` reads an attribute before it is set: ``self.x = 2 * self.x``."""
-    values = [part.value for part in body if isinstance(part, ast.Assign) and part.lineno <= target.lineno]
-    nodes = [node for value in values for node in preorder(value, _evaluated_parts)]
-    return any(isinstance(node, ast.Attribute) and unparse(node) == unparse(target) for node in nodes)
-
-
-def _evaluated_parts(node: ast.AST) -> Iterable[ast.AST]:
-    return () if isinstance(node, ast.Lambda) else ast.iter_child_nodes(node)
-
-
 class _Subclass:
-    """A user's class that derives from the library, with the texts that contain its ``class`` statements."""
+    """A user's class that derives from the library."""
 
-    def __init__(self, cls: type, texts: Sequence[str]) -> None:
+    def __init__(self, cls: type) -> None:
         self._cls = cls
         self._library, self._own = _split_bases(cls)
         self._entry = self._library[0].__name__
@@ -122,32 +78,34 @@ class _Subclass:
         row = next(filter(None, rows), {})
         self._methods = set(row.get("methods", ()))
         later = self._methods | set(row.get("attributes", ()))
-        names = {base.__name__ for base in self._own}
-        found = [statement for text in texts for statement in _class_statements(text) if statement.name in names]
-        # A captured class appears again in its module, if the source imports that.
-        statements = list({structure_of(statement): statement for statement in found}.values())
-        self._uses = uses = _Uses(statements, {base.__name__ for base in self._library})
+        self._uses = uses = MemberUses(methods_of(*self._own), self._library)
         members = {name for base in self._own for name in vars(base)}
         self._defined = members.union(uses.assigned)
         # A value that is read before its only assignment can only be the entry's.
         uses.inherited |= {name for name in uses.read_first - members if uses.assigned[name] == 1}
         # Between two classes of the user, super() may reach the user's own member.
-        uses.inherited -= {name for name in later if self._is_handed_down(name, statements)}
+        uses.inherited -= set(filter(self._is_handed_down, later))
         relied_on = later & (uses.inherited | (uses.read - self._defined))
         self._knows_later_names = rows[0] is None or bool(relied_on)
         private = {name for name in self._defined if name.startswith("_") and not name.startswith(("__", "_abc_"))}
         self.names = sorted(relied_on | (later & self._defined) | set(filter(self._is_in_library, private)))
 
-    def _is_handed_down(self, name: str, statements: list[ast.ClassDef]) -> bool:
+    def _is_handed_down(self, name: str) -> bool:
         """Return whether several of the user's classes define ``name``, and the last does not pass the call on."""
-        owners = [base.__name__ for base in self._own if name in vars(base)]
-        if len(owners) < 2:
-            return False
-        last = [statement for statement in statements if statement.name == owners[-1]]
-        return name not in _Uses(last, {base.__name__ for base in self._library}).inherited
+        owners = [base for base in self._own if name in vars(base)]
+        return len(owners) > 1 and name not in MemberUses(methods_of(owners[-1]), self._library).inherited
 
     def _is_in_library(self, name: str) -> bool:
-        return any(name in vars(base) or name in _assigned_in(base.__module__, base.__name__) for base in self._library)
+        methods = (method for method in methods_of(*self._library) if name in method.__code__.co_names)
+        return _member(self._library, name) is not _ABSENT or name in MemberUses(methods).assigned
+
+    def _is_only_for_entry(self, name: str) -> bool:
+        """Return whether the first subclass of the entry that has ``name`` makes no use of it itself."""
+        for base in reversed(self._own):
+            library, own = _split_bases(base)
+            if library and _member(own, name) is not _ABSENT:
+                return name not in MemberUses(methods_of(*own)).read
+        return name not in self._uses.read
 
     def judge(self, name: str) -> Finding:
         """Decide what ``name`` means, and word a warning unless that is certain."""
@@ -162,11 +120,11 @@ class _Subclass:
             return Finding(name, not is_marked and (is_read or is_state), in_library, "")
         if not is_marked and not self._fits(name, own, _member(self._library, in_library)):
             return Finding(name, True, in_library, "")
-        # The course teaches a variant of Raft that both overrides and calls is_quorum.
-        is_usual = name == "is_quorum" or (name in DOCUMENTED | REPLACED_BY_VARIANTS and not is_read)
+        is_offered = name in DOCUMENTED or (name in SETTINGS and name in self._uses.assigned)
+        is_usual = (is_offered or name in SETTINGS | REPLACED_BY_VARIANTS) and self._is_only_for_entry(name)
         is_override = is_marked or is_usual or self._knows_later_names
         is_created = own is not _ABSENT or name in self._uses.initialized
-        is_own = not is_override and is_created and is_read and name not in DOCUMENTED
+        is_own = not is_override and is_created and is_read and not is_offered
         is_certain = is_override and in_library == name
         return Finding(name, is_own, in_library, "" if is_certain else self._warning(name, in_library, is_own))
 
@@ -196,15 +154,16 @@ class _Subclass:
         if in_library != name:
             return f"{text}, and that is now private. Rename it if it is your own; otherwise override a rule method."
         remedy = f"; to override the entry's, call super().{name} or add @override" if name in self._methods else ""
+        if name in SETTINGS:
+            remedy = "; to set the entry's, pass the parameter to super().__init__"
         return f"{text}. Rename it if it is your own{remedy}."
 
 
 class LaterNames:
-    """Adapts the subclasses of one program. ``texts`` are its source, and then the user's modules that it imports."""
+    """Adapts the subclasses of one program. ``names`` are those that its code defines, imports or refers to."""
 
-    def __init__(self, texts: Sequence[str]) -> None:
-        self._texts = texts
-        self._words = set(re.findall(r"\w+", texts[0]))
+    def __init__(self, names: Iterable[str]) -> None:
+        self._names = set(names)
         self._findings: dict[tuple[str, str], list[Finding]] = {}
         self._warnings: list[str] = []
 
@@ -213,7 +172,7 @@ class LaterNames:
         classes = dict.fromkeys(value for value in definitions if issubclass(type(value), type))
         subclasses = [cls for cls in classes if not is_from_library(cls) and any(map(is_from_library, cls.__mro__))]
         # An imported module may have further variants, which this program does not run.
-        named = {cls for cls in subclasses if cls.__name__ in self._words}
+        named = {cls for cls in subclasses if cls.__name__ in self._names}
         running = named.difference(*(cls.__mro__[1:] for cls in named))
         # A class is adapted before its bases, because it must see their members as they were written.
         subclasses.sort(key=lambda cls: -len(cls.__mro__))
@@ -230,7 +189,7 @@ class LaterNames:
     def _findings_in(self, cls: type, *, may_warn: bool) -> list[Finding]:
         key = (cls.__module__ if cls.__module__ in sys.modules else "", cls.__qualname__)
         if key not in self._findings:
-            subclass = _Subclass(cls, self._texts)
+            subclass = _Subclass(cls)
             self._findings[key] = list(map(subclass.judge, subclass.names))
             if may_warn:
                 self._warnings += [finding.warning for finding in self._findings[key] if finding.warning]
@@ -302,19 +261,7 @@ def _member(classes: Iterable[type], name: str) -> Any:
 
 
 def _is_method(member: object) -> bool:
-    return isinstance(member, (FunctionType, staticmethod, classmethod, *_WRAPPED_METHODS))
-
-
-@functools.cache
-def _assigned_in(module: str, name: str) -> set[str]:
-    """Return the attributes that a class of the library assigns to its instances."""
-    statements = _class_statements(inspect.getsource(sys.modules[module]))
-    return set(_Uses([statement for statement in statements if statement.name == name], set()).assigned)
-
-
-@functools.lru_cache(maxsize=32)
-def _class_statements(text: str) -> list[ast.ClassDef]:
-    return [node for node in ast.walk(parse(text)) if isinstance(node, ast.ClassDef)]
+    return isinstance(member, METHOD_TYPES)
 
 
 @functools.cache

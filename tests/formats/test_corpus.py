@@ -39,7 +39,6 @@ CONFLICTS: dict[str, Change] = {
 """The programs for post2572 that mean something else in post3022. They keep the later meaning, and are told so."""
 
 CHANGED_MEMBERS: dict[str, str] = {
-    "post3022/pbft_messages.ViewChange.__init__": "its last parameter has become optional",
     "post2572/pbft.Prepare.__init__": "the messages of post3022 have digests and signatures",
     "post2572/pbft.Prepare.assignment": "the messages of post3022 have digests and signatures",
     "post2572/pbft.Commit.__init__": "the messages of post3022 have digests and signatures",
@@ -54,7 +53,6 @@ CHANGED_MEMBERS: dict[str, str] = {
     "post2572/pbft.PBFT.reliable": "an instance has a stand-in with the method broadcast",
     "post2572/streamlet.Vote.__init__": "the messages of post3022 have digests and signatures",
     "post2572/streamlet.Vote.block": "the messages of post3022 have digests and signatures",
-    "post2572/streamlet.Echo.__init__": "the messages of post3022 have digests and signatures",
     "post2572/streamlet.Streamlet.tally": "it has an optional parameter, which an override need not take",
 }
 """The members that are gone or have other parameters, as "release/module.Class.member", each with the reason."""
@@ -104,12 +102,15 @@ def present_members(path):
 
 
 def is_compatible(name, released, present):
-    """A constructor may gain optional parameters. A method may not, because its overrides lack them."""
+    """A constructor may gain defaults and optional parameters. A method may not, because its overrides lack them."""
     if name != "__init__" or present is None:
         return released == present
     old = [part for part in released[1:-1].split(", ") if not part.startswith("**")]
     new = present[1:-1].split(", ")
-    return new[: len(old)] == old and all("=" in part or part.startswith("*") for part in new[len(old) :])
+    is_kept = len(new) >= len(old) and all(
+        one in (now, now.partition("=")[0]) for one, now in zip(old, new, strict=False)
+    )
+    return is_kept and all("=" in part or part.startswith("*") for part in new[len(old) :])
 
 
 @pytest.mark.parametrize("release", RELEASES)

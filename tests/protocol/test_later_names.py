@@ -11,7 +11,7 @@ import gostore as gs
 from gostore.algorithms import FifoBroadcast, Raymond
 from gostore.algorithms.chord import Chord
 from gostore.core.policy_slots import PolicySource
-from gostore.protocol.later_names import DOCUMENTED, TABLE
+from gostore.protocol.later_names import DOCUMENTED, SETTINGS, TABLE
 
 
 def broadcast_with(protocol):
@@ -90,6 +90,21 @@ class Marked(Counting):
         self.calls += 1
 
 
+def start_with_release(node):
+    node.release(1, 2)
+
+
+def traced(method):
+    def call(*args):
+        return method(*args)
+
+    return call
+
+
+class CallsItFromOutside(Unsettled):
+    on_start = traced(start_with_release)
+
+
 @pytest.mark.parametrize(
     ("protocol", "result", "warning"),
     [
@@ -102,6 +117,7 @@ class Marked(Counting):
         (InheritsOwn, (True, 2), ""),
         (Unsettled, (False, 1), "Unsettled.release replaces"),
         (CallsIt, (True, 1), "CallsIt.release is kept apart"),
+        (CallsItFromOutside, (True, 1), "CallsItFromOutside.release is kept apart"),
     ],
 )
 def test_the_use_of_a_name_settles_its_meaning_or_there_is_one_warning(protocol, result, warning):
@@ -148,7 +164,7 @@ class Own({entry}):
 @pytest.mark.parametrize("entry", ["Raft", "MultiPaxos", "ChainReplication", "PBFT", "Streamlet", "Nakamoto", "Dynamo"])
 def test_a_subclass_may_use_all_later_names_at_once(entry):
     row = json.loads(TABLE.read_text("utf-8"))[f"{gs.algorithms.MODULES[entry]}.{entry}"]
-    names = sorted({*row["methods"], *row["attributes"]} - DOCUMENTED)
+    names = sorted({*row["methods"], *row["attributes"]} - DOCUMENTED - SETTINGS)
     source = USES_EVERY_NAME.format(entry=entry, members=", ".join(f"self.{name}" for name in names), values=names)
     with gs.simulate(PolicySource("Own", source), 4, seed=1, channels="fifo") as cluster:
         cluster.ask_sync("n2", "write", 1, timeout_s=30)
@@ -163,6 +179,48 @@ class Widening(gs.algorithms.Raft):
 def test_changing_a_member_that_is_gone_warns():
     with pytest.warns(RuntimeWarning, match="Widening.window_size has no effect"), gs.simulate(Widening, 1):
         pass
+
+
+class Unbatched(gs.algorithms.Raft):
+    def __init__(self, me):
+        super().__init__(me, window=1)
+        self.batch_size = 1
+        self.capacity = self.batch_size
+
+
+def test_a_setting_that_the_subclass_also_reads_is_the_entrys():
+    with pytest.warns(RuntimeWarning, match="Unbatched.batch_size replaces"):
+        cluster = gs.simulate(Unbatched, 3, seed=1)
+    with cluster:
+        cluster.load_sync("n1", ("write", 1), clients=10, count=10)
+        assert [entry.command.kind for entry in cluster.instances()["n1"].log if entry.command] == ["write"] * 10
+
+
+class UsesQuorum:
+    def may_commit(self, index):
+        return self.is_quorum(self.me.peers)
+
+
+class OwnQuorum(UsesQuorum, gs.algorithms.Raft):
+    def is_quorum(self, servers):
+        return True
+
+
+class AnyQuorum(gs.algorithms.Raft):
+    def is_quorum(self, servers):
+        return True
+
+
+class UsesOverride(UsesQuorum, AnyQuorum):
+    pass
+
+
+def test_a_documented_rule_warns_if_it_may_be_a_helper():
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        for protocol in (OwnQuorum, AnyQuorum, UsesOverride):
+            gs.simulate(protocol, 1).stop_sync()
+    assert ["OwnQuorum.is_quorum replaces" in str(one.message) for one in caught] == [True]
 
 
 class OwnPrivateName(Chord):

@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import SLOTS, PolicySource
+from gostore.usercode.free_names import names_in
 from gostore.usercode.literals import is_fixed, is_plain, same_value
 from gostore.usercode.module_bundle import install
 from gostore.usercode.runtime.error_reports import describe_failure, line_of
@@ -61,6 +62,10 @@ class Code:
         except (SyntaxError, ValueError, RecursionError) as error:
             raise PolicyError(describe_failure(error, source)) from None
         install(source.source)
+
+    def names(self) -> set[str]:
+        """Return the global names and the attributes that the compiled code defines or refers to."""
+        return set(names_in(self._code))
 
     def load(self, kind: str, around: dict[str, Any]) -> Any:
         """Execute the source in a fresh module, with ``around`` as its builtins, and return the class.
