@@ -8,18 +8,22 @@ keeps what the user's program has added: parameters, roles, its own classes, and
 from __future__ import annotations
 
 import ast
+import functools
+import inspect
 import itertools
 import re
-from collections.abc import Iterable, Iterator
+import sys
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple, Self
 
 from gostore.usercode import module_bundle
 from gostore.usercode.capture.source_match import assignments_in
 from gostore.usercode.declarations import ASSUMPTIONS
+from gostore.usercode.literals import format_literal, is_plain
 from gostore.usercode.module_bundle import BundledModule
 from gostore.usercode.protocol_code import LIBRARY, library_class_in
-from gostore.usercode.syntax_trees import parse
+from gostore.usercode.syntax_trees import parse, unparse
 
 _ASSIGNED_ASSUMPTIONS: Final = re.compile(rf"^\w+\.{ASSUMPTIONS} = \(.*\n", re.MULTILINE)
 """A statement by which a source restores what ``gs.assumes`` has declared. The first release had none."""
@@ -68,7 +72,7 @@ class CapturedText(NamedTuple):
         """The lines after the library's class that only repeat the value of one of the library's constants."""
         of_library, following = self.split_at_class()
         body = parse(of_library).body
-        constants = {*assignments_in(body), *_computed_names(body)}
+        constants = {*assignments_in(body), *dict(_computed_constants(body))}
         lines = dict.fromkeys(following.splitlines(keepends=True))
         return [line for line in lines if line.partition(" = ")[0] in constants]
 
@@ -117,15 +121,38 @@ def users_assignments(module: BundledModule) -> str:
     """Return the lines at the end of a bundled module of the library that repeat the program's changes to it."""
     # The file ends with a line break, and each appended statement begins with one.
     file_text, _, appended = module.text.rpartition("\n\n")
-    computed = set(_computed_names(parse(file_text).body))
-    return "\n".join(line for line in appended.split("\n") if line.partition(" = ")[0] not in computed)
+    computed = dict(_computed_constants(parse(file_text).body))
+    return "\n".join(line for line in appended.split("\n") if not _is_restated(line, module.name, computed))
 
 
-def _computed_names(body: list[ast.stmt]) -> Iterator[str]:
-    """Yield the dotted names to which these statements and their classes assign something other than a literal."""
+def _is_restated(line: str, module: str, computed: Mapping[str, ast.expr]) -> bool:
+    """Return whether a line gives one of the ``computed`` constants the value that the library itself computes."""
+    path, _, assigned = line.partition(" = ")
+    if path not in computed:
+        return False
+    # The text may come from a recording, so only an expression of the installed library is evaluated.
+    expression = _installed_constants(module).get(path) if module in sys.modules else None
+    if expression is None or unparse(expression) != unparse(computed[path]):
+        return True  # Another release has computed the value.
+    owner = functools.reduce(getattr, path.split(".")[:-1], sys.modules[module])
+    value = eval(unparse(expression), {**vars(sys.modules[module]), **vars(owner)})  # noqa: S307
+    if not is_plain(value):
+        return False
+    literal = format_literal(value)
+    return assigned == literal or assigned.endswith(f"({path}, {literal})")  # A collection is refilled in place.
+
+
+@functools.cache
+def _installed_constants(module: str) -> dict[str, ast.expr]:
+    return dict(_computed_constants(parse(inspect.getsource(sys.modules[module])).body))
+
+
+def _computed_constants(body: list[ast.stmt]) -> Iterator[tuple[str, ast.expr]]:
+    """Yield the dotted name and the expression of each assignment, also in classes, whose value is not a literal."""
     for name, expression in assignments_in(body).items():
         if any(isinstance(node, ast.Name) for node in ast.walk(expression)):
-            yield name
+            yield name, expression
     for statement in body:
         if isinstance(statement, ast.ClassDef):
-            yield from (f"{statement.name}.{name}" for name in _computed_names(statement.body))
+            for name, expression in _computed_constants(statement.body):
+                yield f"{statement.name}.{name}", expression

@@ -180,6 +180,11 @@ def _with_ghs(text: CapturedText) -> CapturedText:
     return text._replace(modules=tuple(sorted([*text.modules, ghs], key=lambda module: module.name)))
 
 
+def had_path_in_hash(source: PolicySource) -> bool:
+    """Return whether the first release hashed its installation's path with ``source``; see :func:`_with_ghs`."""
+    return "ghs" in _library_modules(source)
+
+
 def _is_used(statement: str, code: str) -> bool:
     """Return whether ``code`` has the name that an import statement binds, if only in a comment."""
     return re.search(rf"\b{re.escape(name_bound_by(statement))}\b", code) is not None

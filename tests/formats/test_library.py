@@ -14,7 +14,7 @@ import gostore as gs
 from gostore.compat.entry_corrections import CORRECTIONS, FIRST_LIBRARY_RELEASE, SECOND_LIBRARY_RELEASE, Correction
 from gostore.core.errors import BadRequest
 from gostore.core.policy_slots import PolicySource
-from gostore.explore import library_releases
+from gostore.explore import counterexample_token, library_releases
 from gostore.explore.counterexample_token import Token, has_hash, hash_of
 from gostore.explore.library_identity import identity_of
 from gostore.lab.library.omitted_entries import omitted_modules, replaced_files
@@ -175,6 +175,30 @@ def test_an_assignment_to_the_library_changes_the_hash(constant, monkeypatch):
     before = hash_of(Program.of(gs.algorithms.SWIM))
     monkeypatch.setattr(f"gostore.algorithms.{constant}", 1, raising=False)
     assert not has_hash(Program.of(gs.algorithms.SWIM), before)
+
+
+@pytest.mark.parametrize(
+    ("constant", "value"),
+    [
+        ("client_path.REQUEST_DEPTH_MAX", 7),
+        ("client_path.ClientPath.request_characters_max", 500),
+        ("log_members.BATCH_RULES", frozenset()),
+    ],
+)
+def test_an_assignment_to_a_computed_constant_changes_the_hash(constant, value, monkeypatch):
+    before = hash_of(Program.of(gs.algorithms.Raft))
+    monkeypatch.setattr(f"gostore.algorithms.{constant}", value)
+    assert not has_hash(Program.of(gs.algorithms.Raft), before)
+
+
+def test_an_old_token_of_ghs_replays_in_another_installation(monkeypatch):
+    monkeypatch.setattr(library_releases, "PACKAGE_ROOT", PurePosixPath("/elsewhere"))
+    monkeypatch.setattr(counterexample_token, "_released_hashes", counterexample_token._released_hashes.__wrapped__)
+    with pytest.warns(RuntimeWarning, match="cannot be verified"):
+        replay = gs.replay(STORED["runs"]["GHS"]["token"], gs.algorithms.GHS)
+    assert results_of(replay.cluster) == STORED["runs"]["GHS"]["replayed"]
+    with pytest.raises(BadRequest, match="made for another"):
+        gs.replay(STORED["runs"]["Raft"]["token"], gs.algorithms.GHS)
 
 
 def test_a_token_is_excused_only_by_corrections_after_its_revision(monkeypatch):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import html
 import math
+import warnings
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
@@ -12,7 +13,9 @@ from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.check.predicates import without_witness
 from gostore.check.specification import specification_of
+from gostore.compat.entry_corrections import FIRST_LIBRARY_RELEASE
 from gostore.compat.renames import renamed_keywords
+from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.notebook_markup import html_output
@@ -23,7 +26,7 @@ from gostore.explore.counterexample_token import Token, budget_of, has_hash
 from gostore.explore.diagnosis.step_listing import film_notes
 from gostore.explore.diagnosis.step_log import StepLog
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint, turning_point
-from gostore.explore.library_releases import count_valid_steps, describe_corrections
+from gostore.explore.library_releases import count_valid_steps, describe_corrections, had_path_in_hash
 from gostore.explore.liveness.trace_verdict import CYCLE_LANDMARK, REACHED_LANDMARK
 from gostore.explore.replay.director import Director
 from gostore.explore.replay.earlier_variants import as_in_earlier_run
@@ -315,9 +318,16 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
     if unknown := [node for node in overrides if node not in parsed.names]:
         raise BadRequest(f"others: the token has no node {unknown[0]!r}; it has {', '.join(parsed.names)}")
     programs = tuple(overrides.get(name, program) for name in parsed.names)
-    for name, node_program in zip(parsed.names, programs, strict=True):
-        if fits(node_program, parsed.classes[name]):
-            continue
+    misfits = {
+        name: one for name, one in zip(parsed.names, programs, strict=True) if not fits(one, parsed.classes[name])
+    }
+    if misfits and all(had_path_in_hash(one.source) for one in misfits.values()):
+        unverified = _perform_unverified(
+            parsed, Setup(parsed.names, programs, parsed.asks, parsed.specification(given))
+        )
+        if unverified is not None:
+            return unverified
+    for name, node_program in misfits.items():
         # If the main class fits other nodes of the token, the caller has probably left out this node's own class.
         lacks_override = name not in overrides and any(fits(program, one) for one in {*parsed.classes.values()})
         if lacks_override:
@@ -333,11 +343,31 @@ def replay(token: str, protocol: Any, **fields: Any) -> CounterexampleReplay:
     return _perform_after_corrections(parsed, found, corrections) if corrections else perform(parsed, found)
 
 
-def _perform_after_corrections(token: Token, found: Setup, corrections: str) -> CounterexampleReplay:
-    """Replay those first steps of a token that still apply. If that is not its whole run, name the ``corrections``."""
-    valid = found.settled(
+def _perform_unverified(token: Token, found: Setup) -> CounterexampleReplay | None:
+    """Replay a token whose hashes may be those of another installation. Return None unless its run is reproduced."""
+    if token.revision or _count_valid_steps(token, found) < len(token.steps):
+        return None
+    result = perform(token, found)
+    if not result.reproduced:
+        return None
+    warnings.warn(
+        "The token's run is reproduced, but its class cannot be verified: either the class has changed, or the token "
+        f"is from another installation of GoStore {FIRST_LIBRARY_RELEASE}. Search again for a new token.",
+        RuntimeWarning,
+        stacklevel=user_stacklevel(),
+    )
+    return result
+
+
+def _count_valid_steps(token: Token, found: Setup) -> int:
+    return found.settled(
         lambda: count_valid_steps(found.rules(token.network, budget_of(token.steps), token.answers), token.steps)
     )
+
+
+def _perform_after_corrections(token: Token, found: Setup, corrections: str) -> CounterexampleReplay:
+    """Replay those first steps of a token that still apply. If that is not its whole run, name the ``corrections``."""
+    valid = _count_valid_steps(token, found)
     if valid < len(token.steps):
         result = perform(replace(token, steps=token.steps[:valid], what="", kind=""), found)
         result._corrections = f"only {valid:,} of the token's {len(token.steps):,} steps apply: {corrections}"
