@@ -686,7 +686,7 @@ class Me(Handle):
 
             async with gs.simulate(Counter, 1) as cluster:
                 await cluster.ask("n1", "next")
-                assert cluster.view().film().headlines[-1].endswith("n1 has counted 1 of 3 requests.")
+                assert cluster.film().headlines[-1].endswith("n1 has counted 1 of 3 requests.")
         """
         if self._core.reason_listeners and self._core.is_in_callback():
             announce_reason(self._core.reason_listeners, self._core.name, self._address, template, values)

@@ -168,7 +168,7 @@ class ClusterView(PictureView, LiveViewController):
             super().send_state(key)
 
     def film(
-        self, *, since_s: float | None = None, until_s: float | None = None, every_step: bool = False
+        self, *, since_s: float | None = None, until_s: float | None = None, every_step: bool | None = None
     ) -> FilmPlayer:
         """Return a player of the run so far, which no longer changes.
 
@@ -176,8 +176,11 @@ class ClusterView(PictureView, LiveViewController):
             since_s: The cluster's time at which the film begins.
             until_s: The time at which it ends.
             every_step: Give each step of a simulated protocol its own frame. By default, simultaneous steps share one.
+                Pass True or False if you read the film's ``headlines``, which otherwise warn of shared frames.
         """
-        return FilmPlayer(self._final_film(since_s, until_s, every_step=every_step))
+        player = FilmPlayer(self._final_film(since_s, until_s, every_step=False if every_step is None else every_step))
+        player._warns_of_shared_frames = every_step is None
+        return player
 
     def save(
         self, path: str | Path, *, since_s: float | None = None, until_s: float | None = None, every_step: bool = False
