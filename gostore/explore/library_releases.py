@@ -181,8 +181,9 @@ def _with_ghs(text: CapturedText) -> CapturedText:
 
 
 def had_path_in_hash(source: PolicySource) -> bool:
-    """Return whether the first release hashed its installation's path with ``source``; see :func:`_with_ghs`."""
-    return "ghs" in _library_modules(source)
+    """Return whether an early release hashed a path with ``source``: that of GHS, or of a module with assignments."""
+    bundled = [module for module in CapturedText.parse(source.source).modules if module.name.startswith(f"{LIBRARY}.")]
+    return "ghs" in _library_modules(source) or any(map(users_assignments, bundled))
 
 
 def _is_used(statement: str, code: str) -> bool:

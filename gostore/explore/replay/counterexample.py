@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.check.predicates import without_witness
 from gostore.check.specification import specification_of
-from gostore.compat.entry_corrections import FIRST_LIBRARY_RELEASE
 from gostore.compat.renames import renamed_keywords
 from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest
@@ -352,7 +351,7 @@ def _perform_unverified(token: Token, found: Setup) -> CounterexampleReplay | No
         return None
     warnings.warn(
         "The token's run is reproduced, but its class cannot be verified: either the class has changed, or the token "
-        f"is from another installation of GoStore {FIRST_LIBRARY_RELEASE}. Search again for a new token.",
+        "is from an earlier release in another folder. Search again for a new token.",
         RuntimeWarning,
         stacklevel=user_stacklevel(),
     )
