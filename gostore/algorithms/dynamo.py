@@ -15,7 +15,10 @@ from gostore.algorithms.value_checks import TOO_LARGE, fits_into_message
 from gostore.algorithms.version_ranges import Gap, Range, gaps_between, overlaps, seen_ranges
 
 SIBLINGS_MAX: Final = 16
-"""The most siblings that a replica accepts, because they all travel in one message."""
+"""The number of siblings beyond which a replica reconciles them, because they all travel in one message."""
+
+PUT_SIBLINGS_MAX: Final = 64
+"""The number from which a replica refuses a ``put``. Comparing siblings takes time that is quadratic in it."""
 
 _MERGE_SIBLINGS: Final = "get them, and put their merged value with that context"
 
@@ -67,13 +70,18 @@ class Put:
     versions: list[Version]
 
 
+def _with_version(latest: list[Version], version: Version) -> list[Version]:
+    """Return the siblings that remain when ``version`` joins them."""
+    if any(kept.descends_from(version) for kept in latest):
+        return latest
+    return [*(kept for kept in latest if not version.descends_from(kept)), version]
+
+
 def siblings(versions: Iterable[Version]) -> list[Version]:
     """Return the versions that no other one overwrites, in an order that is the same on every node."""
     latest: list[Version] = []
     for version in versions:
-        if not any(kept.descends_from(version) for kept in latest):
-            latest = [kept for kept in latest if not version.descends_from(kept)]
-            latest.append(version)
+        latest = gs.call_with_own_limit(_with_version, latest, version)  # each replica may have other siblings
     return sorted(latest, key=lambda version: (version.rank, sorted(version.clock.items()), version.gaps))
 
 
@@ -143,8 +151,8 @@ class Dynamo(QuorumRegister):
 
     Left out: Virtual nodes, membership changes, gossip, truncated version vectors, anti-entropy with Merkle trees, and
     a limit on the requests under way. Any node coordinates, not only an owner. Unlike the paper's, the vectors have
-    exceptions. Beyond 16 siblings, or as many as fit into a message, a replica refuses a ``put``, and reconciles the
-    values of ``write``. A subclass's own :meth:`reconcile` gets both.
+    exceptions. A replica reconciles the values of ``write`` beyond 16 siblings, and refuses a ``put`` beyond 64, or
+    earlier if they fill a message. A subclass's own :meth:`reconcile` gets both kinds beyond 16.
 
     Source: DeCandia and others, "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007, sections 4.2 to 4.6.
 
@@ -238,9 +246,8 @@ class Dynamo(QuorumRegister):
     async def values_and_context(self, key: str) -> list[Any]:
         """The paper's ``get``. The context consists of plain values, so that any client can keep it."""
         latest = await self.latest_versions(key)
-        if len(latest) > 1 and not fits_into_message(
-            self.me, (key, latest)
-        ):  # the replicas have accepted different ones
+        # The replicas may have accepted different siblings.
+        if len(latest) > 1 and not fits_into_message(self.me, (key, latest)):
             raise Overflow(f"the list of the siblings {TOO_LARGE}; use read and write, which reconcile them")
         self.me.explain("returns {}, and a context with their clocks", [version.value for version in latest])
         seen = merged(latest)
@@ -350,7 +357,7 @@ class Dynamo(QuorumRegister):
             return self.versions_of(message.key)
         if self._is_full_for(message):
             self.me.explain("refuses a further sibling")
-            return f"the key has {SIBLINGS_MAX} siblings already; {_MERGE_SIBLINGS}"
+            return f"the key has {PUT_SIBLINGS_MAX} siblings already; {_MERGE_SIBLINGS}"
         return self.on_message(sender, message)
 
     def _is_full_for(self, put: Put) -> bool:
@@ -358,7 +365,7 @@ class Dynamo(QuorumRegister):
         if [type(version) for version in put.versions] != [PutVersion]:
             return False
         present = self.versions_of(put.key)
-        return SIBLINGS_MAX <= len(present) < len(siblings([*present, *put.versions]))
+        return PUT_SIBLINGS_MAX <= len(present) < len(_with_version(present, *put.versions))
 
     def versions_of(self, key: str) -> list[Version]:
         """Return this replica's siblings of a key."""
