@@ -208,6 +208,17 @@ class ClientPath(ABC):
 
     # The window
 
+    @property
+    def _window_size(self) -> int:
+        """What older subclasses know as ``window_size``. An assignment fixes the window."""
+        return self._admission.origin.size
+
+    @_window_size.setter
+    def _window_size(self, size: int) -> None:
+        for window in (self._admission.origin, self._admission.leader):
+            window.size = size
+            window.is_fixed = True
+
     def _admit(self, command: Command) -> None:
         """Send a command if the window has room, and otherwise let it wait behind the earlier ones."""
         admission = self._admission

@@ -42,7 +42,7 @@ BATCH_RULES: Final = frozenset({
 _MADE_PRIVATE: Final = frozenset({
     "admit", "calm_periods", "complete_future", "finish", "free_place", "has_room", "heard_followers", "is_in_burst",
     "late_elections", "next_batch", "note_burst", "propose_waiting", "refusal_of_batch", "release", "send_waiting",
-    "silent_beats", "under_way", "watch_burst",
+    "silent_beats", "under_way", "watch_burst", "window_size",
 })
 # fmt: on
 
@@ -61,7 +61,6 @@ IN_ADMISSION: Final = {
     "unanswered": "unanswered",
     "unproposed": "leader.waiting",
     "unsent": "origin.waiting",
-    "window_size": "origin.size",
 }
 
 

@@ -176,8 +176,19 @@ class Widening(gs.algorithms.Raft):
         self.window_size += 1
 
 
+def test_an_assigned_window_size_fixes_the_window():
+    with gs.simulate(Widening, 1) as cluster:
+        window = cluster.instances()["n1"]._admission.leader
+    assert (window.size, window.is_fixed) == (9, True)
+
+
+class Busier(gs.algorithms.Raft):
+    def on_start(self):
+        self.busy_beats += 1
+
+
 def test_changing_a_member_that_is_gone_warns():
-    with pytest.warns(RuntimeWarning, match="Widening.window_size has no effect"), gs.simulate(Widening, 1):
+    with pytest.warns(RuntimeWarning, match="Busier.busy_beats has no effect"), gs.simulate(Busier, 1):
         pass
 
 
