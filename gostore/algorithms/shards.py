@@ -58,7 +58,7 @@ class Shards:
     The first ``replicas`` nodes are the group of shard 0, the next ones that of shard 1, and so on. If the nodes run
     out, the groups continue with the first node. Nodes in no group only act for their clients.
 
-    Over a log with signatures, such as PBFT, a node believes only its own replica, or f + 1 others that agree.
+    If the log declares ``faults="byzantine"``, a node believes only its own replica, or f + 1 others that agree.
 
     Args:
         state_machine: The class of a shard's state; see :mod:`gostore.algorithms.state_machines`.
@@ -95,7 +95,9 @@ class Shards:
         check_layer("log", log, "state machine replication")
         parameters: dict[str, Any] = {} if timeout_s is None else {"timeout_s": timeout_s}
         log_class = log if isinstance(log, type) else getattr(log, "protocol", object)
-        self._is_byzantine = issubclass(log_class, Signer)
+        # A log with the library's signatures protects its commands, even if it declares nothing.
+        self._byzantine_max = me.byzantine_max(log, size) or ((size - 1) // 3 if issubclass(log_class, Signer) else 0)
+        self._is_byzantine = self._byzantine_max > 0 or issubclass(log_class, Signer)
         self._has_sessions = issubclass(log_class, SessionReplica)
         self._idle_sessions: list[int] = []
         placed = self._place_leaders(log, leaders)
@@ -187,7 +189,7 @@ class Shards:
                         results.append(result)
                         # Equality would not do, because it takes a forged True for 1.
                         alike = list(map(self.me.digest, results)).count(self.me.digest(result))
-                        if alike > (len(witnesses) - 1) // 3:
+                        if shard in self.logs or alike > self._byzantine_max:
                             agreed.set_result(result)
                 return
 

@@ -21,6 +21,7 @@ from gostore.protocol.actions import (
     WatchCrash,
     new_action,
 )
+from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.default_inputs import with_default_inputs
 from gostore.protocol.durable_state import (
     NODE_SCOPE,
@@ -733,6 +734,25 @@ class Me(Handle):
             add_caveats({topic or text: text})
         if core.on_model is not None:
             core.on_model(Notice(topic or text, text, bool(is_caveat)))
+
+    def byzantine_max(self, layer: type | Role, nodes: int) -> int:
+        """Return how many nodes of a layer may be Byzantine according to its ``gs.assumes``, or 0 if none may.
+
+        If an attribute of the layer's objects decides that number, the result is at least the largest minority.
+
+        Args:
+            layer: A protocol class, or a ``gs.role`` of one. This node need not run it.
+            nodes: The number of nodes that run it.
+
+        Raises:
+            TypeError: An argument has the wrong type, or ``nodes`` is not positive.
+        """
+        if not isinstance(layer, type | Role) or type(nodes) is not int or nodes < 1:
+            raise TypeError(f"expected a class and a positive number of nodes, got {layer!r:.60} and {nodes!r:.60}")
+        assumed = assumptions_of(layer)
+        if assumed.faults != "byzantine":
+            return 0
+        return max(assumed.faulty_max(nodes), (nodes - 1) // 2 if assumed.tolerance_attribute else 0)
 
     def call_deterministic(self, condition: str, function: Callable[..., T], *args: object) -> T:
         """Return ``function(*args)``, and report a breach if it uses ``random``, ``uuid``, ``time`` or ``datetime``.

@@ -23,6 +23,7 @@ _METHODS: Final[dict[str, Callable[..., object]]] = {
     "explain": lambda me, *args: None,
     "report_breach": lambda me, *args, **options: None,
     "notify": lambda me, *args, **options: None,
+    "byzantine_max": lambda me, layer, nodes: 0,
     "future": lambda me, **options: Future(),
     "call_deterministic": lambda me, condition, function, *args: function(*args),
     "send_at_once": lambda me, to, message: me.send(to, message),
