@@ -1,13 +1,15 @@
 """Measures how much of its peak throughput each replicated log keeps at ten times its saturating load.
 
-    python -m tests.algorithms.overload            # every log
+    python -m tests.algorithms.overload              # every log
     python -m tests.algorithms.overload Raft PBFT
     python -m tests.algorithms.overload --bandwidth  # with values of 10 kB, free CPUs and 10 Mbit/s per node
+    python -m tests.algorithms.overload --bytes 1000 # with values of this size
     python -m tests.algorithms.overload --idle       # instead, the median latency on idle nodes in five regions
 
-Clients in a closed loop write at random nodes, each of which is busy for 2 ms with every message, request and timer.
-Their number doubles until that gains less than 20 %; the last number that has gained more is the saturating load. The
-exit status is 1 if a log keeps less than 80 %, fails a request, or changes its leader.
+Clients in a closed loop write at two of four nodes, each of which is busy for 5 ms with every message, request and
+timer. With ``--bandwidth``, they write at all nodes. Their number doubles until that gains less than 20 %; the last
+number that has gained more is the saturating load. The exit status is 1 if a log keeps less than 80 %, fails a request,
+or changes its leader.
 """
 
 import argparse
@@ -21,18 +23,18 @@ from gostore.usercode.runtime import resource_limits
 from tests.algorithms.replication_entries import LOGS
 
 NODES = 4
-SERVICE_TIME_S = 0.002
+SERVICE_TIME_S = 0.005
 LATENCY_S = 0.005
-FIRST_CLIENTS = 32
 CLIENTS_MAX = 8192
 GAIN_MIN = 1.2
 KEPT_MIN = 0.8
 WRITES_PER_CLIENT = 3
-SLOW_LINKS = {"padding": 10_000, "bandwidth": 1_250_000, "service_time": None}
+SLOW_NODES = {"clients": 64, "to": ["n1", "n2"]}
+SLOW_LINKS = {"clients": 4, "padding": 10_000, "bandwidth": 1_250_000, "service_time": None}
 LATENCY_RATIO_MAX = 1.05
 
 MEMORY_BYTES_MAX = 3 << 30
-"""Replaces the simulator's limit for one call. The largest load has 120,000 writes, which four replicas keep."""
+"""Replaces the simulator's limit for one call. Four replicas keep all values of a load."""
 
 
 class Run(NamedTuple):
@@ -70,9 +72,8 @@ def run(protocol, clients, nodes=NODES, to=None, padding=0, **options):
         return Run(succeeded / (cluster.sim.now - began), count - succeeded, offices(cluster) == before)
 
 
-def saturate(protocol, **options):
+def saturate(protocol, clients, **options):
     """Return the saturating number of clients, and the highest throughput on the way there."""
-    clients = 4 if options else FIRST_CLIENTS
     peak = run(protocol, clients, **options).writes_per_s
     while clients < CLIENTS_MAX:
         doubled = run(protocol, 2 * clients, **options).writes_per_s
@@ -82,10 +83,10 @@ def saturate(protocol, **options):
     raise AssertionError(f"{CLIENTS_MAX} clients do not saturate {protocol.__name__}")
 
 
-def measure(name, **options):
+def measure(name, clients, **options):
     """Print a log's row, and return whether it keeps its throughput."""
     protocol = getattr(gs.algorithms, name)
-    clients, peak = saturate(protocol, **options)
+    clients, peak = saturate(protocol, clients, **options)
     overload = run(protocol, 10 * clients, **options)
     kept = overload.writes_per_s / max(peak, overload.writes_per_s)
     notes = f"{overload.failed} failed" * bool(overload.failed) + " unstable" * (not overload.is_stable)
@@ -96,7 +97,7 @@ def measure(name, **options):
 def measure_idle(name):
     """Print the median latency of one client and that of a steady load, and return whether they are close."""
     protocol = getattr(gs.algorithms, name)
-    rate, seconds = (100, 8) if issubclass(protocol, SignedReplica) else (900, 4)
+    rate, warmup_s, seconds = (100, 3, 7) if issubclass(protocol, SignedReplica) else (900, 2, 2.5)
     with (
         warnings.catch_warnings(action="ignore"),
         gs.simulate(protocol, 5, seed=1, hashed=False, latency=gs.algorithms.FIVE_REGIONS) as cluster,
@@ -105,7 +106,7 @@ def measure_idle(name):
         cluster.ask_sync("n1", "write", 0, timeout_s=60)
         alone, loaded = (
             cluster.load_sync("n2", lambda number: ("write", number, 1), timeout_s=60, **load).latency_ms.median()
-            for load in ({"clients": 1, "count": 25}, {"rate": rate, "seconds": seconds, "warmup_s": 3})
+            for load in ({"clients": 1, "count": 25}, {"rate": rate, "seconds": seconds, "warmup_s": warmup_s})
         )
     print(f"{name:24}{alone:6.0f} ms alone, {loaded:6.0f} ms at {rate} writes per second", flush=True)
     return loaded <= LATENCY_RATIO_MAX * alone
@@ -115,11 +116,14 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser()
     parser.add_argument("logs", nargs="*", default=list(dict.fromkeys([*LOGS, "EPaxos"])))
     parser.add_argument("--bandwidth", action="store_true")
+    parser.add_argument("--bytes", type=int)
     parser.add_argument("--idle", action="store_true")
     arguments = parser.parse_args()
     if arguments.idle:
         sys.exit(not all([measure_idle(name) for name in arguments.logs]))
-    options = SLOW_LINKS if arguments.bandwidth else {}
+    options = SLOW_LINKS if arguments.bandwidth else SLOW_NODES
+    if arguments.bytes is not None:
+        options = options | {"padding": arguments.bytes}
     resource_limits.MEMORY_BYTES_MAX = MEMORY_BYTES_MAX
     print(f"{'log':24}{'clients':>8}{'per s':>8}{'at 10 times':>12}{'kept':>7}")
     sys.exit(not all([measure(name, **options) for name in arguments.logs]))
