@@ -11,15 +11,19 @@ sender                                session
 ====================================  ===========================================================================
 a one-time client                     that of its connection, which the next one takes over
 ``ask``, and the layer ``Shards``     one for each command that is under way, which later commands reuse
-``submit``, one number after another  one for this *series* of IDs, such as ``("ann", 7)``, ``("ann", 8)``, ...
+``submit`` with a numbered ID         one for the *series* ``("ann", 7)``, ``("ann", 8)``, ...
 any other ``submit``                  one for that command alone, which is kept for ever
 ====================================  ===========================================================================
+
+The numbers of a series may come in any order, so it records exactly which have been executed, as ranges. The result of
+each also stays in a *slot* of the submitting node, which reuses that slot only when it has received the result.
 
 Source: Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.3.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Hashable
 from dataclasses import dataclass
 from typing import Any
@@ -39,25 +43,43 @@ class Expired(Result):
 
 @dataclass(frozen=True)
 class SessionCommand(Command):
-    """A command whose ID does not tell its ``place``: a session, and its number there. None means a series."""
+    """A command whose ID does not tell its ``place``: a session, and its number there."""
 
-    place: tuple[Hashable, int] | None = None
+    place: tuple[Hashable, int] = (None, 0)
 
 
-def in_session(command: Command, place: tuple[Hashable, int] | None) -> SessionCommand:
+@dataclass(frozen=True)
+class SeriesCommand(Command):
+    """A submitted command with a numbered ID. Its result is kept until the next command with the same ``slot``."""
+
+    slot: Hashable = None
+
+
+def in_session(command: Command, place: tuple[Hashable, int]) -> SessionCommand:
     """Return a command with its place in a session."""
     return SessionCommand(command.id, command.origin, command.kind, command.args, place)
 
 
-def _own_place(command_id: Hashable) -> tuple[Hashable, int]:
-    return ("command", command_id), 0
+def _is_in_ranges(bounds: list[int], number: int) -> bool:
+    """Return whether a number is in one of the half-open ranges ``[start, stop, start, stop, ...]``."""
+    return bisect_right(bounds, number) % 2 == 1
+
+
+def _add_to_ranges(bounds: list[int], number: int) -> None:
+    """Add a number that is in none of the ranges. Two ranges that then touch lose their common bound."""
+    for bound in (number, number + 1):
+        index = bisect_right(bounds, bound)
+        if index and bounds[index - 1] == bound:
+            del bounds[index - 1]
+        else:
+            bounds.insert(index, bound)
 
 
 def client_and_number(command_id: Hashable) -> tuple[Hashable, int]:
     """Split an ID such as ``("ann", 3)``. Any other than a tuple that ends in an integer has a session to itself."""
     if isinstance(command_id, tuple) and command_id and type(command_id[-1]) is int:
         return ("client", *command_id[:-1]), command_id[-1]
-    return _own_place(command_id)
+    return ("command", command_id), 0
 
 
 class SessionReplica(Replica):
@@ -74,10 +96,11 @@ class SessionReplica(Replica):
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
         self.sessions: dict[Hashable, Result] = {}  # for each client, the latest result that has left `results`
-        self.askers: dict[Hashable, int] = {}  # the client of each command of `ask` that has no result yet
+        self.askers: dict[Hashable, int] = {}  # the client or slot of each of the owner's commands without a result
         self.idle_askers: list[int] = []
         self._places: dict[Hashable, tuple[Hashable, int]] = {}  # of the kept results whose IDs do not tell them
-        self._series: dict[Hashable, tuple[int, int]] = {}  # the first and last number, between which all are executed
+        self._series: dict[Hashable, list[int]] = {}  # the ranges of the executed numbers
+        self._slots: dict[Hashable, Result] = {}
 
     def command_of(self, request: gs.Request) -> Command:
         command = super().command_of(request)
@@ -87,46 +110,39 @@ class SessionReplica(Replica):
         return in_session(command, session)
 
     def submit(self, command: Command) -> gs.Future:
-        if type(command) is Command and not self.refusal_of(command):
-            match command.id:
-                case tuple((*client, int(number))):
-                    is_concurrent = (*client, number - 1) in self.pending
-                    command = in_session(command, _own_place(command.id) if is_concurrent else None)
+        if type(command) is Command and not self.refusal_of_new(command):
+            match client_and_number(command.id):
+                case ("client", *_), _:
+                    slot = (self.me.name, self.me.life, self._reserve_asker(command.id))
+                    command = SeriesCommand(command.id, command.origin, command.kind, command.args, slot)
         return super().submit(command)
 
     def execute(self, command: Command) -> None:
-        if isinstance(command, SessionCommand) and not self.is_duplicate(command):
-            if command.place or not self._extend_series(command.id):
-                self._places[command.id] = command.place or _own_place(command.id)
-            command = Command(command.id, command.origin, command.kind, command.args)
-        super().execute(command)
+        if not isinstance(command, SessionCommand | SeriesCommand) or self.is_duplicate(command):
+            super().execute(command)
+            return
+        if isinstance(command, SessionCommand):
+            self._places[command.id] = command.place
+        super().execute(Command(command.id, command.origin, command.kind, command.args))
+        # Only now: a number of a series counts as a duplicate. A subclass may have dropped the command.
+        if isinstance(command, SeriesCommand) and command.id in self.results:
+            client, number = client_and_number(command.id)
+            self._slots[command.slot] = self.results[command.id]
+            if not self._is_in_series(client, number):
+                _add_to_ranges(self._series.setdefault(client, []), number)
 
-    def _extend_series(self, command_id: Hashable) -> bool:
-        """Add an ID to the series of its client if it is the next one, and return whether it is."""
-        client, number = client_and_number(command_id)
-        first, last = self._series.get(client, (number, number - 1))
-        if number == last + 1:
-            self._series[client] = first, number
-        return number == last + 1
+    def _is_in_series(self, client: Hashable, number: int) -> bool:
+        return client in self._series and _is_in_ranges(self._series[client], number)
 
     def _place_of(self, command_id: Hashable) -> tuple[Hashable, int]:
         """Return the session of an executed command, and its number there."""
         if command_id in self._places:
             return self._places[command_id]
         client, number = client_and_number(command_id)
-        first, last = self._series.get(client, (1, 0))
-        return ("series", client) if first <= number <= last else client, number
+        return ("series", client) if self._is_in_series(client, number) else client, number
 
     def _has_reached(self, session: Hashable, number: int) -> bool:
         return session in self.sessions and number <= self._place_of(self.sessions[session].id)[1]
-
-    def _session_tables(self) -> dict[str, Any]:
-        """Return what a snapshot needs besides the results."""
-        return {"places": self._places, "series": self._series}
-
-    def _restore_session_tables(self, state: dict[str, Any]) -> None:
-        self._places = state.get("places", {})
-        self._series = state.get("series", {})
 
     def deliver(self, command: Command) -> None:
         if len(self.results) > self.RESULTS_MAX:
@@ -151,26 +167,37 @@ class SessionReplica(Replica):
     def is_duplicate(self, command: Command) -> bool:
         if is_batch(command):
             return all(map(self.is_duplicate, command.args))
-        if isinstance(command, SessionCommand) and command.place and self._has_reached(*command.place):
+        if isinstance(command, SessionCommand) and self._has_reached(*command.place):
             return True
         return super().is_duplicate(command) or self.is_covered(command.id)
 
     def result_of(self, command: Command) -> Result:
         if is_batch(command) or command.id in self.results:
             return super().result_of(command)
+        awaited = self._slots.get(command.slot) if isinstance(command, SeriesCommand) else None
+        if awaited is not None and awaited.id == command.id:
+            return awaited
         session, _ = self._place_of(command.id)
         latest = self.sessions.get(session)
         return latest if latest is not None and latest.id == command.id else Expired(command.id)
 
     def ask(self, kind: str, *args: object) -> gs.Future:
         # Concurrent calls count as different clients, so that none of them can expire.
-        asker = self.idle_askers[-1] if self.idle_askers else len(self.askers)
         self.asked += 1
-        command = Command((self.me.name, self.me.life, asker, self.asked), self.me.name, kind, args)
+        command = Command((self.me.name, self.me.life, self._next_asker(), self.asked), self.me.name, kind, args)
         if self.refusal_of_new(command) is None:
-            self.askers[command.id] = asker
-            del self.idle_askers[-1:]
+            self._reserve_asker(command.id)
         return self.start_command(command, is_detached=False)
+
+    def _next_asker(self) -> int:
+        return self.idle_askers[-1] if self.idle_askers else len(self.askers)
+
+    def _reserve_asker(self, command_id: Hashable) -> int:
+        """Return a number that no other command of the owner gets until this one has its result."""
+        if command_id not in self.askers:
+            self.askers[command_id] = self._next_asker()
+            del self.idle_askers[-1:]
+        return self.askers[command_id]
 
     def answer(self, result: Result) -> None:
         if result.id in self.askers:

@@ -20,9 +20,10 @@ from gostore.algorithms.machine_snapshots import (
     split,
     state_of,
 )
+from gostore.algorithms.outer_variables import outer_variables
 from gostore.algorithms.raft import AppendReply
 from gostore.algorithms.raft_configuration import Configuration, ConfiguredRaft
-from gostore.algorithms.snapshot_fidelity import Outline, outer_variables, restore_links
+from gostore.algorithms.snapshot_fidelity import Outline, restore_links
 from gostore.algorithms.state_machines import Command, Result
 
 
@@ -223,6 +224,11 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
         if changed := outer_variables(self.machine).items() ^ self._outer_variables.items():
             raise TypeError(f"it uses the variable {min(changed)[0]}, which has changed, and is none of its attributes")
 
+    def _session_tables(self) -> dict[str, Any]:
+        """Return what the sessions consist of, besides their latest results."""
+        awaited = {slot: self.fields_of(result) for slot, result in self._slots.items()}
+        return {"places": self._places, "series": self._series, "slots": awaited}
+
     def fields_of(self, result: Result) -> list[Any]:
         """Return a result as a list, which can be split. A value that cannot be sent was lost for its client too."""
         try:
@@ -259,7 +265,9 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
         if self.snapshot.last_index:
             restore_state(self.machine, state["machine"])
             return_to_class(self.machine, state.get("of class", ()))
-        self._restore_session_tables(state)
+        self._places = state.get("places", {})
+        self._series = state.get("series", {})
+        self._slots = {slot: Result(*fields) for slot, fields in state.get("slots", {}).items()}
         self.restore_results(state["results"], state["sessions"])
         self.executed = state["executed"]
         self.commit_index = self.attempted_index = self.snapshot.last_index

@@ -12,7 +12,6 @@ from dataclasses import is_dataclass
 from enum import Enum
 from itertools import compress
 from operator import not_
-from types import CodeType, FunctionType
 from typing import Any, Final
 
 import gostore as gs
@@ -21,10 +20,9 @@ from gostore.algorithms.machine_snapshots import attributes_of
 Path = tuple[Hashable, ...]
 """The keys, indexes and attribute names that lead to a part of a state."""
 
-_ATOMS: Final = frozenset({type(None), bool, int, float, str, bytes})
-_CONTAINERS: Final = (dict, list, set, deque)
+ATOMS: Final = frozenset({type(None), bool, int, float, str, bytes})
 
-_PARTS_PER_CALL: Final = 1_000
+PARTS_PER_CALL: Final = 1_000
 """A large state is visited in several calls, because the steps of each are limited."""
 
 
@@ -44,7 +42,7 @@ class Outline:
             gs.call_with_own_limit(self._visit_some)
 
     def _visit_some(self) -> None:
-        for _ in range(_PARTS_PER_CALL):
+        for _ in range(PARTS_PER_CALL):
             if not self._unvisited:
                 return
             path, parts = self._unvisited[0]
@@ -67,8 +65,8 @@ class Outline:
             for cls in filter(is_dataclass, dict.fromkeys(map(type, value))):
                 if cls.__hash__ is object.__hash__ or not _is_frozen(cls):
                     raise TypeError("a key or a member of a set is an object with an identity of its own")
-        if not _ATOMS.issuperset(map(type, parts.values())):
-            is_atom = map(_ATOMS.__contains__, map(type, parts.values()))
+        if not ATOMS.issuperset(map(type, parts.values())):
+            is_atom = map(ATOMS.__contains__, map(type, parts.values()))
             self._unvisited.append((path, compress(parts.items(), map(not_, is_atom))))
 
 
@@ -90,8 +88,8 @@ def _parts_of(value: Any) -> dict[Any, Any]:
 
 def restore_links(state: Any, links: list[tuple[Path, Path]]) -> Any:
     """Return a copied state whose parts are shared again. It is changed in place, except for its tuples."""
-    for start in range(0, len(links), _PARTS_PER_CALL):
-        state = gs.call_with_own_limit(_link, state, links[start : start + _PARTS_PER_CALL])
+    for start in range(0, len(links), PARTS_PER_CALL):
+        state = gs.call_with_own_limit(_link, state, links[start : start + PARTS_PER_CALL])
     return state
 
 
@@ -121,26 +119,3 @@ def _with_part(value: Any, path: tuple[Any, ...], part: Any) -> Any:
     else:
         object.__setattr__(value, key, inner)  # the dataclass may be frozen
     return value
-
-
-def outer_variables(machine: object) -> dict[str, str]:
-    """Return the printed variables that a machine may change, but that are no part of its state.
-
-    These are the global variables that its methods name, and the variables of its class other than containers.
-    """
-    variables: dict[str, object] = {}
-    if hasattr(machine, "__setstate__"):  # the machine itself decides what its state is
-        return {}
-    for cls in reversed(type(machine).__mro__):
-        for name, member in vars(cls).items():
-            if isinstance(member, FunctionType):
-                variables |= {used: member.__globals__.get(used) for used in _names_in(member.__code__)}
-            elif not name.startswith("__") and not isinstance(member, _CONTAINERS):
-                variables[f"{cls.__name__}.{name}"] = member
-    plain = (int, float, str, bytes, tuple, frozenset, *_CONTAINERS)
-    return {name: repr(value) for name, value in variables.items() if isinstance(value, plain)}
-
-
-def _names_in(code: CodeType) -> list[str]:
-    inner = [name for one in code.co_consts if isinstance(one, CodeType) for name in _names_in(one)]
-    return [*code.co_names, *inner]

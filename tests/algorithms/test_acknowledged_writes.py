@@ -1,6 +1,7 @@
 """No acknowledged write vanishes, and none waits needlessly: limits, snapshots, launches and operators' requests."""
 
 import asyncio
+import itertools
 from dataclasses import dataclass
 
 import networkx as nx
@@ -11,7 +12,7 @@ from gostore.algorithms import COPS, DeployedRaft, Dynamo, HyParView, Raft, Snap
 from gostore.core.errors import RequestFailed
 
 
-@pytest.mark.parametrize(("count", "padding"), [(24, 0), (4, 300_000)])
+@pytest.mark.parametrize(("count", "padding"), [(70, 0), (4, 300_000)])
 def test_dynamo_refuses_a_put_instead_of_dropping_a_sibling(count, padding):
     async def put_all():
         nodes = ["n1"] if padding else list(cluster.nodes)
@@ -68,6 +69,54 @@ class Cycle:
         return len(self.items)
 
 
+TOTAL = 0
+ACCOUNTS = {"ann": Account()}
+TICKETS = itertools.count(1)
+
+
+def count_in_global():
+    global TOTAL  # noqa: PLW0603
+    TOTAL += 1
+    return TOTAL
+
+
+def count_in_default(calls=[]):  # noqa: B006
+    calls.append(1)
+    return len(calls)
+
+
+class Bank:
+    @staticmethod
+    def pay():
+        ACCOUNTS["ann"].balance += 1
+        return ACCOUNTS["ann"].balance
+
+
+class GlobalOfHelper:
+    def add(self):
+        return count_in_global()
+
+
+class DefaultOfHelper:
+    def add(self):
+        return count_in_default()
+
+
+class ObjectOfOtherClass:
+    def add(self):
+        return Bank.pay()
+
+
+class GlobalIterator:
+    def add(self):
+        return next(TICKETS)
+
+
+class OnlyReadsGlobals(TwoIndexes):
+    def add(self):
+        return super().add() + ACCOUNTS["ann"].balance + len(nx.empty_graph())
+
+
 def count_across_restarts(machine):
     """Check that a counter continues after restarts, and return the number of discarded entries."""
     with gs.simulate(gs.role(SnapshotRaft, state_machine=machine, snapshot_interval=2), 1) as cluster:
@@ -78,12 +127,14 @@ def count_across_restarts(machine):
         return cluster.instances()["n1"].log.start
 
 
-@pytest.mark.parametrize("machine", [TwoIndexes, ListInClass])
+@pytest.mark.parametrize("machine", [TwoIndexes, ListInClass, OnlyReadsGlobals])
 def test_a_snapshot_restores_shared_parts(machine):
     assert count_across_restarts(machine) > 0
 
 
-@pytest.mark.parametrize("machine", [NumberInClass, Cycle])
+@pytest.mark.parametrize(
+    "machine", [NumberInClass, Cycle, GlobalOfHelper, DefaultOfHelper, ObjectOfOtherClass, GlobalIterator]
+)
 def test_a_node_warns_and_keeps_its_log_if_a_snapshot_would_differ(machine):
     with pytest.warns(RuntimeWarning, match="a snapshot cannot hold"):
         assert count_across_restarts(machine) == 0

@@ -1,6 +1,7 @@
 """One contract for command IDs: every owner of a log, over every log, executes each command exactly once."""
 
 import asyncio
+import random
 
 import pytest
 
@@ -51,8 +52,11 @@ class Numbering:
 
     async def on_request(self, request):
         self.count += 1
-        number = request.args[0] if request.args else self.count
-        return await self.log.submit(Command((self.me.name, self.me.life, number), self.me.name, "add"))
+        command_id = ("ann", *request.args) if request.args else (self.me.name, self.me.life, self.count)
+        try:
+            return await self.log.submit(Command(command_id, self.me.name, "add"))
+        except ValueError:
+            return "forgotten"
 
 
 def run_with_faults(protocol, log, nodes, request, **options):
@@ -141,10 +145,63 @@ def test_shards_believes_no_single_byzantine_replica():
         assert [cluster.ask_sync(node, "add") for node in ("n5", "n2", "n5")] == [1, 2, 3]
 
 
-def test_submitted_ids_do_not_expire_in_any_order():
+@gs.assumes(faults="byzantine", tolerates="minority")
+class LocalLog:
+    """A user's log without the library's signatures. One client that asks all replicas keeps them equal."""
+
+    def __init__(self, me, state_machine):
+        self.me = me
+        self.machine = state_machine()
+
+    def submit(self, command):
+        future = self.me.future()
+        self.me.spawn(self.execute(future))
+        return future
+
+    async def execute(self, future):
+        if self.me.name in ("n1", "n2"):  # the largest minority lies, and is faster
+            future.set_result(-1)
+        else:
+            await self.me.sleep(0.1)
+            future.set_result(self.machine.add())
+
+
+class OverLocalLog(Sharded):
+    def __init__(self, me):
+        self.shards = me.use(Shards, state_machine=Counter, count=1, replicas=5, log=gs.role(LocalLog))
+
+
+def test_shards_outvotes_as_many_replicas_as_a_log_declares():
+    with gs.simulate(OverLocalLog, 6) as cluster:
+        assert [cluster.ask_sync("n6", "add") for _ in range(2)] == [1, 2]
+
+
+def test_submitted_ids_are_executed_once_in_any_order_and_leave_few_results():
+    numbers = random.Random(1).sample(range(1, 121), 120)
     with gs.simulate(gs.role(Numbering, log=log_called("SnapshotRaft")), 1) as cluster:
-        for _ in range(2):
-            assert [cluster.ask_sync("n1", "add", number) for number in range(80, 0, -1)] == list(range(1, 81))
+        assert [cluster.ask_sync("n1", "add", number) for number in numbers] == list(range(1, 121))
+        cluster.faults.restart_sync("n1")
+        assert cluster.ask_sync("n1", "add", numbers[-1]) == 120
+        for number in numbers:
+            assert cluster.ask_sync("n1", "add", number) in (numbers.index(number) + 1, "forgotten")
+        log = cluster.instances()["n1"].log
+        assert log.machine.total == 120
+        assert (len(log.sessions), len(log._slots), list(log._series.values())) == (1, 1, [[1, 121]])
+
+
+def test_a_node_that_was_cut_off_gets_the_results_of_its_overtaken_commands():
+    log = gs.role(Forgetful, snapshot_interval=5, leader="n1")
+
+    async def overtake():
+        await cluster.faults.loss(1, source="n1", target="n3")
+        waiting = asyncio.gather(*[cluster.ask("n3", "add", number) for number in (2, 1)])
+        await cluster.load("n1", lambda number: ("add", 10 + number), clients=8, count=100)
+        await cluster.faults.heal()
+        return await waiting
+
+    with gs.simulate(gs.role(Numbering, log=log), 3, latency=0.002) as cluster:
+        cluster.ask_sync("n3", "add", 0)
+        assert all(total in range(2, 30) for total in cluster.run(overtake()))
 
 
 def test_a_series_of_submitted_ids_takes_one_session():
