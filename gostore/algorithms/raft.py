@@ -28,12 +28,18 @@ from __future__ import annotations
 from collections.abc import Collection, Hashable
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any
+from typing import Any, Final
 
 import gostore as gs
 from gostore.algorithms.batches import BATCH_ENTRIES_MAX
 from gostore.algorithms.replica import LeaderReplica
 from gostore.algorithms.state_machines import Command
+
+LONG_PIPELINE: Final = 8
+"""The number of uncommitted entries from which requests follow each other so closely that many are reordered."""
+
+EARLY_MAX: Final = 16
+"""The most requests that wait for an overtaken one, before that counts as lost."""
 
 
 class Role(Enum):
@@ -151,8 +157,12 @@ class Raft(LeaderReplica[Entry]):
             if message.term < self.term:
                 self._note_old_message(message)
         match message:
+            case AppendEntries(term=self.term) if self._is_early(message):  # only under load; not in Figure 2
+                self.accept_leader(sender)
+                self._early += (message,)
             case AppendEntries(term=self.term):
                 self.on_append_entries(sender, message)
+                self._handle_early(sender)
             case AppendReply(term=self.term) if self.role is Role.LEADER:
                 self.on_append_reply(sender, message)
             case AppendEntries():
@@ -406,6 +416,29 @@ class Raft(LeaderReplica[Entry]):
         """A late vote shows a slow network. A candidate whose log is behind gets none, but hears its rivals late."""
         if isinstance(message, Vote) or (self.role is Role.CANDIDATE and not isinstance(message, AppendReply)):
             self.note_late_message(message.term)
+
+    # Under load, jitter lets one AppendEntries overtake another, and each rejection would cost a round trip. The early
+    # request waits instead. That is safe, because the network could have delayed it just as long.
+
+    _early: tuple[AppendEntries, ...] = ()
+
+    def _is_early(self, request: AppendEntries) -> bool:
+        """Return whether a request should wait for entries that are probably still on their way."""
+        if request.prev_log_index <= len(self.log) or self._admission.origin.is_fixed:
+            return False
+        is_second_heartbeat = not request.entries and not all(early.entries for early in self._early)
+        is_lost = is_second_heartbeat or len(self._early) >= EARLY_MAX
+        return not is_lost and request.prev_log_index >= request.leader_commit + LONG_PIPELINE
+
+    def _handle_early(self, leader: str) -> None:
+        """Handle the waiting requests whose gap is closed, and drop those of earlier terms."""
+        if not self._early:
+            return
+        waiting = [request for request in self._early if request.term == self.term]
+        waiting.sort(key=lambda request: request.prev_log_index)
+        while waiting and waiting[0].prev_log_index <= len(self.log):
+            self.on_append_entries(leader, waiting.pop(0))
+        self._early = tuple(waiting)
 
     # Examples for the model checker
 

@@ -56,7 +56,7 @@ CORRECTIONS: Final[list[Correction]] = [
     Correction("dynamo", FIRST_LIBRARY_RELEASE, "a write of Dynamo now has a rank, and the context of its client"),
     Correction("two_phase_commit", FIRST_LIBRARY_RELEASE, "a participant that has not voted yes now aborts on its own"),
     Correction("replica", SECOND_LIBRARY_RELEASE, "a log under load now adapts its window and its resending"),
-    Correction("raft", SECOND_LIBRARY_RELEASE, "Raft now refills a lost log, and late rivals lengthen its timeout"),
+    Correction("raft", SECOND_LIBRARY_RELEASE, "Raft now refills a lost log, and allows for late messages"),
     Correction("signed_replica", SECOND_LIBRARY_RELEASE, "an edited request now keeps its client's signature"),
     Correction("primary_backup", SECOND_LIBRARY_RELEASE, "a backup now keeps commands that have overtaken others"),
     Correction("dynamo", SECOND_LIBRARY_RELEASE, "Dynamo now marks the versions of put, and never reconciles them"),

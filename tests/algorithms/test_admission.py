@@ -109,3 +109,16 @@ def test_raft_has_few_public_names_and_the_moved_ones_can_be_read():
 def test_raft_makes_progress_close_to_its_declared_delay(seed):
     with gs.simulate(Raft, 5, seed=seed, latency=0.45) as cluster:
         cluster.ask_sync("n1", "write", 1, timeout_s=40)
+
+
+@pytest.mark.parametrize(
+    ("window", "loss", "bounds_ms"), [(None, 0, (80, 95)), (256, 0, (95, 600)), (None, 0.05, (80, 600))]
+)
+def test_raft_waits_for_overtaken_entries_but_not_for_lost_ones(window, loss, bounds_ms):
+    protocol = gs.role(gs.algorithms.Raft, leader="n1", window=window)  # a fixed window keeps the rule of Figure 2
+    with gs.simulate(protocol, 2, seed=1, latency=[0.04, 0.041]) as cluster:
+        cluster.ask_sync("n1", "write", 0)
+        cluster.faults.loss_sync(loss, source="n1", target="n2")
+        table = cluster.load_sync("n1", ("write", 1), rate=300, seconds=1.2, warmup_s=0.8)
+    assert set(table.outcome) == {"ok"}
+    assert bounds_ms[0] < table.latency_ms.quantile(0.9) < bounds_ms[1]
