@@ -123,8 +123,13 @@ def without_layers(outline: Outline, hidden: HiddenLayers) -> Outline:
 def fields_in(state: Any, nodes: Container[str]) -> tuple[Field, ...]:
     """Flatten a protocol object, or a dictionary of named values. ``nodes`` holds the names of the cluster's nodes."""
     attributes = state if isinstance(state, dict) else _attributes(state)
-    fields = _flatten("", attributes, nodes, DEPTH_MAX, (state,))
-    return tuple(islice(fields, FIELDS_MAX))
+    fields: dict[Any, list[Field]] = {name: [] for name in attributes}
+    room = FIELDS_MAX
+    # Private attributes get only the room that is left, or a base class's bookkeeping could hide the algorithm's state.
+    for name in sorted(attributes, key=lambda name: str(name).startswith("_")):
+        fields[name] = list(islice(_flatten("", {name: attributes[name]}, nodes, DEPTH_MAX, (state,)), room))
+        room -= len(fields[name])
+    return tuple(field for own in fields.values() for field in own)
 
 
 def selected_field(path: str, value: Any, nodes: Container[str], *, is_log: bool = False) -> Field:
