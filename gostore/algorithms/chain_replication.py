@@ -159,7 +159,7 @@ class Chain(Replica):
     def on_resume(self, successor: str, resume: Resume) -> None:
         between = self.chain[self.chain.index(self.me.name) + 1 : self.chain.index(successor)]
         self.chain = [node for node in self.chain if node not in between]
-        self.me.explain("sends its new successor {} the updates that it lacks", successor)
+        self.me.explain("sends its successor {} the updates that it lacks", successor)
         self.resend(successor, resume.received)
         self.commit_up_to(resume.acknowledged)
 

@@ -219,7 +219,7 @@ class ChainWithMaster(Chain):
         suspects = tuple(node for node in self.chain if node in self.detector.suspected or node in self.resigned)
         is_credible = self.me.name in self.chain and self.hears_majority()
         if suspects and is_credible and self.decided.survivors(suspects):
-            self.me.explain("reports its suspicion of {} to the master", suspects)
+            self.me.explain("reports its suspicion of {} to the master", " and ".join(suspects))
             self.tell_master("remove", self.epoch, suspects)
 
     def on_decision(self, command: Command) -> None:

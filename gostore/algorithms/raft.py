@@ -136,6 +136,7 @@ class Raft(LeaderReplica[Entry]):
     """
 
     handles_batches = True
+    _CANDIDACY_REASON = "reaches its election timeout, and stands as a candidate in term {}"
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)
@@ -252,7 +253,7 @@ class Raft(LeaderReplica[Entry]):
         self.role = Role.CANDIDATE
         self.voted_for = self.me.name
         self.save_term_and_vote()
-        self.me.explain("reaches its election timeout, and stands as a candidate in term {}", self.term)
+        self.me.explain(self._CANDIDACY_REASON, self.term)
         self.broadcast(RequestVote(self.term, len(self.log), self.term_at(len(self.log))))
         self.on_vote(self.me.name)
 
@@ -361,7 +362,7 @@ class Raft(LeaderReplica[Entry]):
             self.refusals[follower] = reply
             # This may be below the match index: a server with a new disk no longer has what it has confirmed.
             self.next_index[follower] = min(self.next_index[follower], reply.index + 1)
-            self.me.explain("goes back, and sends {} the entries from {} on", follower, self.next_index[follower])
+            self.me.explain("goes back to entry {} for {}", self.next_index[follower], follower)
         if self.next_index[follower] <= len(self.log):
             self.replicate_to(follower)
 

@@ -48,6 +48,7 @@ class PreVoteRaft(StickyRaft):
     """
 
     handles_batches = True
+    _CANDIDACY_REASON = "has a majority of pre-votes, and stands as a candidate in term {}"
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)

@@ -185,7 +185,7 @@ class SnapshotRaft(ConfiguredRaft, SessionReplica):
         except TypeError as error:  # every replica would meet it, so letting it through would crash the whole cluster
             self.me.notify(f"{error}. The log is kept meanwhile")
         else:
-            self.me.explain("replaces its entries up to {} by a snapshot", self.commit_index)
+            self.me.explain("saves its state after entry {} as a snapshot", self.commit_index)
 
     def take_snapshot(self) -> None:
         """Save the present state, and discard the entries of the previous snapshot. Raises ``TypeError``."""

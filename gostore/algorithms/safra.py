@@ -112,7 +112,7 @@ class Safra:
             self.me.explain("is passive, and passes the token on with the sum {}", total.balance)
             self.me.send(previous, total)
         elif total.is_black or total.balance != 0:
-            self.me.explain("starts a round, because the token is black or counts a message in flight")
+            self.me.explain("starts a round, because no token has proved termination yet")
             self.me.send(previous, Token(0, is_black=False))
         else:
             self.has_detected = True
