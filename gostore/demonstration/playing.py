@@ -6,7 +6,7 @@ import contextlib
 import warnings
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, Unpack
 
@@ -65,6 +65,9 @@ ENDING_S_MAX: Final = 60.0
 """An undeclared script ends when the nodes rest, or after so many steps or seconds beyond its last request."""
 ENDING_STEPS_PER_LINK: Final = 8
 """A large network gets this many steps for each of its links and nodes instead."""
+
+_colors: Final[dict[type, FilmColors]] = {}
+"""The colours of each library entry whose script has been filmed."""
 
 
 class _Played(NamedTuple):
@@ -129,8 +132,7 @@ class Demonstration(FilmPlayer):
         """Give the switch the film of a mistake or, for "", that of the correct algorithm."""
         if name in self.films or self._rules is None:
             return
-        correct = None if self.rules["first"] else self._film
-        played = _play_mistake(self._rules.mistakes[name], correct) if name else _play_script(self._rules.entry)
+        played = _play_mistake(self._rules.mistakes[name]) if name else _play_entry(self._rules.entry)
         film = _narrated(played.film, played.diagram)
         if not name:
             self._correct_film = film
@@ -259,9 +261,9 @@ def demo(
         played = _play_mistake(chosen)
         return Demonstration(played.film, played.diagram, rules, chosen.name, draw=played.draw)
     size = None if nodes is None else size_from(cls, nodes, call="gs.demo", nodes_max=DEMO_NODES_MAX)
-    played = _play_script(cls, size)
     # The stored counterexamples are those of the entry on its own nodes, and say nothing about a user's subclass.
     has_switch = rules is not None and rules.entry is cls and size is None
+    played = _play_entry(cls) if has_switch else _play_script(cls, size)
     return Demonstration(played.film, played.diagram, rules if has_switch else None, draw=played.draw)
 
 
@@ -292,14 +294,19 @@ def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMist
     return mistakes[name]
 
 
-@cache
-def _colors_of(entry: type) -> FilmColors:
-    return FilmColors.of(_play_script(entry).film)
+def _play_entry(entry: type) -> _Played:
+    """Film the script of a library entry, and keep its colours for the films of its mistakes."""
+    played = _play_script(entry)
+    _colors[entry] = FilmColors.of(played.film)
+    return played
 
 
-def _play_mistake(mistake: ClassicMistake, correct: Film | None = None) -> _Played:
-    """Film the stored counterexample in the colours of the ``correct`` algorithm's film, and draw its diagram."""
-    colors = _colors_of(rules_of(mistake.cls).entry) if correct is None else FilmColors.of(correct)
+def _play_mistake(mistake: ClassicMistake) -> _Played:
+    """Film the stored counterexample in the colours of the correct algorithm's film, and draw its diagram."""
+    entry = rules_of(mistake.cls).entry
+    if entry not in _colors:
+        _play_entry(entry)
+    colors = _colors[entry]
     replay = mistake.counterexample()
     declared = presentation_of(mistake.cls)
     try:

@@ -9,6 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.protocol.presentation import presentation_of
+from gostore.viz.film.focus import titles_named
 from tests.algorithms.entries import FAMILIES
 from tests.support.saved_films import frames_in
 
@@ -71,6 +72,9 @@ def test_a_demonstration_tells_its_story_in_plain_words(cls):
     assert len({picture["caption"] for picture in pictures} - {""}) >= 4
     assert [notice for picture in pictures for notice in picture["notices"]] == []
     assert not any(table["conflicts"] for picture in pictures for table in picture["logs"]) or cls.__name__ == "Raft"
+    for shot in played._shots:
+        named = shot.caption.figures if shot.caption else ()
+        assert len(titles_named(named, shot.frame.picture["focus"])) == len(named), shot.caption
     figures = {figure["text"] for picture in pictures for figure in picture["figures"] or ()}
     assert figures or cls.__name__ in RINGS
     fields = {flight["fields"] for picture in pictures for flight in picture["motion"]["flights"]}

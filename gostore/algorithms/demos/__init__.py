@@ -6,8 +6,9 @@ only its own story with ``view.encode``.
 
 A script's captions state the problem and the roles, then each rule just before the nodes apply it, and last the result.
 Each has one idea, and names its figure unless that is the one that changes. The story includes the situation for which
-the key rule exists. A script asserts what its captions tell, and the comment ``# thumbnail`` marks the caption under
-which the gallery takes its thumbnail.
+the key rule exists. Steps that teach nothing new, such as the election before a variant of Raft shows its own rule, get
+a caption with ``skip=True``. A script asserts what its captions tell, and the comment ``# thumbnail`` marks the caption
+under which the gallery takes its thumbnail.
 """
 
 import asyncio

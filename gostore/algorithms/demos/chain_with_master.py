@@ -46,10 +46,13 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     with suppress(gs.GoStoreError):
         cluster.ask_sync("n3", "read", timeout_s=0.3)
     cluster.faults.heal_sync()
-    view.caption("n3 learns of its removal, and asks the master to append it.", figure="The chain")
+    view.caption("The network heals. n3 learns of its removal from the master.", figure="The chain", skip=True)
+    cluster.eventually_sync(lambda nodes: nodes["n3"].decided.epoch >= 1, within_s=20)
+    view.caption("n3 asks the master to append it to the chain.", figure="The chain")
     view.caption(
         "It fetches what it has missed from its predecessor, before the master relies on it.", figure="The chain"
     )
     cluster.eventually_sync(lambda nodes: nodes["n3"].decided.epoch == 2 and nodes["n3"].is_synchronized, within_s=20)
+    view.caption("A read at n3 now passes down the whole chain.", figure="log")
     assert cluster.ask_sync("n3", "read") == 2
     view.caption("n3 is the tail again, and has never returned a stale value.", figure="log")

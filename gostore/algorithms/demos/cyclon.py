@@ -38,14 +38,15 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("In each period, a node ages its entries, and removes the oldest.")
     view.caption("It sends that node a fresh entry for itself, and some random others.")
     cluster.eventually_sync(lambda nodes: not all(node.view for name, node in nodes.items() if name != "n1"))
-    view.caption("The partner answers with random entries. Both fill free places, then those sent.")  # thumbnail
+    view.caption("The partner answers with random entries of its own view.")
+    view.caption("Each keeps the new entries in free places, or in place of those that it has sent.")  # thumbnail
     view.step(0.2 - cluster.sim.now)
-    view.caption("With every such shuffle, the views mix, and the nodes depend less on n1.")
+    view.caption("With every such shuffle, the views mix. Two more periods pass.", skip=True)
     view.step(0.4)
+    view.caption("The nodes now know each other, and no longer depend on n1.")
     cluster.faults.kill_sync("n1")
-    view.caption(
-        "n1 crashes. Nobody makes fresh entries for it, so its entries become the oldest, are tried, and vanish."
-    )
+    view.caption("n1 crashes. Nobody makes fresh entries for it, so its entries become the oldest.")
+    view.caption("A node removes its oldest entry for each shuffle, so these vanish within a few periods.", skip=True)
     cluster.eventually_sync(lambda nodes: all("n1" not in node.view for node in nodes.values()))
     view.caption("The star has become a random graph of the running nodes.")
     assert all(node.view for node in cluster.instances().values())

@@ -27,11 +27,11 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Exactly one node of a ring shall be privileged, from any initial state.")
     view.caption("Each has a value modulo K.")
-    view.caption("Here the values are corrupted.")
+    view.caption("A fault now corrupts three of the values.", skip=True)
     for node, value in {"n2": 7, "n3": 3, "n4": 5}.items():
         cluster.ask_sync(node, "corrupt", value)
     view.step(1.1)
-    view.caption("These messages are repeated periodically.")
+    view.caption("Each node sends its value to its successor periodically.")
     view.caption("A node whose value differs from its predecessor's is privileged, and copies it.")  # thumbnail
     view.step(0.8)
     view.caption("Only n1 has another rule: it is privileged when the two values are equal, and then adds 1.")

@@ -52,13 +52,13 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(
         "Only 6 survives. A survivor is the largest within its reach, so their number about halves in each phase."
     )
-    view.caption("That makes O(n log n) messages. The next probes of n6 travel four hops.")
+    view.caption("That makes O(n log n) messages. The next probes of n6 travel four hops, and return.", skip=True)
     view.step(8)
     assert [name for name, node in cluster.instances().items() if node.reach > 2] == ["n6"]
     view.caption("Nobody knows the size of the ring.")
     view.caption("But a candidate whose probe comes all the way round has beaten all others, and is the leader.")
     view.step(7)
-    view.caption("The leader's announcement goes round the ring.")
+    view.caption("The leader's announcement goes round the ring.", skip=True)
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == ["n6"] for node in ring)
     view.caption("All nodes know the leader n6, which has the largest label.")

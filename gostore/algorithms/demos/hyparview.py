@@ -37,9 +37,11 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("The contact also starts random walks.", figure="Active")
     view.caption("The node at which a walk ends becomes a neighbour of the new node.", figure="Active")
     view.step(0.42)
-    cluster.faults.kill_sync("n1")
     view.caption("Periodic shuffles along random walks refresh the passive views.", figure="Passive")
-    view.caption("Neighbours exchange keep-alives, so they will notice that n1 has crashed.", figure="Active")
+    cluster.faults.kill_sync("n1")
+    view.caption(
+        "Neighbours exchange keep-alives, so they will notice that n1 has crashed.", figure="Active", skip=True
+    )
     cluster.eventually_sync(lambda nodes: any("n1" in node.silent for node in nodes.values()))
     view.caption("A node drops a silent neighbour, and replaces it by a spare node that answers.")  # thumbnail
     cluster.eventually_sync(lambda nodes: all("n1" not in node.active for node in nodes.values()))

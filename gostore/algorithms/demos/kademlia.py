@@ -63,9 +63,11 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Nodes and keys have identifiers, whose distance is their XOR. Their first bits are shown.")
     view.caption("A value lives at the k = 2 nodes that are closest to its key. n24 stores one.")
     send(cluster, "n24", "put", "pear", 42)
+    view.step(0.05)
     view.caption("For each length of shared prefix, a node has a bucket of up to k contacts.", figure="Buckets")
     view.caption("So it knows many nodes nearby, and few far away.", figure="Buckets")
-    view.step(0.05)
+    view.caption("Every message offers its sender to the receiver's bucket.", figure="Buckets")
+    view.caption("A full bucket keeps its old contacts, until one of them fails to answer.", figure="Buckets")
     view.caption("A lookup asks the α = 2 closest known nodes in parallel.", figure="n24 looks")
     view.caption("Each names the closest that it knows, so every hop gains at least one bit.", figure="n24 looks")
     view.step(0.2)
@@ -75,8 +77,6 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     cluster.eventually_sync(lambda nodes: sum(bool(node.values) for node in nodes.values()) == 2)
     view.step(0.2)
-    view.caption("The lookup of n18 converges on the same nodes.", figure="n18 looks")  # thumbnail
+    view.caption("Now n18 wants the value. Its lookup converges on the same nodes.")  # thumbnail
     assert cluster.ask_sync("n18", "get", "pear") == 42
-    view.caption("Every message also offers its sender to the receiver's bucket.")
-    view.caption("A full bucket keeps its old contacts, until one of them fails to answer.")
     view.caption("n18 has stopped at the first node with the value, and has asked only a few of the 24.")

@@ -110,7 +110,7 @@ def restrict_election(cluster: Cluster, view: gs.ClusterView) -> None:
 
 
 def split_vote(cluster: Cluster, view: gs.ClusterView) -> None:
-    view.caption("n2 and n3 time out together, and each reaches only one voter.", figure="Votes in term 3")
+    view.caption("n2 and n3 time out together, and each reaches only one voter.", figure="Votes")
     for candidate, unreached in (("n2", "n4"), ("n3", "n5")):
         expire(cluster, candidate, "heartbeat")
         view.step(0.012)
@@ -118,7 +118,7 @@ def split_vote(cluster: Cluster, view: gs.ClusterView) -> None:
     view.step(0.05)
     assert [len(cluster.instances()[name].votes) for name in ("n2", "n3")] == [2, 2]
     view.caption("This is a split vote: nobody has a majority, so term 3 has no leader.", figure="Votes in term 3")
-    view.caption("Random timeouts make another tie unlikely. This time, n3 is first.", figure="Votes in term 4")
+    view.caption("Random timeouts make another tie unlikely. This time, n3 is first.", figure="Votes")
     expire(cluster, "n3", "heartbeat")
     cluster.eventually_sync(lambda nodes: nodes["n3"].is_leader)
 

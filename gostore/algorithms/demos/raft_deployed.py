@@ -17,11 +17,10 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A deployed Raft needs stable leaders, short logs, fast reads and changing members.")
     view.caption("First, a candidate asks for pre-votes, and raises its term only if a majority agrees.")
     cluster.eventually_sync(lambda nodes: nodes["n1"].is_leader)
-    view.caption(
-        "Second, the servers replace their committed entries by snapshots, which keeps the logs short.", figure="log"
-    )
+    view.caption("Second, snapshots replace old entries. A client sends four writes.", figure="log", skip=True)
     for value in range(4):
         cluster.ask_sync("n1", "write", value)
+    view.caption("The leader has discarded its first entries (…), so its log stays short.", figure="log")
     view.caption("Third, a majority promises with each heartbeat not to vote for a while.", figure="Messages")
     view.caption("During that lease, the leader reads without a round trip.", figure="Messages")
     assert cluster.ask_sync("n1", "read", timeout_s=0.01) == 3
@@ -31,7 +30,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("The leader commits its own removal, and steps down.", figure="log")
     cluster.ask_sync("n2", "remove_server", "n1")
     cluster.remove_node_sync("n1")
-    view.caption("The remaining members hold a pre-vote and an election.")
+    view.caption("The remaining members hold a pre-vote and an election, and n4 gets a read.", skip=True)
     assert cluster.ask_sync("n4", "read") == 3
     view.step(0.1)
     view.caption("The first leader is gone, and the newcomer n4 has read the latest value.", figure="log")

@@ -28,11 +28,12 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("With pre-votes, a server that times out does not raise its term at once.")
     view.caption("It first asks whether the others would vote for it, which changes nothing on their disks.")
     cluster.eventually_sync(lambda nodes: nodes["n1"].term > 0)
-    view.caption("With the pre-votes of a majority, the real election follows.")
+    view.caption("The real election follows as in Raft, and then a first write.", skip=True)
     cluster.ask_sync("n1", "write", 1)
     cluster.faults.isolate_sync("n3")
-    view.caption("n3 is cut off. It gets no pre-vote, and so keeps its term.", figure="Pre-votes")  # thumbnail
+    view.caption("n3 is cut off, and its election timeout passes.", figure="log", skip=True)
     cluster.eventually_sync(lambda nodes: bool(nodes["n3"].pre_votes))
+    view.caption("It has only its own pre-vote, and so stays in term 1.", figure="Pre-votes")  # thumbnail
     cluster.faults.heal_sync()
     view.caption("n3 returns, and asks again.", figure="Pre-votes")
     view.caption(
@@ -41,7 +42,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     expire(cluster, "n3", "heartbeat")
     view.step(0.05)
-    view.caption("So the leader stays, and n3 simply follows it again.", figure="log")
+    view.caption("So the leader stays. n3 follows it again, and passes it a write.", figure="log", skip=True)
     view.step(0.15)
     cluster.ask_sync("n3", "write", 2, timeout_s=0.15)
     assert {(node.term, node.leader) for node in cluster.instances().values()} == {(1, "n1")}

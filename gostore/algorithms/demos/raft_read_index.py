@@ -27,22 +27,28 @@ def simulation(cls: type) -> Cluster:
 
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("In Raft, a read should be cheaper than a write, and yet never return a stale value.")
-    view.caption("A write becomes an entry of the leader's log, which every server saves.", figure="log")
+    view.caption(
+        "n1 is elected. A write becomes an entry of its log, which every server saves.", figure="log", skip=True
+    )
     cluster.ask_sync("n1", "write", 1)
     view.step(0.1)
     saves = cluster.totals_sync()["saves"]
-    view.caption("After a read arrives, the leader asks a majority to confirm that it still leads.")  # thumbnail
+    view.caption("For a read, the leader only asks a majority to confirm that it still leads.")  # thumbnail
     assert cluster.ask_sync("n1", "read") == 1
     view.caption(
         "It answers from its state, once it has executed all that was committed, also by earlier leaders.", figure="log"
     )
-    view.caption("No log grows, and no disk is written.", figure="log")
+    view.caption(
+        "No log grows, and no disk is written. A follower passes its reads to the leader.", figure="log", skip=True
+    )
     assert cluster.ask_sync("n2", "read") == 1
     assert cluster.totals_sync()["saves"] == saves
     cluster.faults.isolate_sync("n1")
-    view.caption("n1 is cut off. The others elect a new leader, and overwrite the value.")
+    view.caption("n1 is cut off. The others elect a new leader, and overwrite the value.", figure="log", skip=True)
     cluster.ask_sync("n2", "write", 2)
-    view.caption("n1 may still take itself for the leader, and gets a read.", figure="log")
+    view.caption(
+        "n1 lacks that write, but may still take itself for the leader. It gets a read.", figure="log", skip=True
+    )
     with suppress(gs.GoStoreError):
         assert cluster.ask_sync("n1", "read", timeout_s=0.3) != 1
     view.caption("n1 has got no confirmation, so it has not served its stale value.", figure="log")

@@ -41,12 +41,12 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.ask_sync("n3", "broadcast", "b")
     view.step(0.05)
     view.caption("The values arrive in different orders, so nobody delivers yet.", figure="Received")
-    view.caption("A node with unordered values proposes them as a batch for the next slot.", figure="Received")
+    view.caption("A node with unordered values proposes them as a batch for the next slot.", skip=True)
     view.step(0.1)
-    view.caption("One instance of consensus, here Paxos, picks one of the batches for each slot.")  # thumbnail
+    view.caption("Consensus, here Paxos, picks one of the batches for each slot.", skip=True)  # thumbnail
     cluster.eventually_sync(lambda nodes: any(node.slot for node in nodes.values()))
     view.caption("A node delivers the decided batches slot by slot, each in a fixed order.", figure="Decided")
-    view.caption("A value that has lost stays unordered, and is proposed for the next slot.", figure="Decided")
+    view.caption("A value that has lost stays unordered, and is proposed for the next slot.", skip=True)
     cluster.wait_settled_sync()
     view.caption("All nodes have delivered both values in the same order.", figure="delivered")
     assert len(cluster.delivered("n1")) == 2

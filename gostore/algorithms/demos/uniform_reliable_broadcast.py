@@ -38,7 +38,7 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("If any node delivers a value, even one that then crashes, all correct nodes must.")
     cluster.faults.kill_sync("n5")
-    view.caption("The origin n1 sends its value to all, but does not deliver it yet.")
+    view.caption("The origin n1 sends its value to all, but does not deliver it yet.", skip=True)
     cluster.faults.loss_sync(1.0, source="n1", target=["n3", "n4"])
     cluster.ask_sync("n1", "broadcast", "a")
     view.step(0.05)

@@ -44,7 +44,7 @@ def abridge(pictures: Sequence[Picture], captions: Sequence[int]) -> dict[int, P
             is_step = picture["step"] != before["step"]
             is_new = (state := _drawn_state(picture)) not in states
             states.append(state)
-            if _failures(picture) != _failures(before) or (picture.get("actor") == TESTBED and not is_step):
+            if is_incident(before, picture):
                 kept[index] = picture
             elif is_step and (reasons := _reasons_of(picture)) and _has_own_step(before, picture):
                 if _is_spontaneous(before, picture):
@@ -60,6 +60,12 @@ def abridge(pictures: Sequence[Picture], captions: Sequence[int]) -> dict[int, P
         if explained and kept.keys().isdisjoint(explained):  # the caption is about these, as about a retransmission
             kept[explained[0]] = pictures[explained[0]]
     return dict(sorted(kept.items()))
+
+
+def is_incident(before: Picture, picture: Picture) -> bool:
+    """Return whether a frame shows an injected fault, a node's failure or an invariant's new verdict."""
+    is_fault = picture.get("actor") == TESTBED and picture.get("step") == before.get("step")
+    return is_fault or _failures(picture) != _failures(before)
 
 
 def _with_headline(picture: Picture, head: str) -> Picture:

@@ -32,6 +32,8 @@ class Caption(NamedTuple):
     """Whether a page stops here until the reader presses Play."""
     figures: tuple[str, ...] = ()
     """The beginnings of the titles of the figures that it is about."""
+    skips: bool = False
+    """Whether it stands for the steps up to the next caption, which a film then leaves out."""
 
 
 class Captions:
@@ -50,8 +52,9 @@ class Captions:
                 "split it into several captions"
             )
         check_seconds("pause_s", caption.pause_s, PAUSE_S_MAX)
-        if not isinstance(caption.waits, bool):
-            raise BadRequest(f"wait must be True or False, got {caption.waits!r:.40}")
+        for name, flag in {"wait": caption.waits, "skip": caption.skips}.items():
+            if not isinstance(flag, bool):
+                raise BadRequest(f"{name} must be True or False, got {flag!r:.40}")
         if len(self.entries) >= CAPTIONS_MAX:
             raise BadRequest(f"a film has at most {CAPTIONS_MAX:,} captions; open another view for the rest of the run")
         self.entries.append(caption._replace(text=" ".join(printable(caption.text).split())))

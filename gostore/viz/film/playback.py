@@ -11,12 +11,13 @@ import math
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import Any, Final
 
 from gostore.trace.export import TESTBED
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.film.abridging import abridge, is_explained
+from gostore.viz.film.abridging import abridge, is_explained, is_incident
 from gostore.viz.film.captions import PAUSE_S, Caption
 from gostore.viz.film.deltas import Delta, deltas_of
 from gostore.viz.film.focus import FocusChooser
@@ -88,6 +89,7 @@ def shots_of(film: Film) -> list[Shot]:
         captions_after.setdefault(index, []).append(caption)
     shots: list[Shot] = []
     text = ""
+    skips = False
     first = 0
     for index, frame in merge_waves(film.frames, captions_after):
         captions = [caption for merged in range(first, index + 1) for caption in captions_after.get(merged, ())]
@@ -99,11 +101,14 @@ def shots_of(film: Film) -> list[Shot]:
             shots += _own_shots(_for_playback(frame, text), duration_s)
         for caption in captions:
             text = caption.text
-            if text or caption.waits or not shots:
+            ends_skip = skips
+            skips = caption.skips
+            if text or caption.waits or skips or ends_skip or not shots:
                 still = replace(_for_playback(frame, text), pulses=(), walkthrough={})
                 shots.append(Shot(still, max(caption.pause_s, FRAME_S_MIN), caption))
     if film.is_abridged:
         shots = _abridged(shots)
+    shots = list(_without_skipped(shots))
     return list(_focused(_narrated(shots) if film.is_narrated else shots))
 
 
@@ -113,6 +118,17 @@ def _abridged(shots: list[Shot]) -> list[Shot]:
         return shots
     kept = abridge(pictures, [index for index, shot in enumerate(shots) if shot.caption is not None])
     return [shots[index].with_picture(picture) for index, picture in kept.items()]
+
+
+def _without_skipped(shots: Sequence[Shot]) -> Iterator[Shot]:
+    """Leave out the steps that a caption sums up. A fault, a failure and the film's end stay."""
+    skips = False
+    for before, shot in pairwise([*shots[:1], *shots]):
+        if shot.caption is not None:
+            skips = shot.caption.skips
+            yield shot
+        elif not skips or shot is shots[-1] or is_incident(before.frame.picture, shot.frame.picture):
+            yield shot
 
 
 def _focused(shots: Iterable[Shot]) -> Iterator[Shot]:

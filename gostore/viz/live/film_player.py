@@ -109,6 +109,7 @@ class FilmPlayer(PictureView, FinishedResult):
         step: int | None = None,
         time_s: float | None = None,
         figure: str | Sequence[str] | None = None,
+        skip: bool = False,
     ) -> None:
         """Add a caption at a step or a time, by default at the start.
 
@@ -120,6 +121,7 @@ class FilmPlayer(PictureView, FinishedResult):
             time_s: The time at which it begins instead.
             figure: The title of the figure that the text is about, or its beginning; or a list of these. The default
                 is the figure that has changed last. "Messages" is the message diagram of a demonstration.
+            skip: Whether the text sums up the steps until the next caption, so that a film leaves them out.
 
         Raises:
             BadRequest: An argument is invalid, or both ``step`` and ``time_s`` are given.
@@ -133,7 +135,7 @@ class FilmPlayer(PictureView, FinishedResult):
             position = Position(time_s, math.inf)
         if step is not None:
             position = self._position_of(step)
-        caption = Caption(text, position, pause_s, wait, figure_names(figure))
+        caption = Caption(text, position, pause_s, wait, figure_names(figure), skip)
         if problem := describe_missing_figure([caption], (frame.picture for frame in frames)):
             raise BadRequest(problem)
         self._film.captions.add(caption)

@@ -59,6 +59,7 @@ class Filming(Steering):
         step: int | None = None,
         time_s: float | None = None,
         figure: str | Sequence[str] | None = None,
+        skip: bool = False,
     ) -> None:
         """Make a text the headline, from the moment that is shown until the next caption. A saved film pauses there.
 
@@ -70,6 +71,7 @@ class Filming(Steering):
             time_s: Attach the caption to this earlier time instead.
             figure: The title of the figure that the text is about, or its beginning; or a list of these. The default
                 is the figure that has changed last. "Messages" is the message diagram of a demonstration.
+            skip: Whether the text sums up the steps until the next caption, so that a film leaves them out.
 
         Raises:
             BadRequest: An argument is invalid, or the run has not reached that step or time.
@@ -87,7 +89,7 @@ class Filming(Steering):
             with self._exclusive():
                 position = Position(*self._runs().index().position_of(step))
         with self._drawing:
-            self._film.captions.add(Caption(text, position, pause_s, wait, figure_names(figure)))
+            self._film.captions.add(Caption(text, position, pause_s, wait, figure_names(figure), skip))
         self._show_now()
 
     def _present_s(self) -> float:
@@ -184,6 +186,8 @@ class Filming(Steering):
                 why_still = "no view has drawn the run; open cluster.view() before the run, and call its film()"
         with self._drawing:
             film = excerpt(film, since_s, until_s)
+        if every_step:
+            film.captions.entries = [caption._replace(skips=False) for caption in film.captions.entries]
         if since_s < (thinned_until_s := film.thinned_until_s):
             _warn(
                 f"this run is too long for a film of {frames_max_for(len(self.picture['nodes'])):,} frames, so the "

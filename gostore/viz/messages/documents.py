@@ -62,7 +62,8 @@ def player_rows(drawing: Drawing) -> str:
         elements, bottom = painter.paint()
         notes, height = _notes(painter.symbols, [drawing.title], bottom, PLAYER_WIDTH_PX)
         about = _describe(drawing, row)
-        documents.append(_document(elements + notes, PLAYER_WIDTH_PX, height, about, follows_reader=True))
+        document = _document(elements + notes, PLAYER_WIDTH_PX, height, about, follows_reader=True)
+        documents.append(f'<row begin-s="{painter.begin_s:.9f}">{document}</row>')
     return f"<rows>{''.join(documents)}</rows>"
 
 

@@ -125,6 +125,11 @@ class RowPainter:
         self._last_y = max(self._y.values(), default=self._first_y)
         self._placer = LabelPlacer(self._names_px, width, self._first_y + ABOVE_PX, self._last_y + BELOW_PX)
 
+    @property
+    def begin_s(self) -> float:
+        """The time of the row's first step. It is infinite if arrows only pass through the row."""
+        return min((step.time_s for step in self._steps), default=math.inf) - self._drawing.origin_s
+
     def paint(self) -> tuple[str, float]:
         """Return the elements, and the y coordinate below them."""
         faults, reasons_y = self._faults(self._last_y + 31)

@@ -72,6 +72,27 @@ def test_the_film_of_a_view_keeps_them_and_does_not_wait():
     assert not any(frame["is_stop"] for frame in frames)
 
 
+@pytest.mark.parametrize("ending", ["done", ""])
+def test_a_caption_skips_its_steps_but_not_a_fault(ending):
+    def heads(film):
+        return [frame["picture"]["story"]["head"] for frame in frames_in(film.playback)]
+
+    with gs.simulate(Shown, 3, latency=1) as cluster, contextlib.closing(cluster.view()) as view:
+        view.caption("n3 counts once", skip=True)
+        cluster.ask_sync("n1", "count")
+        view.step(2.5)
+        cluster.faults.kill_sync("n2")
+        view.step(1)
+        view.caption(ending)
+        cluster.ask_sync("n1", "count")
+        view.step(3.5)
+        shown = heads(view.film())
+        assert {"n1 asks for count 1.", "n3 counts."} <= set(heads(view.film(every_step=True))) - set(shown)
+        assert {"n2 is killed.", "n1 asks for count 2."} <= set(shown)
+        with pytest.raises(BadRequest, match="skip must be True or False"):
+            view.caption("look", skip=3)
+
+
 def test_a_frame_has_the_figure_that_its_caption_names_or_that_changed_last(played):
     first_words = [frame["picture"]["focus"][0].split()[0] for frame in frames_in(played.playback)]
     assert first_words[1:] == ["Asked", "Counted", "Asked", "Asked", "Counted"]
@@ -147,3 +168,8 @@ def test_the_nodes_of_a_graph_without_roles_get_the_colours_of_their_results():
     with gs.simulate(Parity, nx.path_graph(3)) as cluster, contextlib.closing(cluster.view()) as view:
         first, second, third = (node["color"] for node in view.picture["nodes"])
     assert first == third != second
+
+
+def test_private_attributes_do_not_hide_the_commit_index():
+    with gs.simulate(gs.algorithms.DeployedRaft, 3) as cluster, contextlib.closing(cluster.view()) as view:
+        assert view.picture["logs"][0]["note"] == "filled: position ≤ commit_index"

@@ -104,16 +104,21 @@ export class FigureDeck {
 }
 
 /**
- * Return the card of an element that lays itself out, such as the logs.
- * @param {string} title @param {HTMLElement} element @param {() => void} draw @returns {Card}
+ * Return the card of an element that lays itself out, such as the logs. It is drawn smaller if that makes it whole.
+ * @param {string} title @param {HTMLElement} element @param {() => boolean} draw returns whether it is whole
+ * @returns {Card}
  */
-export function elementCard(title, element, draw = () => {}) {
+export function elementCard(title, element, draw = () => true) {
+  /** @param {number} scale */
+  const drawAt = (scale) => {
+    element.style.setProperty("--scale", String(scale));
+    return draw();
+  };
   return {
     title,
     element,
     fit(_, scale) {
-      element.style.setProperty("--scale", String(scale));
-      draw();
+      if (![scale, ...SCALES.filter((smaller) => smaller < scale)].some(drawAt)) drawAt(scale);
       return element.offsetHeight;
     },
   };

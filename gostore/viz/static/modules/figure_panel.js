@@ -14,6 +14,7 @@ export class FigurePanel {
   constructor(markup, onTurn) {
     const root = new DOMParser().parseFromString(markup, "application/xml").documentElement;
     this.rows = [...root.querySelectorAll("svg")].map((row) => document.importNode(row, true));
+    this.beginnings = [...root.children].map((row) => Number(row.getAttribute("begin-s")));
     this.parts = this.rows.flatMap((element, row) =>
       [...element.querySelectorAll("g[data-s]")].map((part) => ({
         part,
@@ -45,7 +46,9 @@ export class FigurePanel {
     for (const one of this.parts) {
       const isPast = one.time <= time + TOLERANCE_S;
       put(one.part, { "data-future": !isPast });
-      if (isPast && one.time >= latest.time) latest = one;
+      // The arrow of a slow message reaches into rows that have not begun yet.
+      const hasBegun = this.beginnings[one.row] <= time + TOLERANCE_S;
+      if (isPast && hasBegun && one.time >= latest.time) latest = one;
     }
     this.current = latest.row;
   }

@@ -154,7 +154,7 @@ class ProtocolPanels {
     this.invariants.replaceChildren(...invariants.map(([name, outcome, detail]) => html("p", { class: "gs-invariant", "data-outcome": outcome }, html("i", { "aria-hidden": "true" }, OUTCOMES[outcome]), html("b", {}, name), ` ${outcome}${detail && `: ${detail}`}`)));
   }
 
-  // Draw as many of the last positions as fit.
+  // Draw as many of the last positions as fit, and return whether these are all.
   drawLogs() {
     if (!this.tables || !this.logs.isConnected) return;
     const lengths = this.tables.flatMap(({ rows }) => rows.flatMap(([, cells]) => cells.map((cell) => (cell ? cell[0].length + cell[1].length : 0))));
@@ -162,7 +162,8 @@ class ProtocolPanels {
     const cell = Math.max(CELL, 6.6 * Math.min(Math.max(0, ...lengths), CELL_LETTERS_MAX) + 14);
     const count = Math.max(3, Math.floor((this.logs.clientWidth - 50 * unit) / (cell * unit)));
     const text = JSON.stringify([this.tables, count]);
-    if (text === this.logText) return;
+    const isWhole = this.tables.every(({ columns }) => columns.length <= count);
+    if (text === this.logText) return isWhole;
     this.logText = text;
     this.logs.replaceChildren(...this.tables.map(({ name, note, columns, rows, conflicts }) => {
       const first = Math.max(0, columns.length - count);
@@ -171,6 +172,7 @@ class ProtocolPanels {
       for (const [node, cells] of rows) grid.append(html("span", {}, node), ...(cells.length ? cells.slice(first) : [null]).map(logCell));
       return html("div", { class: "gs-log-table", "data-log": name }, html("h3", {}, name, " ", html("small", {}, note)), grid);
     }));
+    return isWhole;
   }
 
   // Show the debugger: a live widget if `place` names one, and otherwise a page without a kernel.
