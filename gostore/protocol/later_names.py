@@ -79,10 +79,11 @@ class _Subclass:
         self._methods = set(row.get("methods", ()))
         later = self._methods | set(row.get("attributes", ()))
         self._uses = uses = MemberUses(methods_of(*self._own), self._library)
+        self._at_start = MemberUses(methods_of(*self._own, only=("__init__", "on_start")))
         members = {name for base in self._own for name in vars(base)}
         self._defined = members.union(uses.assigned)
         # A value that is read before its only assignment can only be the entry's.
-        uses.inherited |= {name for name in uses.read_first - members if uses.assigned[name] == 1}
+        uses.inherited |= {name for name in self._at_start.read_first - members if uses.assigned[name] == 1}
         # Between two classes of the user, super() may reach the user's own member.
         uses.inherited -= set(filter(self._is_handed_down, later))
         relied_on = later & (uses.inherited | (uses.read - self._defined))
@@ -123,7 +124,7 @@ class _Subclass:
         is_offered = name in DOCUMENTED or (name in SETTINGS and name in self._uses.assigned)
         is_usual = (is_offered or name in SETTINGS | REPLACED_BY_VARIANTS) and self._is_only_for_entry(name)
         is_override = is_marked or is_usual or self._knows_later_names
-        is_created = own is not _ABSENT or name in self._uses.initialized
+        is_created = own is not _ABSENT or name in self._at_start.assigned
         is_own = not is_override and is_created and is_read and not is_offered
         is_certain = is_override and in_library == name
         return Finding(name, is_own, in_library, "" if is_certain else self._warning(name, in_library, is_own))

@@ -6,7 +6,7 @@ import contextlib
 import dis
 import functools
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from types import CodeType, FunctionType
 from typing import Final
 
@@ -27,9 +27,12 @@ _HELD_AS: Final = ("__wrapped__", "func", "fget", "fset")
 _READS: Final = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR")
 
 
-def methods_of(*classes: type) -> Iterator[FunctionType]:
-    """Yield the functions that these very classes have, including those inside properties and decorators."""
-    waiting = [member for cls in classes for member in vars(cls).values()]
+def methods_of(*classes: type, only: Collection[str] = ()) -> Iterator[FunctionType]:
+    """Yield the functions that these very classes have, including those inside properties and decorators.
+
+    ``only`` selects some members by name.
+    """
+    waiting = [member for cls in classes for name, member in vars(cls).items() if name in only or not only]
     seen = set()
     while waiting:
         member = waiting.pop()
@@ -52,10 +55,8 @@ class MemberUses:
         self.assigned: Counter[str] = Counter()
         self.changed: set[str] = set()
         """The targets of statements such as ``self.count += 1``."""
-        self.initialized: set[str] = set()
-        """The members that ``__init__`` or ``on_start`` assigns."""
         self.read_first: set[str] = set()
-        """Those of them that the same method has read before."""
+        """The members that a method reads before it assigns them."""
         self.inherited: set[str] = set()
         """The members that are read from ``super()`` or from one of the ``bases``."""
         self._bases = [base.__name__ for base in bases]
@@ -76,9 +77,7 @@ class MemberUses:
             is_of_instance = owner == instance and step.opname != "LOAD_SUPER_ATTR"
             if step.opname == "STORE_ATTR" and is_of_instance:
                 self.assigned[name] += 1
-                if code.co_name in ("__init__", "on_start"):
-                    self.initialized.add(name)
-                    self.read_first |= read & {name}
+                self.read_first |= read & {name}
             elif step.opname in _READS and is_of_instance:
                 read.add(name)
                 if is_copied:
