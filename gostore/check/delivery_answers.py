@@ -110,12 +110,10 @@ def _check_broadcasts(
             if seen["ordered_pairs"]
             else "no delivered value had to follow another, so the order of delivery was not tested",
         )
-    return _answer(
-        name,
-        None,
-        seen,
-        unchecked if broadcasts.submissions else "validity was not checked, as no request proposed a value",
-    )
+    if broadcasts.submissions:
+        return _answer(name, None, seen, unchecked)
+    fate = "is left to the invariants" if spec.invariants else "was not checked"
+    return _answer(name, None, seen, f"validity {fate}, as no request proposed a value")
 
 
 def _answer(name: str, violation: DeliveryViolation | None, seen: dict[str, int], warning: str = "") -> CheckResult:

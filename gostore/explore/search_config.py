@@ -265,6 +265,7 @@ class Setup:
             raise ConfigError(f"consistency = {spec.consistency!r} needs a model of the requests: check='register'")
         if isinstance(check, str) and check in BROADCAST_CHECKS:
             monitor = BroadcastMonitor(check, asks, names, kinds=spec.kinds, observed=observed)
+            monitor.has_invariants = bool(spec.invariants)
         elif isinstance(check, Replied) or check == TRANSACTIONS or spec.consistency not in (None, LINEARIZABLE):
             monitor = HistoryMonitor(spec.replace(check=check), asks, observed)
         else:

@@ -46,6 +46,8 @@ class BroadcastMonitor(DeliveryMonitor):
         """The requests that are broadcasts or proposals."""
         self.first = ((),) * len(names)  # an empty log for each node
         self.checks_end = self.checks_only_at_end = self.checks_crash_stop = check in RELIABLE_CHECKS
+        self.has_invariants = False
+        """Whether the search also has invariants, which may check what this monitor cannot."""
         self._stopped: tuple[int, ...] = ()
         """The nodes that have crashed for ever."""
         self._is_ordered = check in (FIFO, CAUSAL_ORDER)
@@ -166,4 +168,5 @@ class BroadcastMonitor(DeliveryMonitor):
             return ""
         if self._is_ordered:
             return "no delivered value had to follow another"
-        return "validity was not checked, as no request proposes a value"
+        fate = "is left to the invariants" if self.has_invariants else "was not checked"
+        return f"validity {fate}, as no request proposes a value"
