@@ -29,6 +29,7 @@ class ConfigurationEntry(Entry):
 @gs.solves(
     "state machine replication",
     reconfigures=True,
+    adds_servers=True,
     sizes=(4, 5),
     cost="messages ~ 2 * (n - 1) * (requests + 5 * time_s / timeout_s)",
 )
