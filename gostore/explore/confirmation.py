@@ -172,6 +172,13 @@ def _violated_property(config: Setup, kind: FailureKind, failure: Failure) -> st
     return NO_EXCEPTION if kind is FailureKind.EXCEPTION else spec.check_name
 
 
+def describe_late_replay(steps: int, claim: str) -> str:
+    """Return the text for a wrong execution whose replay the time limit has ended. Its ``claim`` may be ""."""
+    first_line = claim.partition("\n")[0]
+    finding = f"an execution of {plural(steps, 'step')} looks wrong{first_line and f' ({first_line})'}"
+    return f"{finding}, but the time ended before a replay had confirmed it; raise limit_s"
+
+
 def _describe_mismatch(claim: str, trace: Trace) -> str:
     """Return the text for a finding ``claim`` of the search that the replay of ``trace`` does not confirm."""
     first_line = claim.partition("\n")[0]

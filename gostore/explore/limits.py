@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import math
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,6 +16,7 @@ from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.progress import SearchProgress
 from gostore.explore.search.selection import AnySearch
 from gostore.explore.symmetry.renaming import OutOfTime
+from gostore.sim import determinism_guard
 
 INTERRUPTED: Final = "the search was interrupted"
 
@@ -51,15 +53,17 @@ class SearchLimits:
 
     ``limit_s`` is the user's argument from which ``end_s`` follows. ``stopped`` is the reason why the search was ended,
     or "". All searches of one call share its ``memory``, ``interrupts`` and ``work``. ``is_quiet`` hides the
-    progress. With ``is_strict``, the time and the memory are also checked within a state.
+    progress. With ``is_strict``, the time and the memory are also checked within a state. At ``latest_s``, even the
+    confirmation of a counterexample ends.
     """
 
     def __init__(
         self, end_s: float, max_states: int, limit_s: float | None = None, memory: MemoryLimit | None = None,
         interrupts: Interrupts | None = None, work: WorkMeter | None = None, *, is_quiet: bool = False,
-        is_strict: bool = False,
+        is_strict: bool = False, latest_s: float = math.inf,
     ) -> None:  # fmt: skip
         self.end_s = end_s
+        self._latest_s = latest_s
         self._regular_end_s: float | None = None
         self._limit_s = limit_s or 0.0
         self.max_states = max_states
@@ -139,8 +143,17 @@ class SearchLimits:
         self._interrupts.check()
         if self._work.used > self._work_end:
             raise _LimitReached("the exhaustive search reached its limit of work")
+        self.check_latest_time()
         if self._is_strict:
             self.check_time()
+
+    def check_latest_time(self) -> None:
+        """Raise :class:`OutOfTime` if there is no time left even to confirm a counterexample."""
+        if self._latest_s == math.inf:
+            return
+        with determinism_guard.suspended():  # A replay is a simulation, in which the time would be virtual.
+            if time.monotonic() > self._latest_s:
+                raise OutOfTime
 
     def count(self, states: int = 1) -> None:
         """Add visited states. If that exceeds a limit, end the block of :meth:`applied`."""

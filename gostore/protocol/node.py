@@ -196,7 +196,7 @@ class Core:
         saved: bytes | None,
     ) -> None:
         self.name = name
-        self.set_peers(peers)
+        self.set_first_peers(peers)
         self.life = life
         self.rng = rng
         self.clock = clock
@@ -216,10 +216,6 @@ class Core:
         """The suspended callbacks, or None until the protocol uses any; see :meth:`scheduler`."""
         self.layers: LayerStack | None = None
         """The layers, or None until the protocol uses any; see :meth:`layer_stack`."""
-        self.known = {name, *self.peers} if on_graph(peers) is not None else {name}
-        """Destinations known to be valid. This cache avoids a linear search of the peers, which is slow if there are
-        many.
-        """
         self.actions: list[Action] = []
         """The actions that the running callback has issued so far."""
         self.flood = ""
@@ -414,6 +410,14 @@ class Core:
             if on_link is not None and is_in_group(peer, self.group):
                 actions += self._run("on_link", on_link, peer, is_up)
         return actions
+
+    def set_first_peers(self, peers: tuple[str, ...]) -> None:
+        """Store the peers with which the node starts, and forget any earlier destinations."""
+        self.set_peers(peers)
+        self.known = {self.name, *self.peers} if on_graph(peers) is not None else {self.name}
+        """Destinations known to be valid. This cache avoids a linear search of the peers, which is slow if there are
+        many.
+        """
 
     def set_peers(self, peers: Sequence[str]) -> None:
         """Store the peers as an engine has given them, and as the protocol sees them."""

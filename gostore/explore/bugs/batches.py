@@ -10,8 +10,9 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import count
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.check.specification import Specification
 from gostore.explore.bugs.class_search import ClassSearch
@@ -25,8 +26,10 @@ from gostore.explore.model.object_states import NODES_MAX
 from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.sampling.session import RandomSession, sampling_budget
 from gostore.explore.search_config import Setup, setup_for
-from gostore.protocol import NodePrograms
+from gostore.protocol import NodePrograms, prepare_nodes
+from gostore.protocol.class_loading import Runnable
 from gostore.protocol.group_budgets import TOLERATED
+from gostore.protocol.roles import roles_in
 
 FIRST_RUNS: Final = 1_500
 GROWTH: Final = 1.5
@@ -39,6 +42,12 @@ RUNS_MAX: Final = 200_000
 
 LARGER_WEIGHT: Final = 0.35
 """The work for the larger instances of a class with failovers, relative to that for the smallest ones."""
+
+CONFIRMATION_OVERTIME: Final = 0.45
+CONFIRMATION_S_MIN: Final = 3.0
+"""The share of ``limit_s`` after the last run by which a replay must have confirmed it, and the least such time."""
+
+T = TypeVar("T")
 
 
 class Batch(NamedTuple):
@@ -84,12 +93,26 @@ class BatchSampler:
     end_s: float
     interrupts: Interrupts
 
+    @property
+    def latest_s(self) -> float:
+        """The time at which even the confirmation of a counterexample ends."""
+        return self.end_s + max(CONFIRMATION_OVERTIME * self.limit_s, CONFIRMATION_S_MIN)
+
     def sample(self, batch: Batch, on_run: Callable[[], None]) -> Iterator[Report]:
         """Yield the reports of ``batch``, and call ``on_run`` after each run."""
         memory = MemoryLimit(nodes=NODES_MAX)
 
         def limits(work: WorkMeter) -> SearchLimits:
-            return SearchLimits(self.end_s, sys.maxsize, self.limit_s, memory, self.interrupts, work, is_quiet=True)
+            return SearchLimits(
+                self.end_s,
+                sys.maxsize,
+                self.limit_s,
+                memory,
+                self.interrupts,
+                work,
+                is_quiet=True,
+                latest_s=self.latest_s,
+            )
 
         with memory.applied():  # A fork does not inherit the timer that limits a callback.
             if self.instances.is_fixed:
@@ -143,14 +166,14 @@ class _ClassBatch:
         self._instances = instances
         self._batch = batch
         self._limits = limits
-        self._prepared: list[tuple[object, NodePrograms]] = []
+        self._prepared: list[tuple[object, Any]] = []
         self._tolerated: dict[int, Any] = {}
         self._releases = ExitStack()
         self._configs = [map(self._compiled, count(parity, 2)) for parity in range(min(len(instances.sizes), 2))]
         self._searches = [self._new_search(index, 0) for index in range(len(self._configs))]
 
     def reports(self, on_run: Callable[[], None]) -> Iterator[Report]:
-        """Yield a report for each instance, until the runs are done, one is wrong, or a limit is reached."""
+        """Yield the reports of the instances, until the runs are done, one is wrong, or a limit is reached."""
         searches = self._searches
         work = [0.0] * len(searches)
         last = []
@@ -190,10 +213,24 @@ class _ClassBatch:
 
     def _programs(self, spec: Specification) -> NodePrograms:
         """Return the compiled classes of ``spec``. Instances share them, because compiling is slow."""
-        key = (spec.protocol, type(spec.names), list(spec.names), spec.channels, spec.byzantine, spec.others)
-        programs = next((programs for known, programs in self._prepared if known == key), None)
-        if programs is None:
-            programs = spec.prepare(spec.names, spec.channels)
-            self._prepared.append((key, programs))
+        names = list(spec.names) if roles_in(spec.protocol) or spec.others else None  # One class serves every size.
+        network = (spec.protocol, type(spec.names), names, spec.channels, spec.others)
+        honest = self._cached(network, lambda: prepare_nodes(spec.protocol, spec.others, spec.channels, spec.names))
+
+        def compile_byzantine(node: str) -> Runnable:
+            return spec.prepare(spec.names, spec.channels).overrides[node]
+
+        overrides = dict(honest.overrides)
+        for node, behaviour in spec.byzantine_nodes.items():
+            key = (overrides.get(node, honest.program), behaviour)
+            overrides[node] = self._cached(key, partial(compile_byzantine, node))
+        return honest._replace(overrides=overrides)
+
+    def _cached(self, key: object, prepare: Callable[[], T]) -> T:
+        """Return what ``prepare`` has first returned for ``key``, which need not be hashable."""
+        prepared: T | None = next((one for known, one in self._prepared if known == key), None)
+        if prepared is None:
+            prepared = prepare()
+            self._prepared.append((key, prepared))
             self._releases.enter_context(loaded_classes_released())
-        return programs
+        return prepared

@@ -15,6 +15,7 @@ from gostore.core.plural import plural
 from gostore.core.verdict import INCONCLUSIVE, CheckCoverage, join_properties
 from gostore.explore.bugs.deadlines import DeadlineStage
 from gostore.explore.bugs.instances import clock_error_of
+from gostore.explore.bugs.joint_findings import joint_findings
 from gostore.explore.diagnosis.untried import Tried, describe_unseen, describe_untried, untried_line
 from gostore.explore.findings import Findings
 from gostore.explore.model.approximations import Approximation, Approximations, Cause, LongStall, is_suspicion
@@ -44,15 +45,15 @@ def clean_verdict(
     ``runs_min`` is the number of runs that have ended. It includes those of forks that an interrupt has cut off.
     ``problem`` has made the workloads, unless the user has given them.
     """
-    sampled = [parts[-1] for _, parts in instances]
+    sampled = joint_findings([parts[-1] for _, parts in instances])
     specs = [spec for spec, _ in instances] or [exhaustive.spec]
     largest = max(specs, key=lambda spec: (len(spec.names), spec.crash_budget))
-    runs = sum(findings.seen["executions"] for findings in sampled)
-    steps = sum(findings.states for findings in sampled)
+    runs = sampled.seen["executions"]
+    steps = sampled.states
     length = f", {plural(steps, 'step')}" if runs >= runs_min or not stopped else ""
     runs = max(runs, runs_min) if stopped else runs
     size = f"{plural(runs, 'random run')} (seed {seed!r}{length})"
-    entries = [Approximation(Cause.LIMIT, stopped), *_gaps_of(sampled), *_unconfirmed(exhaustive, instances)]
+    entries = [Approximation(Cause.LIMIT, stopped), *sampled.approximations, *_unconfirmed(exhaustive, instances)]
     # Each instance has its own witness of a stall, and one suffices.
     stalls = [entry for entry in entries if isinstance(entry.text, LongStall)]
     record = Approximations(entry for entry in entries if entry not in stalls)
@@ -60,9 +61,9 @@ def clean_verdict(
     gaps = record.text()
     record = Approximations([*stalls[:1], *record])
     record.add(Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds")
-    tried = Tried.together(filter(None, [exhaustive._tried, *(findings.tried for findings in sampled)]))
+    tried = Tried.together(filter(None, [exhaustive._tried, sampled.tried]))
     untried = describe_untried(largest, tried)
-    if sampled:  # An interrupt may have cut off all reports.
+    if instances:  # An interrupt may have cut off all reports.
         untried += tuple(describe_unseen(largest, tried, problem))
     idle = _idle_properties(specs, sampled, tried)
     witnesses = {
@@ -77,12 +78,16 @@ def clean_verdict(
     verdict += [f"A run stalled, and {stall.text}." for stall in stalls[:1]]
     verdict += [properties and f"Checked: {properties}."]
     verdict += [gaps and f"But {gaps}.", *(witness.sentence for witness in witnesses.values())]
-    bounds = [_describe_instances(specs, largest, sampled), _describe_exhaustive(exhaustive), deadlines.describe()]
+    bounds = [
+        _describe_instances(largest, sampled, is_class=problem is not None),
+        _describe_exhaustive(exhaustive),
+        deadlines.describe(),
+    ]
     lines = [verdict, ["Bounds:", *bounds, describe_broken(largest.broken_assumptions)], [untried_line(untried)]]
     texts = [" ".join(filter(None, sentences)) for sentences in lines if any(sentences)]
     exhaustive_states = exhaustive.states if clock_error_of(exhaustive.spec) is None else 0
     checked = CheckCoverage(
-        tuple(dict.fromkeys(name for findings in sampled for name in findings.properties if name not in idle)),
+        tuple(name for name in sampled.properties if name not in idle),
         bounds_of(largest, sampling_budget(largest)) | {"mode": "random", "seed": seed},
         {"states": steps, "executions": runs, "exhaustive_states": exhaustive_states},
         tuple(record),
@@ -94,16 +99,6 @@ def clean_verdict(
     )  # fmt: skip
 
 
-def _gaps_of(sampled: Sequence[Findings]) -> Iterable[Approximation]:
-    """Return the approximations of the random runs. A property is unevaluated only if it is so in every instance."""
-    entries = [entry for findings in sampled for entry in findings.approximations if entry.cause is not Cause.SAMPLING]
-    is_vacuous = all(any(entry.cause is Cause.VACUOUS for entry in findings.approximations) for findings in sampled)
-    vacuous = [entry for entry in entries if entry.cause is Cause.VACUOUS]
-    if everywhere := [entry for entry in vacuous if all(entry in findings.approximations for findings in sampled)]:
-        vacuous = everywhere
-    return [*(entry for entry in entries if entry.cause is not Cause.VACUOUS), *(vacuous if is_vacuous else ())]
-
-
 def _unconfirmed(exhaustive: Exploration, instances: Sequence[Instance]) -> Iterable[Approximation]:
     """Return the failures, cycles and witnesses that any of the searches has seen, but has not confirmed."""
     entries = [entry for _, parts in instances for part in parts for entry in part.approximations]
@@ -113,22 +108,22 @@ def _unconfirmed(exhaustive: Exploration, instances: Sequence[Instance]) -> Iter
     return filter(is_suspicion, entries)
 
 
-def _idle_properties(specs: Sequence[Specification], sampled: Sequence[Findings], tried: Tried) -> set[str]:
+def _idle_properties(specs: Sequence[Specification], sampled: Findings, tried: Tried) -> set[str]:
     """Return the names of the properties that had nothing to judge in any instance."""
     functions = {name_of(one): (one, spec) for spec in specs for one in (*spec.invariants, *spec.goals)}
     is_unused = partial(is_idle, has_requests=bool(tried.requests), has_deliveries=tried.deliveries)
     of_views = {name: (view_function_of(one), spec) for name, (one, spec) in functions.items()}
     idle = {name for name, (function, spec) in of_views.items() if function and is_unused(function, spec)}
     checks = {spec.check_name for spec in specs if spec.check is not None}
-    return idle | checks.difference(*(findings.properties for findings in sampled))
+    return idle | checks.difference(sampled.properties)
 
 
-def _describe_instances(specs: Sequence[Specification], largest: Specification, sampled: Sequence[Findings]) -> str:
-    uses_timers = any(findings.uses_timers for findings in sampled)
-    bounds = describe_bounds(largest, sampling_budget(largest), uses_timers=uses_timers)
-    if all(spec == largest for spec in specs):
+def _describe_instances(largest: Specification, sampled: Findings, *, is_class: bool) -> str:
+    bounds = describe_bounds(largest, sampling_budget(largest), uses_timers=sampled.uses_timers)
+    count = sampled.seen["instances"]
+    if count <= 1 or not is_class:
         return f"{bounds}; {largest.channels} channels."
-    return f"{len(specs):,} instances with {largest.channels} channels, of which the largest had {bounds}."
+    return f"{count:,} instances with {largest.channels} channels, of which the largest had {bounds}."
 
 
 def _describe_exhaustive(result: Exploration) -> str:

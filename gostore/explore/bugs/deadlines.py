@@ -32,6 +32,7 @@ from gostore.check.witnesses import Unmet
 from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
 from gostore.explore.bugs.batches import BatchSampler
+from gostore.explore.confirmation import describe_late_replay
 from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.limits import SHRINKING_OVERTIME, SearchLimits
 from gostore.explore.memory_limit import MemoryLimit
@@ -312,6 +313,9 @@ class DeadlineStage:
         assert self.spec is not None
         spec = with_deadline(self.spec, stall.disturbances, stall.calm_from_s, stall.shown_until_s)
         findings = self._findings(spec, seed, partial(_StallSampler, stall), lambda session: True)
+        if findings.stopped:
+            text = describe_late_replay(len(stall.moves), stall.missing)
+            return findings.with_approximation(Cause.NOT_REPRODUCED, text)
         if findings.violation is None or findings.violation.kind is not FailureKind.INVARIANT:
             return findings
         text = f"A deadline was missed: {describe_wait(self.patience_s, stall.missing)}"
@@ -335,8 +339,9 @@ class DeadlineStage:
 
         def attempt() -> list[Findings]:
             limits = SearchLimits(
-                end_s, sys.maxsize, None, memory, self._sampler.interrupts, config.parts.work, is_quiet=True
-            )
+                end_s, sys.maxsize, None, memory, self._sampler.interrupts, config.parts.work, is_quiet=True,
+                latest_s=self._sampler.latest_s,
+            )  # fmt: skip
             return RandomSession(config, budget, seed, limits, new_sampler).run(is_done)
 
         with memory.applied(), loaded_classes_released():

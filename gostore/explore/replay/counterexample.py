@@ -31,6 +31,7 @@ from gostore.explore.replay.director import Director
 from gostore.explore.replay.earlier_variants import as_in_earlier_run
 from gostore.explore.replay.result import ReplayResult
 from gostore.explore.search_config import Setup
+from gostore.explore.symmetry.renaming import OutOfTime
 from gostore.explore.token_properties import describe_missing
 from gostore.protocol.model_comparison import broken_by_scenario
 from gostore.sim.protocol_cluster import SimProtocolCluster
@@ -290,7 +291,11 @@ def perform(token: Token, found: Setup) -> CounterexampleReplay:
     """
     for seed in range(SEEDS_MAX):
         director = Director(token, found, seed)
-        director.perform()
+        try:
+            director.perform()
+        except OutOfTime:
+            discard(director.cluster)
+            raise
         is_last_seed = seed == SEEDS_MAX - 1
         if not director.strayed or is_last_seed:
             break

@@ -9,9 +9,9 @@ The path of a random run
    ``explore/bugs/parallel.py``).
 2. A run continues an earlier one that has reached a rare situation, by taking its moves again
    (``explore/sampling/random_search.py``, ``explore/sampling/coverage.py``). The instances of a class share these
-   situations, and their runs also have failovers and final reads (``explore/bugs/class_search.py``,
-   ``explore/sampling/shared_search.py``, ``explore/sampling/failovers.py``). A specification gets neither, so a lab's
-   seeded check gives the same grade in every release.
+   situations, and their runs also have failovers, duels and final reads (``explore/bugs/class_search.py``,
+   ``explore/sampling/shared_search.py``, ``explore/sampling/failovers.py``, ``explore/sampling/duels.py``). A
+   specification gets none of these, so a lab's seeded check gives the same grade in every release.
 3. The scheduler chooses moves, phase by phase, and live cores take them (``explore/sampling/phases.py``,
    ``explore/sampling/scheduler.py``, ``explore/sampling/execution.py``, ``explore/sampling/live_nodes.py``).
 4. With clocks, whatever is due precedes the scheduler's move, and most runs have long outages

@@ -116,7 +116,7 @@ class _Views:
 
 
 class Coverage:
-    """The situations that a search has reached. Its length counts those of one or two features."""
+    """The situations that a search has reached."""
 
     def __init__(self) -> None:
         self._singles = _Views()
@@ -125,9 +125,6 @@ class Coverage:
         self._features: dict[tuple[Hashable, Column], _Feature] = {}
         self._paired: dict[tuple[_Feature, _Feature], _Situation] = {}
         """The situations of the columns and pairs of columns so far, which would take long to compute again."""
-
-    def __len__(self) -> int:
-        return self._singles.count + self._pairs.count
 
     def visit(self, state: AbstractState, checkpoint: Checkpoint) -> None:
         """Count the situations of the abstract ``state``, to which ``checkpoint`` leads."""

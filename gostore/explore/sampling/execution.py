@@ -75,6 +75,8 @@ class System:
     """Receives the check's error for a malformed reply. Without it, the error ends the search."""
     may_remember: bool = False
     """Whether an invariant may keep state, so that it must see every state of an execution."""
+    aligns_clocks: bool = False
+    """Whether the clocks that have fallen behind catch up once faults stop, if the nodes read them."""
     steps: int = 0
     """The number of steps that all executions have taken."""
     has_timers: bool = False

@@ -13,6 +13,7 @@ from gostore.check.predicates import Invariants, Predicate, SkippedState
 from gostore.check.witnesses import with_witness
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
+from gostore.explore.confirmation import describe_late_replay
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.approximations import Approximation, Cause, LongStall
 from gostore.explore.model.global_state import Budget
@@ -24,7 +25,7 @@ from gostore.explore.properties import describe_undecided
 from gostore.explore.sampling import model_checks
 from gostore.explore.sampling.execution import MALFORMED, PRUNED, Execution, Move, System
 from gostore.explore.sampling.healing import Healing, Moment
-from gostore.explore.sampling.live_nodes import LiveNodes, can_run_live
+from gostore.explore.sampling.live_nodes import LiveNodes, NodePool, can_run_live
 from gostore.explore.sampling.model_nodes import ModelNodes
 from gostore.explore.sampling.model_share import FIRST_CREDIT, ModelShare
 from gostore.explore.sampling.outages import TimedSearch
@@ -84,6 +85,7 @@ class FaultSampler(Sampler):
         """How much of the records the model keeps. With less, more states repeat, and so more cycles are found."""
         super().__init__(config, budget, limits)
         self._rng = rng
+        self._pool = NodePool()
         self._search: RandomSearch | None = None
         self._system: System
         self._counted = 0
@@ -92,9 +94,9 @@ class FaultSampler(Sampler):
         self._mismatches = 0
         self._has_malformed_reply = False
         self._suspicions = ModelShare(
-            SUSPICION_SHARE, lambda: self._system.steps, self._model_work, granted=FIRST_CREDIT
+            SUSPICION_SHARE, lambda: self._system.steps, self.model_work, granted=FIRST_CREDIT
         )
-        self._spot_checks = ModelShare(SPOT_CHECK_SHARE, lambda: self._system.steps, self._model_work)
+        self._spot_checks = ModelShare(SPOT_CHECK_SHARE, lambda: self._system.steps, self.model_work)
         self._shortening: ModelShare | None = None
         self._false_goals: dict[Predicate, str] = {}
         """Describes an execution for each goal that has stayed false, without a confirmation by the model."""
@@ -115,7 +117,7 @@ class FaultSampler(Sampler):
             rules = self.new_rules(keeps_one_order=True)
             # Unlike ``config.invariants``, these do not follow the uses of unique IDs, which are plain numbers here.
             invariants = Invariants(config.spec.invariants, config.names, self._note_skipped)
-            nodes = LiveNodes(config, rules.nodes, self._track_clock)
+            nodes = LiveNodes(config, rules.nodes, self._track_clock, self._pool)
             system_class = TimedSystem if config.spec.is_timed else System
             reads_messages = bool(config.spec.message_functions)
             self._system = system_class(rules, nodes, config.names, invariants, reads_messages=reads_messages)
@@ -231,7 +233,13 @@ class FaultSampler(Sampler):
         moves = self._shrink(execution.moves, lambda one: one.ending == ending, tries_other_endings=True)
         for repeated in map(self._system.run, (moves, execution.moves)):
             remembered = repeated.violation if self._system.may_remember else ""
-            if found := self._in_model(partial(model_checks.reproduce, self, repeated.steps, ending, remembered)):
+            try:
+                found = self._in_model(partial(model_checks.reproduce, self, repeated.steps, ending, remembered))
+            except OutOfTime:
+                text = describe_late_replay(len(repeated.steps), repeated.violation)
+                self.config.observed.approximations.add(Cause.NOT_REPRODUCED, text)
+                raise
+            if found:
                 return found
         self._mismatches += 1
         text = f"a random execution of {plural(len(execution.steps), 'step')} looks wrong, but a replay does not"
@@ -251,16 +259,18 @@ class FaultSampler(Sampler):
         return healing
 
     def _may_heal(self, execution: Execution) -> bool:
+        return self._healing_steps <= self._healing_share(execution) * self._system.steps
+
+    def _healing_share(self, execution: Execution) -> float:
         shows_progress = self.cycles or model_checks.owes_outputs(execution)
-        share = PROGRESS_SHARE if shows_progress else HEALING_SHARE
-        return self._healing_steps <= share * self._system.steps
+        return PROGRESS_SHARE if shows_progress else HEALING_SHARE
 
     def _heal(self, execution: Execution, seed: int) -> Healing:
         healing = Healing(execution, list(self.cycles), seed)
         healing.run(HEALING_STEPS_PER_NODE * self.rules.count)
         return healing
 
-    def _model_work(self) -> int:
+    def model_work(self) -> int:
         """Return the work of the model so far, in live steps."""
         states = sum(cycles.states for cycles in self.cycles.values())
         if not self._is_live:  # The callbacks are then those of the executions.
@@ -369,7 +379,7 @@ class FaultSampler(Sampler):
             questions = (partial(model_checks.missed_goal, self, moment, goal) for moment in moments)
             return next(filter(None, map(self._in_model, questions)), None)
 
-        self._shortening = ModelShare(0, lambda: 0, self._model_work, granted=SHORTENING_WORK)
+        self._shortening = ModelShare(0, lambda: 0, self.model_work, granted=SHORTENING_WORK)
         return self._shortening.ask(first_found)
 
     def _long_stall(self, healing: Healing) -> Found | None:

@@ -168,5 +168,8 @@ class Healing:
             execution.lift_bounds()
         if not (expiries := execution.expiries(nodes)):
             return None
+        if execution.system.aligns_clocks and execution.system.clock_reads:
+            # A clock advances only with its node's timers, so a late timer would otherwise leave it behind for ever.
+            expiries = [(execution.timers[node].pending[name].deadline_s, node, name) for _, node, name in expiries]
         _, node, name = min(expiries, key=itemgetter(0))
         return Move(StepKind.TIMER, node, name, seed)

@@ -7,7 +7,7 @@ callbacks, so a node keeps it, and each start only resets its variables to the v
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final
 
 from gostore.check.run_records import Crash, Entry, GrowingRecords, with_records
@@ -24,7 +24,7 @@ from gostore.protocol.actions import Action, Deliver, Failed, Reply, Send, Write
 from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.durable_state import state_after
 from gostore.protocol.node import Core
-from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.suspending_core import InputHistory
 from gostore.protocol.topology import peers_for, topology_in
 
@@ -39,8 +39,9 @@ def can_run_live(config: Setup) -> bool:
 class _LiveNode:
     """One node: its copy of the code, its core and its disk."""
 
-    def __init__(self, config: Setup, index: int, draws: SeededDraws, on_clock_read: Callable[[], None]) -> None:
-        self._on_clock_read = on_clock_read
+    def __init__(self, config: Setup, index: int, draws: SeededDraws) -> None:
+        self._on_clock_read: Callable[[], None]
+        self._peers: tuple[str, ...]
         self.name = config.names[index]
         self.core: Core
         self.writes: list[bytes] = []
@@ -50,15 +51,21 @@ class _LiveNode:
         self._log = config.parts.log
         self._program = config.programs[index]
         self._draws = draws
-        others = tuple(name for name in config.names if name != self.name)
-        channels = SYNCHRONOUS if config.channels == SYNCHRONOUS else ""
-        self._peers = peers_for(self.name, others, topology_in(config.names), channels)
         self._changing: set[tuple[str, str]] = set()
         """The variables that a callback has assigned, which a reset must therefore restore."""
         self._instance: NodeInstance | None = None
         self._loaded: FrozenState | None = None
         """The variables as they are after loading, or None if only loading again can restore them."""
         self._parameters: object = None
+
+    def begin(self, peers: tuple[str, ...], on_clock_read: Callable[[], None]) -> None:
+        """Prepare the first start of an execution, whose graph may differ from that of the previous one."""
+        if self._instance is not None and peers is not self._peers:
+            self.core.set_first_peers(peers)
+        self._peers = peers
+        self._on_clock_read = on_clock_read
+        self.writes = []
+        self.life = 0
 
     def start(self) -> list[Action]:
         """Start the next incarnation from the disk, and return its actions."""
@@ -116,18 +123,47 @@ class _LiveNode:
         return object()
 
 
+class NodePool:
+    """The loaded nodes of several configurations, which run one execution at a time and share their activity log."""
+
+    def __init__(self) -> None:
+        self.draws = SeededDraws()
+        self._nodes: dict[Hashable, _LiveNode] = {}
+
+    def node(self, config: Setup, index: int) -> _LiveNode:
+        """Return the node of ``config`` with this ``index``."""
+        key = (id(config.programs[index]), config.names[index], index)  # The node keeps its program alive.
+        if key not in self._nodes:
+            self._nodes[key] = _LiveNode(config, index, self.draws)
+        return self._nodes[key]
+
+
+def _peers_of(name: str, config: Setup) -> tuple[str, ...]:
+    others = tuple(other for other in config.names if other != name)
+    return peers_for(name, others, topology_in(config.names), config.channels)
+
+
 class LiveNodes:
     """The :class:`~gostore.explore.sampling.nodes.Nodes` of ``config`` as live cores."""
 
-    def __init__(self, config: Setup, transitions: NodeTransitions, on_clock_read: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        config: Setup,
+        transitions: NodeTransitions,
+        on_clock_read: Callable[[], None],
+        pool: NodePool | None = None,
+    ) -> None:
+        pool = pool or NodePool()
+        self._on_clock_read = on_clock_read
         self._names = config.names
         self._requests = transitions.requests
         self._monitor = transitions.records
         self._records: dict[str, list[Entry]] = {}
         """Each node's requests, replies, deliveries and crashes, if a property reads them."""
         self._is_lossy = config.channels == "lossy"
-        self._draws = SeededDraws()
-        self._nodes = [_LiveNode(config, index, self._draws, on_clock_read) for index in range(len(config.names))]
+        self._draws = pool.draws
+        self._nodes = [pool.node(config, index) for index in range(len(config.names))]
+        self._peers = [_peers_of(name, config) for name in config.names]
         self._running: list[_LiveNode] = []
         self.abstraction = Abstraction()
         self._source = GrowingRecords(self._records)
@@ -140,9 +176,7 @@ class LiveNodes:
             self._running = []
             self._records = {name: [] for name in self._names}
             self._source = GrowingRecords(self._records)
-        live = self._nodes[node]
-        live.writes = []
-        live.life = 0
+        self._nodes[node].begin(self._peers[node], self._on_clock_read)
         return self.handle(node, "start", None, 0.0, seed, cut)
 
     def handle(self, node: int, kind: str, what: Any, clock_s: float, seed: int, cut: int) -> Effects:

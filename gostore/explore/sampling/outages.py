@@ -53,10 +53,13 @@ CRASH_SHARE: Final = 0.2
 class TimedSearch(RandomSearch):
     """A search that gives :data:`OUTAGES_SHARE` of its steps to executions with outages."""
 
+    def _are_outages_due(self) -> bool:
+        all_steps = self._guidance.outage_steps + sum(self._guidance.steps.values())
+        return self._guidance.outage_steps < OUTAGES_SHARE * all_steps and self._system.rules.rounds is None
+
     def sample(self) -> Execution:
         system = self._system
-        all_steps = self._guidance.outage_steps + sum(self._guidance.steps.values())
-        if self._guidance.outage_steps >= OUTAGES_SHARE * all_steps or system.rules.rounds is not None:
+        if not self._are_outages_due():
             return super().sample()
         rng = self._rng
         before = system.steps

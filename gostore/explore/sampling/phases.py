@@ -9,8 +9,8 @@ testing", 2012), and one of three styles of phase:
   long stretches of normal work.
 * A *chaotic* phase takes steps in almost any order. This reaches races between messages, timers and crashes.
 
-Byzantine nodes add a fourth style, which :mod:`gostore.explore.sampling.scenes` draws. The search of a class has a
-fifth, in :mod:`gostore.explore.sampling.failovers`.
+Byzantine nodes add a fourth style, which :mod:`gostore.explore.sampling.scenes` draws. The search of a class has two
+more, in :mod:`gostore.explore.sampling.failovers` and :mod:`gostore.explore.sampling.duels`.
 
 In any style, the messages with one label may be *diverted*: they have other cut links than the rest. A node can then
 win an election and replicate to nobody, or have different quorums in two rounds.
@@ -46,6 +46,7 @@ class Style(Enum):
     CHAOTIC = auto()
     SCENES = auto()
     FAILOVERS = auto()
+    DUELS = auto()
 
 
 BASIC_STYLES: Final = (Style.QUORUM, Style.TIMELY, Style.CHAOTIC)

@@ -68,13 +68,6 @@ class Guidance:
     steps: Counter[Style] = field(default_factory=Counter)
     outage_steps: int = 0
     executions: int = 0
-    latest_discovery: int = 0
-    """The number of the latest execution that has reached a new situation."""
-
-    @property
-    def is_stagnant(self) -> bool:
-        """Whether the latest third of the executions has reached no new situation."""
-        return self.executions > 1.5 * self.latest_discovery + FRESH_EXECUTIONS
 
 
 class RandomSearch:
@@ -91,12 +84,10 @@ class RandomSearch:
         rng = self._rng
         before = self._system.steps
         self._guidance.executions += 1
-        shares = self._shares()
-        style = min(shares, key=lambda one: self._guidance.steps[one] / shares[one])
+        style = self._next_style()
         is_calm = self._guidance.executions % CALM_EVERY == 1
         mixture = Mixture.drawn(rng, style).without_faults() if is_calm else Mixture.drawn(rng, style)
-        fresh_share = FRESH_SCENES_SHARE if style is Style.SCENES else FRESH_SHARE
-        is_fresh = is_calm or self._guidance.executions <= FRESH_EXECUTIONS or rng.random() < fresh_share
+        is_fresh = self._is_fresh()
         checkpoint = None if is_fresh else self._choose()
         if checkpoint is None:
             execution = self._system.begin(first_starts(rng, self._system.rules.count, mixture))
@@ -111,6 +102,18 @@ class RandomSearch:
         )
         self._guidance.steps[style] += self._system.steps - before
         return execution
+
+    def _next_style(self) -> Style:
+        shares = self._shares()
+        return min(shares, key=lambda one: self._guidance.steps[one] / shares[one])
+
+    def _is_fresh(self) -> bool:
+        return self._draw_freshness(self._guidance.executions)
+
+    def _draw_freshness(self, number: int) -> bool:
+        """Draw whether the execution with this ``number`` begins in the initial state."""
+        share = FRESH_SCENES_SHARE if self._next_style() is Style.SCENES else FRESH_SHARE
+        return number % CALM_EVERY == 1 or number <= FRESH_EXECUTIONS or self._rng.random() < share
 
     def _choose(self) -> Checkpoint | None:
         return self._guidance.coverage.choose(self._rng)
@@ -167,10 +170,7 @@ class RandomSearch:
 
     def _keep(self, execution: Execution, cast: Cast) -> AbstractState:
         """Count the situations that ``execution`` has reached, and return its abstract state."""
-        known = len(self._guidance.coverage)
         state = self._system.nodes.abstract_state()
         state[WAITING_CLIENTS] = execution.waiting_clients()
         self._guidance.coverage.visit(state, self._checkpoint(execution, cast))
-        if len(self._guidance.coverage) > known:
-            self._guidance.latest_discovery = self._guidance.executions
         return state

@@ -11,7 +11,7 @@ from gostore.check.predicates import functions_in, name_of, subject_of
 from gostore.check.specification import Specification
 from gostore.check.witnesses import describe_witness
 from gostore.core.plural import plural
-from gostore.explore.confirmation import confirm, confirm_witness
+from gostore.explore.confirmation import confirm, confirm_witness, describe_late_replay
 from gostore.explore.diagnosis.untried import Tried
 from gostore.explore.findings import FailureKind, Findings
 from gostore.explore.limits import SearchLimits
@@ -24,6 +24,7 @@ from gostore.explore.sampling.live_nodes import can_run_live
 from gostore.explore.sampling.sampler import Found, Sampler
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
+from gostore.explore.symmetry.renaming import OutOfTime
 from gostore.explore.vacuity import SearchCoverage
 
 RANDOM_TIMERS: Final = 200
@@ -90,14 +91,22 @@ class RandomSession:
 
     def conclude(self) -> list[Findings]:
         """Confirm what the executions have found. Return the witnesses, and then the other findings."""
-        config = self._config
-        wrong = self._wrong
-        findings = replace(self._findings(), counterexample=None if wrong is None else wrong[:2])
-        goal = None if wrong is None else wrong.predicate
-        findings = confirm(config if goal is None else with_goal(config, goal), findings)
+        findings = self._findings() if self._wrong is None else self._confirmed(self._wrong)
+        return [*map(self._witness, self._witnesses), findings]
+
+    def _confirmed(self, wrong: Found) -> Findings:
+        goal = wrong.predicate
+        config = self._config if goal is None else with_goal(self._config, goal)
+        findings = self._findings()
+        try:
+            with config.parts.work.checked_by(self._limits.check_latest_time):
+                findings = confirm(config, replace(findings, counterexample=wrong[:2]))
+        except OutOfTime:
+            text = describe_late_replay(len(wrong.failure.steps), wrong.failure.what)
+            return findings.with_approximation(Cause.NOT_REPRODUCED, text)
         if findings.violation is not None and findings.violation.kind is FailureKind.LIVENESS:
             findings = replace(findings, violation=findings.violation._replace(hint=describe_witness(goal)))
-        return [*map(self._witness, self._witnesses), findings]
+        return findings
 
     def _found(self, is_done: Callable[[RandomSession], bool]) -> Iterator[Found]:
         sampler = self.sampler

@@ -13,20 +13,22 @@ from typing import Final
 
 from gostore.explore.sampling.coverage import Checkpoint
 from gostore.explore.sampling.damage_signs import DamageSigns
+from gostore.explore.sampling.duels import DuelScheduler
 from gostore.explore.sampling.execution import Execution, System
 from gostore.explore.sampling.failovers import FailoverScheduler
 from gostore.explore.sampling.outages import TimedSearch
 from gostore.explore.sampling.phases import Cast, Mixture, Style
-from gostore.explore.sampling.random_search import Guidance, RandomSearch
+from gostore.explore.sampling.random_search import FRESH_EXECUTIONS, Guidance, RandomSearch
 from gostore.explore.sampling.scheduler import Scheduler
 
 FAILOVERS_WEIGHT: Final = 0.6
-"""The steps of runs that consist of failovers, relative to those of all other styles together."""
+DUELS_WEIGHT: Final = 0.5
+"""The steps of runs that consist of failovers, and of a duel, relative to those of all other styles together."""
 
 FINAL_READS_SHARE: Final = 0.25
 """The share of runs that end with final reads."""
 
-PROBING_SHARE: Final = 0.3
+PROBING_SHARE: Final = 0.2
 """The share of continuations that consist only of final reads, right after one of the rarest situations."""
 
 SPARE_REQUESTS: Final = 4
@@ -43,23 +45,6 @@ class SharedGuidance(Guidance):
     is_probing: bool = False
     is_deep: bool = False
     """Whether an instance has had both timers and requests."""
-    stalls: int = 0
-    """The number of stalls whose workloads were shrunk."""
-    healing_credit: float = 0.0
-    """The steps that fault-free continuations may still take."""
-
-    def plan_fresh_run(self, instance: int) -> None:
-        """Let the next run begin in the initial state of ``instance``."""
-        self.instance = instance
-        self.checkpoint = None
-        self.is_probing = False
-
-    def plan_continuation(self, rng: Random) -> None:
-        """Let the next run continue a rare situation of any instance, if there is one."""
-        self.is_probing = rng.random() < PROBING_SHARE
-        self.checkpoint = self.coverage.choose_rarest(rng) if self.is_probing else self.coverage.choose(rng)
-        if self.checkpoint is not None:
-            self.instance = self.checkpoint.instance
 
 
 class SharedSearch(RandomSearch):
@@ -77,17 +62,36 @@ class SharedSearch(RandomSearch):
         rules = self._system.rules
         return rules.timing is None and rules.rounds is None and (self._system.has_timers or rules.budget.crashes > 0)
 
+    @property
+    def _reads_finally(self) -> bool:
+        return self._has_failovers and not self._system.byzantine  # Scenes run until nothing is left to do.
+
+    def plan_next_run(self) -> None:
+        """Choose the checkpoint of any instance that the next run continues, or none."""
+        guidance = self._guidance
+        rng = self._rng
+        may_probe = self._reads_finally and guidance.executions >= FRESH_EXECUTIONS
+        guidance.is_probing = may_probe and rng.random() < PROBING_SHARE
+        if guidance.is_probing:
+            guidance.checkpoint = guidance.coverage.choose_rarest(rng)
+        elif self._draw_freshness(guidance.executions + 1):
+            guidance.checkpoint = None
+        else:
+            guidance.checkpoint = guidance.coverage.choose(rng)
+
+    def _is_fresh(self) -> bool:
+        return self._guidance.checkpoint is None
+
     def sample(self) -> Execution:
         guidance = self._guidance
         guidance.signs.forget_previous()
-        reads_finally = self._has_failovers and not self._system.byzantine  # Scenes run until nothing is left to do.
-        if guidance.is_probing and guidance.checkpoint is not None and reads_finally:
+        if guidance.is_probing and guidance.checkpoint is not None and self._reads_finally:
             execution = self._resume(guidance.checkpoint, may_trim=False)
             self._run_final_reads(execution, guidance.checkpoint.cast)
             return execution
         execution = super().sample()
         guidance.is_deep |= self._system.has_timers and self._requests > 0
-        if reads_finally and self._rng.random() < FINAL_READS_SHARE:
+        if self._reads_finally and self._rng.random() < FINAL_READS_SHARE:
             self._run_final_reads(execution)
         return execution
 
@@ -106,13 +110,26 @@ class SharedSearch(RandomSearch):
 
     def _shares(self) -> dict[Style, float]:
         shares = super()._shares()
+        if self._reads_finally and self._system.rules.count > 2:
+            shares = {**shares, Style.DUELS: DUELS_WEIGHT}
         weight = FAILOVERS_WEIGHT / 3 if self._system.byzantine else FAILOVERS_WEIGHT
         return {**shares, Style.FAILOVERS: weight} if self._has_failovers else shares
 
     def _scheduler(self, execution: Execution, mixture: Mixture) -> Scheduler:
         if mixture.style is Style.FAILOVERS:
             return FailoverScheduler(execution, mixture, self._rng, self._guidance.outputs)
+        if mixture.style is Style.DUELS:
+            return DuelScheduler(execution, mixture.without_faults(), self._rng, self._guidance.outputs)
         return super()._scheduler(execution, mixture)
+
+    def _run_phases(self, execution: Execution, scheduler: Scheduler, phases: int) -> None:
+        if not isinstance(scheduler, DuelScheduler):
+            super()._run_phases(execution, scheduler, phases)
+            return
+        for turn in scheduler.turns():
+            self._advance(execution, scheduler, turn)
+        if execution.ending is None:
+            self._on_phase()
 
     def _choose(self) -> Checkpoint | None:
         return self._guidance.checkpoint
@@ -132,3 +149,9 @@ class SharedSearch(RandomSearch):
 
 class SharedTimedSearch(SharedSearch, TimedSearch):
     """The same for an instance in which time is measured."""
+
+    def _draw_freshness(self, number: int) -> bool:
+        return super()._are_outages_due() or super()._draw_freshness(number)
+
+    def _are_outages_due(self) -> bool:
+        return self._is_fresh() and super()._are_outages_due()

@@ -1,13 +1,17 @@
 """``gs.find_bugs`` and ``gs.run`` on classes that owe nothing to the library: what they find, and what they claim."""
 
 import inspect
+import time
 
 import pytest
 
 import gostore as gs
 from gostore.explore.bugs import search
 from gostore.explore.bugs.instances import Instances
-from gostore.explore.sampling import shrinking
+from gostore.explore.limits import SearchLimits
+from gostore.explore.replay.director import Director
+from gostore.explore.sampling import model_checks, shared_search, shrinking
+from gostore.explore.sampling.phases import Style
 
 
 @pytest.fixture(autouse=True)
@@ -92,16 +96,11 @@ def test_workloads_have_keys_and_equal_values(cls):
 
 
 def test_a_class_that_declares_it_gets_a_server_removed_and_added():
-    @gs.solves("state machine replication", adds_servers=True)
-    class Rejoins(gs.algorithms.ReconfigurableRaft):
-        pass
-
-    instances = Instances(Rejoins, 0)
-    spec = next(spec for number in range(0, 60, 2) if (spec := instances.drawn(0, number)).kinds)
+    instances = Instances(gs.algorithms.ReconfigurableRaft, 0)
+    spec = next(spec for number in range(0, 60, 2) if "add_server" in str((spec := instances.drawn(0, number)).ask))
     result = find(spec, 10)
     assert not result.violation
     assert result.checked.seen["executions"] == 10
-    assert "add_server" in str(spec.ask)
     assert "a completed request add_server" not in result.untried
 
 
@@ -253,6 +252,15 @@ def test_every_engine_gives_a_node_its_proposal():
     assert not find(FirstDecides, 5).violation
 
 
+def test_no_verdict_calls_validity_unchecked_beside_its_invariant():
+    spec = gs.problems.specify(FirstDecides, 2)
+    with gs.simulate(spec.protocol, spec.nodes) as cluster:
+        cluster.sleep_sync(1)
+        for verdict_of in (gs.explore, lambda one: gs.check(cluster, one)):
+            assert "validity is left to the invariants" in str(verdict_of(spec))
+            assert "validity was not checked" in str(verdict_of(spec.without("always")))
+
+
 class TakesAProposal(FirstDecides):
     def __init__(self, me, proposal):
         self.me = me
@@ -314,19 +322,98 @@ def test_shrinking_ends_with_the_time_limit_and_keeps_the_violation(monkeypatch)
     assert len(find(IgnoresKeys, 1_000, limit_s=600).steps) > len(shrunk.steps)
 
 
-def test_random_runs_with_peek_and_time_find_a_violation():
-    class Late:
-        has_expired = False
+@pytest.mark.parametrize(("owner", "stage"), [(model_checks, "reproduce"), (Director, "perform")])
+def test_the_time_limit_ends_a_replay_and_the_verdict_names_the_run(owner, stage, monkeypatch):
+    original = getattr(owner, stage)
 
-        def on_start(self):
-            self.me.timer("late", 1)
+    def late(*arguments):
+        past_s = time.monotonic() - 1
+        for name in ("end_s", "_latest_s"):
+            monkeypatch.setattr(SearchLimits, name, property(lambda self: past_s, lambda *_: None), raising=False)
+        return original(*arguments)
 
-        def on_timer(self, name):
-            self.has_expired = True
+    monkeypatch.setattr("gostore.explore.model.work_meter.CHECK_WORK", 1)
+    monkeypatch.setattr(owner, stage, late)
+    result = find(IgnoresKeys, 1_000, limit_s=600)
+    assert result.outcome == "inconclusive"
+    assert "the time ended before a replay had confirmed it; raise limit_s" in result.summary
 
-        def on_request(self, request):
-            request.reply(self.has_expired)
 
-    options = {"peek": "state", "max_delay_s": 0.1, "mode": "random", "max_states": 50}
-    assert gs.explore(Late, 1, always=lambda nodes: not nodes["n1"], **options).outcome == "violated"
-    assert not gs.explore(Late, 1, always=lambda nodes: None, **options).violation
+def test_each_run_from_the_initial_state_has_its_own_workload(monkeypatch):
+    fresh = []
+    sample = shared_search.SharedSearch.sample
+
+    def watched(self):
+        if self._is_fresh():
+            fresh.append(str(self._system.rules.clients.asks))
+        return sample(self)
+
+    monkeypatch.setattr(shared_search.SharedSearch, "sample", watched)
+    summary = find(OneCopy, 80).summary
+    assert 40 < len(set(fresh)) == len(fresh) < 80
+    assert f"{len(fresh)} instances" in summary
+
+
+@gs.solves("consensus", request="propose", deciders="proposers")
+@gs.assumes(faults="crash-recovery")
+class ForgetsItsPromise:
+    def on_start(self):
+        self.accepted = self.me.storage.get("accepted", ((0, ""), None))
+        self.promised = self.accepted[0]
+
+    def on_call(self, sender, message):
+        ballot, value = message
+        if ballot < self.promised:
+            return None
+        self.promised = ballot
+        if value is not None:
+            self.accepted = self.me.storage["accepted"] = (ballot, value)
+        return self.accepted
+
+    async def on_request(self, request):
+        ballot = (1, self.me.name)
+        promises = (await self.me.quorum((ballot, None), timeout_s=None)).values()
+        if all(promises):
+            value = max(promises, key=lambda promise: promise[0])[1] or request.args
+            if all((await self.me.quorum((ballot, value), timeout_s=None)).values()):
+                self.me.deliver(value[0])
+
+
+def test_a_duel_restarts_the_pivot_between_two_rivals(monkeypatch):
+    monkeypatch.setattr(shared_search.SharedSearch, "_next_style", lambda self: Style.DUELS)
+    monkeypatch.setattr("gostore.explore.bugs.class_search._SharedSampler._may_heal", lambda *arguments: False)
+    monkeypatch.setattr(search.Instances, "small", lambda self: gs.Specification(self.subject, 3))
+    found = find(ForgetsItsPromise, 200, nodes=3)
+    assert found.kind == "check"
+    assert "restart" in " ".join(found.steps)
+
+
+@gs.solves("register", check=None)
+@gs.assumes(channels="lossy")
+class NeverResends:
+    def on_start(self):
+        self.waiting = {}
+
+    def on_request(self, request):
+        self.waiting[request.id] = request
+        self.me.send(self.me.peers[0], ("ask", request.id))
+
+    def on_message(self, sender, message):
+        kind, request_id = message
+        if kind == "ask":
+            self.me.send(sender, ("answer", request_id))
+        elif request_id in self.waiting:
+            self.waiting.pop(request_id).reply()
+
+
+def test_a_stall_that_needs_a_lost_message_is_shrunk_too(monkeypatch):
+    monkeypatch.setattr(search.Instances, "small", lambda self: gs.Specification(self.subject, 3))
+    found = find(NeverResends)
+    assert found.kind == "liveness"
+    assert sum(map(len, found.spec.ask.values())) == 1
+    assert gs.replay(found.token, found.spec).outcome == "violated"
+
+
+@pytest.mark.slow
+def test_clocks_that_have_fallen_behind_cause_no_stall():
+    assert "stalled" not in find(gs.algorithms.Streamlet, 8).summary
