@@ -412,8 +412,3 @@ def test_a_stall_that_needs_a_lost_message_is_shrunk_too(monkeypatch):
     assert found.kind == "liveness"
     assert sum(map(len, found.spec.ask.values())) == 1
     assert gs.replay(found.token, found.spec).outcome == "violated"
-
-
-@pytest.mark.slow
-def test_clocks_that_have_fallen_behind_cause_no_stall():
-    assert "stalled" not in find(gs.algorithms.Streamlet, 8).summary

@@ -59,11 +59,11 @@ def test_an_exhaustive_search_that_has_used_up_its_share_casts_no_doubt_on_a_goa
 
 
 @pytest.mark.slow
-def test_clocks_that_disagree_in_untimed_runs_give_no_violation_and_at_most_one_doubt(monkeypatch):
+def test_clocks_that_disagree_in_untimed_runs_give_no_violation_and_no_stall(monkeypatch):
     monkeypatch.setattr(search, "EXHAUSTIVE_STATES", 2)
     result = gs.find_bugs(gs.algorithms.Streamlet, seed=0, runs=60, jobs=1)
     assert result.outcome == "inconclusive"
-    assert result.summary.count("is still false") <= 1
+    assert "is still false" not in result.summary
 
 
 def test_an_unconfirmed_cycle_survives_a_restart_of_the_model():
