@@ -32,6 +32,12 @@ WORDS_DIFFER = (
 ALL = tuple(folder.name[:2] for folder in sorted((ROOT / "labs").glob("[0-9]*")))
 
 
+def require_tools() -> None:
+    if not (TOOLS / "wheels").is_dir() or not shutil.which("node"):
+        assert not os.environ.get("REQUIRE_BROWSER"), "make installs what this needs where npm is installed"
+        pytest.skip("Python for browsers is not installed: install npm, and run `make setup-npm`")
+
+
 def lines(command: list[str]) -> dict[str, object]:
     answer = subprocess.run(command, capture_output=True, text=True, check=False, timeout=3000)
     assert answer.returncode == 0, answer.stderr[-3000:]
@@ -42,9 +48,7 @@ def lines(command: list[str]) -> dict[str, object]:
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize(("labs", "mistakes"), [(ALL, 1000) if os.environ.get("ALL_LABS") else (LABS, 2)])
 def test_a_tab_answers_as_a_computer_does(labs: tuple[str, ...], mistakes: int) -> None:
-    if not (TOOLS / "wheels").is_dir() or not shutil.which("node"):
-        assert not os.environ.get("REQUIRE_BROWSER"), "make installs what this needs where npm is installed"
-        pytest.skip("Python for browsers is not installed: install npm, and run `make setup-npm`")
+    require_tools()
     script = Path(__file__).with_name("same.py")
     node = ["node", ROOT / "docs/tab/run.mjs", TOOLS, ROOT, LIBRARIES, script, "/gostore/labs"]
     tab = lines([*map(str, node), str(mistakes), *labs])
@@ -67,6 +71,30 @@ def test_a_tab_answers_as_a_computer_does(labs: tuple[str, ...], mistakes: int) 
             mine, found = [row[:5] + row[6:] for row in mine], [row[:5] + row[6:] for row in found]
         assert mine == found, name
     assert elsewhere, "lab 07 has a check with real processes"
+
+
+NOTEBOOK_RUNNER = """
+import json, sys
+from IPython.core.interactiveshell import InteractiveShell
+
+shell = InteractiveShell.instance()
+for number, cell in enumerate(json.load(open(sys.argv[1]))["cells"]):
+    if cell["cell_type"] == "code":
+        shell.run_cell("".join(cell["source"]), store_history=True).raise_error()
+        print(json.dumps([number, getattr(shell.user_ns.get("found"), "outcome", "")]))
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_the_three_calls_of_notebook_38_work_in_a_tab(tmp_path: Path) -> None:
+    require_tools()
+    script = tmp_path / "runner.py"
+    script.write_text(NOTEBOOK_RUNNER, encoding="utf-8")
+    libraries = ",".join(wheel.name.partition("-")[0] for wheel in (TOOLS / "wheels").iterdir())
+    node = ["node", ROOT / "docs/tab/run.mjs", TOOLS, ROOT, libraries, script]
+    outcomes = lines([*map(str, node), "/gostore/notebooks/38_watch_run_find_bugs.ipynb"])
+    assert list(outcomes.values())[-2:] == ["violated", "inconclusive"]
 
 
 def test_an_error_has_the_same_line_where_there_are_no_processes(monkeypatch: pytest.MonkeyPatch) -> None:
