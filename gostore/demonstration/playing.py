@@ -40,6 +40,7 @@ from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import ProtocolControl
 from gostore.sim.quiescence import is_quiet
 from gostore.sim.rerun import discard
+from gostore.system.gc_tuning import fewer_collections
 from gostore.viz.film.captions import CHARACTERS_MAX
 from gostore.viz.film.frames import Film
 from gostore.viz.film.page import write_page
@@ -263,7 +264,8 @@ def demo(
     size = None if nodes is None else size_from(cls, nodes, call="gs.demo", nodes_max=DEMO_NODES_MAX)
     # The stored counterexamples are those of the entry on its own nodes, and say nothing about a user's subclass.
     has_switch = rules is not None and rules.entry is cls and size is None
-    played = _play_entry(cls) if has_switch else _play_script(cls, size)
+    with fewer_collections():
+        played = _play_entry(cls) if has_switch else _play_script(cls, size)
     return Demonstration(played.film, played.diagram, rules if has_switch else None, draw=played.draw)
 
 

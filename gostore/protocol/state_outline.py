@@ -326,9 +326,11 @@ def compact_text(value: Any, depth: int = DEPTH_MAX) -> str:
 def _joined(brackets: str, texts: Iterable[str]) -> str:
     """Join the first ``texts`` between the two characters of ``brackets``. An ellipsis stands for the others."""
     shown: list[str] = []
+    characters = 0
     for text in texts:
-        if len(shown) == ITEMS_MAX or sum(map(len, shown)) > CHARACTERS_MAX:
+        if len(shown) == ITEMS_MAX or characters > CHARACTERS_MAX:
             shown.append("…")
             break
         shown.append(text)
+        characters += len(text)
     return f"{brackets[0]}{', '.join(shown)}{brackets[1]}"

@@ -23,6 +23,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
+from gostore.system.gc_tuning import fewer_collections
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
@@ -249,7 +250,7 @@ def film_cluster(
     **options: Any,
 ) -> FilmPlayer:
     """Return the film of a cluster's run so far. The ``options`` are those of a view."""
-    with contextlib.closing(_UnseenView(source, **options)) as view:
+    with fewer_collections(), contextlib.closing(_UnseenView(source, **options)) as view:
         return view.film(since_s=since_s, until_s=until_s, every_step=every_step)
 
 
