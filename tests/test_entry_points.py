@@ -19,6 +19,22 @@ class Mute(Echo):
         pass
 
 
+@gs.solves("election")
+class Careless:
+    def __init__(self, me, slip=""):
+        self.me = me
+        self.slip = slip
+
+    def on_start(self):
+        match self.slip:
+            case "me":
+                self.me.deliver(self.me.id)
+            case "state":
+                self.count += 1
+            case "send":
+                self.me.send(self.me.peers, "hello")
+
+
 def names_in(film):
     return sorted(node["id"] for node in film.picture["nodes"])
 
@@ -110,6 +126,31 @@ def test_a_search_states_its_time_limit(cls):
         find_bugs(cls, nx.path_graph(3))
 
 
+def test_a_large_complete_graph_gets_a_warning_and_is_refused_only_if_it_cannot_be_built(monkeypatch):
+    monkeypatch.setattr("gostore.problems.solved_run.COMPLETE_NODES_MAX", 2)
+    with pytest.warns(RuntimeWarning, match="pass a sparse graph"):
+        assert gs.run(Echo, 3)
+    monkeypatch.setattr("gostore.check.run_view.free_bytes", lambda: 1 << 30)
+    with pytest.warns(RuntimeWarning), pytest.raises(ConfigError, match="do not fit into memory"):
+        gs.run(gs.algorithms.GHS, 5_000)
+
+
+def check_wrong_read(**more):
+    class Forgetful:
+        def on_request(self, request):
+            request.reply(7 if request.kind == "read" else None)
+
+    with gs.simulate(Forgetful, 1) as cluster:
+        for value in (7, 1, 7, 1):
+            cluster.ask_sync("n1", "write", value)
+        cluster.ask_sync("n1", "read")
+    return gs.check(cluster.history, "register", **more)
+
+
+def search_faults(**more):
+    return gs.search_faults(Echo, always=lambda nodes: False, seeds=1, **more)
+
+
 MUTE = gs.problems.specify(Mute, 2)
 ENTRY_POINTS = {
     # a call that takes further keywords; its limit of nodes; another call's keyword, and what the refusal says
@@ -118,29 +159,36 @@ ENTRY_POINTS = {
     "find_bugs": (lambda **more: find_bugs(Mute, **{"nodes": 2, **more}), "16", "crashes", "gs.problems.specify"),
     "explore": (lambda **more: gs.explore(MUTE, **more), "100,000", "latency", "gs.simulate"),
     "simulate": (lambda **more: gs.simulate(Echo, **more), "100,?000", "crashes", "faults"),
+    "launch": (lambda **more: gs.launch(Echo, **{"nodes": 1, **more}), "64", "crashes", "faults"),
+    "search_faults": (search_faults, "100,?000", "crashes", "faults="),
+    "check": (check_wrong_read, None, "nodes", "gs.simulate"),
 }
 
 
 @pytest.mark.parametrize("name", ENTRY_POINTS)
 def test_a_limit_and_the_keyword_of_another_call_get_their_remedies(name):
     call, limit, keyword, remedy = ENTRY_POINTS[name]
-    with pytest.raises(ConfigError, match=rf"(most|to|and) {limit}\b"):
-        call(nodes=100_001)
+    if limit is None:  # It has no nodes, and its limit is that of its search.
+        assert "steps_max" in call(steps_max=0).reason
+    else:
+        with pytest.raises(ConfigError, match=rf"(most|to|and) {limit}\b"):
+            call(nodes=100_001)
     with pytest.raises((TypeError, ConfigError), match=remedy):
         call(**{keyword: 1})
 
 
+@pytest.mark.processes
 @pytest.mark.parametrize("name", ENTRY_POINTS)
 def test_await_does_no_harm_and_a_failed_assert_shows_the_verdict(name, capsys):
     async def awaited():
         result = ENTRY_POINTS[name][0]()
         assert await result is result
-        if name == "simulate":
+        if name in ("simulate", "launch"):
             await result.stop()
         return result
 
     result = asyncio.run(awaited())
-    if name not in ("demo", "simulate"):  # These two check nothing.
+    if name not in ("demo", "simulate", "launch"):  # These check nothing.
         with pytest.raises(AssertionError, match="Violated"):
             assert result
         assert result.summary in capsys.readouterr().err
@@ -167,6 +215,9 @@ for call in sys.argv[1:]:
         "gs.find_bugs(ring, nodes=['a', 'b', 'c'])",
         "gs.explore(ring, always=lambda nodes: False).film()",
         "gs.simulate(ring).view()",
+        "gs.launch(ring).view()",
+        "gs.search_faults(ring, always=lambda nodes: False, seeds=1).film()",
+        "gs.check(gs.run(ring).cluster, 'agreement').film()",
     ]
     output = subprocess.check_output([sys.executable, "-c", program, *calls], text=True)
     assert output.splitlines() == [f"{call} True" for call in calls]
@@ -188,7 +239,27 @@ for call in sys.argv[1:]:
         ("gs.run(Echo, nx.petersen_graph)", "call it"),
         ("gs.run(Echo, {1: [2]})", "dictionary of neighbours"),
         ("gs.run(Echo, 3, [])", "ask=..."),
-        ("gs.run(Echo, 3_001)", "pass a sparse graph"),
+        ("gs.algorithms.Pasox", "did you mean Paxos?"),
+        ("gs.run(Echo, packet_loss=0.1)", "channels='lossy'"),
+        ("gs.find_bugs(Echo, len)", "always=..."),
+        ("gs.Raft", "gs.algorithms.Raft"),
+        ("gs.run('two phase commit')", "dir(gs.algorithms)"),
+        ("gs.find_bugs('mine.py')", "import the class"),
+        ("gs.run([Echo, Mute])", "one call for each"),
+        ("gs.run(gs.problems.Election)", "a class that solves it"),
+        ("gs.run(Echo, topology='ring')", "nx.cycle_graph(5)"),
+        ("gs.run(Echo, nx.path_graph(3).edges)", "whole networkx graph"),
+        ("gs.run(Echo, byzantine=1)", "{'n1': 'silent'}"),
+        ("gs.run(Echo, xyz=1)", "root, and gs.run itself takes ask"),
+        ("gs.demo(Echo, save='a.gif')", "film().save("),
+        ("gs.find_bugs(Echo, 'election')", "@gs.solves"),
+        ("gs.run(Echo, 2).plot('a.png')", "plot().save('a.png')"),
+        ("gs.run(Echo, 2).cost.time", "did you mean time_s?"),
+        ("gs.run(Echo, 2).verdict.ok", "outcome"),
+        ("gs.run(Careless, 2, slip='me')", "name, name_of"),
+        ("gs.run(Careless, 2, slip='state')", "assign it first"),
+        ("gs.run(Careless, 2, slip='send')", "write a loop"),
+        ("gs.run(Careless, 2).result", "with me.deliver"),
         ("gs.run(Echo, 2).save", "each has save()"),
         ("gs.run(Echo, 2).film(colour='parent')", "did you mean 'color'?"),
         ("with gs.run(Echo, 2): pass", "write run = gs.run(...)"),

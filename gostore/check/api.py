@@ -37,6 +37,7 @@ from gostore.compat.renames import renamed_keywords
 from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
+from gostore.core.usage_hints import FAULT_KEYWORDS, NETWORK_KEYWORDS, explains_keywords
 from gostore.core.verdict import INCONCLUSIVE, VIOLATED, CheckCoverage
 from gostore.protocol.assumptions import overridden_bounds
 from gostore.protocol.groups import UNGROUPED, groups_of
@@ -53,6 +54,11 @@ _PRESENT_STATE: Final = "(in the present state)"
 
 @renamed_keywords(model="check")
 @deep_values
+@explains_keywords(
+    {("nodes", "seed", *FAULT_KEYWORDS, *NETWORK_KEYWORDS): "it judges a finished run; make one with gs.simulate"},
+    otherwise="to search the runs of a class, use gs.find_bugs",
+    first="a history or a cluster",
+)
 def check(
     what: History | Cluster | Iterable[object],
     check: Property | Specification | None = None,

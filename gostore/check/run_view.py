@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import inspect
+import math
 import operator
 from collections.abc import Collection, Hashable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.check.run_records import (
     Abandoned,
@@ -23,9 +24,14 @@ from gostore.check.run_records import (
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.protocol.roles import Role
 from gostore.protocol.solving_layers import solver_of
+from gostore.system.available_memory import free_bytes
 
 if TYPE_CHECKING:
     import networkx as nx
+
+SMALL_NODES_MAX: Final = 3_000
+EDGE_BYTES_MIN: Final = 100
+"""A complete graph of more nodes is built only if the free memory has this much for each edge, as networkx needs."""
 
 
 @dataclass(slots=True)
@@ -155,6 +161,9 @@ class RunView:
         import networkx as nx
 
         if self._topology is None:
+            count = len(self.names)
+            if count > SMALL_NODES_MAX and math.comb(count, 2) * EDGE_BYTES_MIN > free_bytes():
+                raise ConfigError(f"the links between all {count:,} nodes do not fit into memory; pass a sparse graph")
             return nx.complete_graph(self.names)
         graph = nx.DiGraph() if self._topology.is_directed else nx.Graph()
         graph.add_nodes_from((name, self._topology.data[name]) for name in self.names)

@@ -271,7 +271,8 @@ class Specification:
         if not (is_count or (is_names and 1 <= len(set(self.names)) == len(self.names) <= NODES_MAX)):
             raise ConfigError(
                 f"nodes = {nodes!r:.100}: expected a number of nodes from 1 to {NODES_MAX:,}, a list of distinct "
-                "names in quotes, or a networkx graph, which nx.Graph(edges) makes from a list of edges"
+                "names in quotes, or a networkx graph such as nx.cycle_graph(5); nx.Graph(edges) makes one from a "
+                "list of edges or a matrix"
                 + ("; to get the graph of this function, call it" if inspect.isfunction(nodes) else "")
             )
         if roles_in(self.protocol) and is_count and nodes not in (DEFAULT_NODES, len(self.names)):
@@ -412,6 +413,8 @@ class Specification:
     @property
     def byzantine_nodes(self) -> dict[str, Any]:
         """The behaviour of each Byzantine node, also of those that are given by a role or a label."""
+        if self.byzantine and not isinstance(self.byzantine, Mapping):
+            raise ConfigError(f"byzantine = {self.byzantine!r:.60}: expected behaviours by node, as {{'n1': 'silent'}}")
         named = keyed_by_name(self.byzantine or {}, self.nodes) if isinstance(self.nodes, Topology) else self.byzantine
         return {name: how for key, how in (named or {}).items() for name in self._members(key)}
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, Unpack
 from gostore.core.assertion_report import with_assertion_report
 from gostore.core.errors import BadRequest
 from gostore.core.tab_completion import hidden_members
-from gostore.core.usage_hints import FinishedResult
+from gostore.core.usage_hints import FinishedResult, suggests_save
 
 if TYPE_CHECKING:
     from gostore.public_types import (
@@ -140,6 +140,7 @@ class Verdict(FinishedResult):
         """The exit status of a command that reports this result."""
         return EXIT_STATUS[self.outcome]
 
+    @suggests_save
     def message_diagram(self, **options: Unpack[MessageDiagramOptions]) -> MessageDiagram:
         """Draw the run of ``space_time()`` as textbooks do, with a column for each phase, and its violation marked.
 
@@ -159,6 +160,7 @@ class Verdict(FinishedResult):
         drawn: MessageDiagram = diagram.message_diagram(**options)
         return drawn
 
+    @suggests_save
     def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
         """Return the run of ``space_time()`` as a film. It plays in a notebook, and ``save`` writes it to a file.
 

@@ -12,6 +12,7 @@ from gostore.compat.step_texts import StepTexts
 from gostore.core.errors import BadRequest
 from gostore.core.notebook_markup import html_output
 from gostore.core.tab_completion import hidden_members
+from gostore.core.usage_hints import suggests_save
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict
 from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.step_listing import table_of
@@ -183,6 +184,7 @@ class Exploration(Verdict):
         """
         return cast("Player", self._shown("play").play())
 
+    @suggests_save
     def film(self, **encodings: Unpack[ViewOptions]) -> FilmPlayer:
         """Return the counterexample as a film: ``found.film().save("bug.html")``, or ``"bug.gif"``.
 

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
+from gostore.core.usage_hints import MemberHints
 
 _FORMULA: Final = re.compile(r"\s*(?P<quantity>\w+)\s*(?P<relation>==|<=|~)(?P<expression>.+)", re.DOTALL)
 
@@ -76,7 +77,7 @@ class Formula(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Cost:
+class Cost(MemberHints):
     """The cost of a run: its ``messages`` with their ``bytes``, its virtual ``time_s``, and its synchronous ``rounds``.
 
     ``rounds`` is None on other channels. ``formulas`` has those that the class declares, each with its value.

@@ -87,7 +87,8 @@ def solves(
     """
     if not (problem in PROBLEMS if isinstance(problem, str) else _is_problem_class(problem)):
         raise ConfigError(
-            f"gs.solves({problem!r:.60}): expected a subclass of gs.Problem, or one of {', '.join(map(repr, PROBLEMS))}"
+            f"gs.solves({problem!r:.60}): name the problem, as in @gs.solves('election'); "
+            f"expected a subclass of gs.Problem, or one of {', '.join(map(repr, PROBLEMS))}"
         )
     formulas = tuple(cost) if isinstance(cost, list | tuple) else (cost,)
 
@@ -162,6 +163,8 @@ def declared_problem(protocol: Any) -> Problem:
         raise ConfigError(
             f"expected a protocol class, or gs.role(TheClass, ...), got {protocol!r:.60}{first_argument_hint(protocol)}"
         )
+    if _is_problem_class(cls):
+        raise ConfigError(f"{cls.__name__} is a problem; pass a class that solves it, such as one of gs.algorithms")
     raise ConfigError(
         f"{cls.__name__} does not say which problem it solves; put a line such as @gs.solves('election') above the "
         f"class. The problems are {', '.join(map(repr, PROBLEMS))}"

@@ -223,7 +223,7 @@ class ProblemRun(SpecifiedRun):
         if not self.spec.has_property:
             return f"{self.problem.name} has no property; mark its methods with @gs.safety or @gs.goal"
         if self.checks.latest is not None and self.checks.latest.reason:
-            return self.checks.latest.reason
+            return "; ".join([self.checks.latest.reason, *self.request_errors[:1]])
         return next(map(str, self.checks.skipped), "")
 
 

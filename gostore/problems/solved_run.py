@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import html
+import warnings
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property
@@ -12,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, Unpack
 
 from gostore.check.run_view import RunView
 from gostore.core.assertion_report import with_assertion_report
+from gostore.core.call_site import user_stacklevel
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.notebook_markup import html_output
@@ -24,6 +26,7 @@ from gostore.core.usage_hints import (
     explains_keywords,
     keyword_remedy,
     raise_missing_attribute,
+    suggests_save,
 )
 from gostore.core.user_arguments import is_number
 from gostore.core.view_arguments import Layout
@@ -39,6 +42,7 @@ from gostore.protocol.solving_layers import solver_of, with_solver_parameters
 from gostore.protocol.topology import topology_in
 from gostore.sim import DEFAULT_NODES, simulate
 from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.system.browser import IN_TAB
 from gostore.system.extras import how_to_install
 
 if TYPE_CHECKING:
@@ -58,7 +62,7 @@ WORKLOAD: Final = 6
 RESULT_CHARACTERS_MAX: Final = 300
 
 COMPLETE_NODES_MAX: Final = 3_000
-"""The most nodes of a problem on graphs without a given graph. Every pair of them then has a link, which it uses."""
+"""With more nodes and no graph, a problem on graphs gets a warning, because most algorithms use every link."""
 
 SCENARIO_OPTIONS: Final = ("channels", "byzantine", "others")
 SIMULATOR_OPTIONS: Final = ("latency", "regions", "bandwidth", "service_time", "net", "actions_per_s_max")
@@ -149,9 +153,12 @@ def _solve(
     )
     refuse_unassumed_network(spec)
     if isinstance(problem, OnGraph) and topology_in(spec.names) is None and len(spec.names) > COMPLETE_NODES_MAX:
-        raise ConfigError(
-            f"nodes = {len(spec.names):,}: without a graph all nodes are linked, which limits this problem to "
-            f"{COMPLETE_NODES_MAX:,} nodes; pass a sparse graph, such as nx.random_regular_graph(6, {len(spec.names)})"
+        count = len(spec.names)
+        warnings.warn(
+            f"nodes = {count:,}: without a graph all nodes are linked, and a class that uses all these links runs out "
+            f"of memory; pass a sparse graph, such as nx.random_regular_graph(6, {count})",
+            RuntimeWarning,
+            stacklevel=user_stacklevel(),
         )
     problem.refuse_input(first_view(spec))
     if ask is None:
@@ -193,9 +200,11 @@ def _split_parameters(protocol: type | Role, parameters: Mapping[str, Any]) -> t
     unknown = [name for name in own if name not in names]
     if unknown and not takes_any:
         name = unknown[0]
-        remedy = keyword_remedy(name, [*names, *known_options, "ask", "seed", "within_s"], _REMEDIES)
+        of_run = ["ask", "seed", "within_s", *known_options]
+        remedy = keyword_remedy(name, [*names, *of_run], _REMEDIES)
         has = f"its parameters are {', '.join(names)}" if names else "it has no parameters"
-        raise ConfigError(f"{name}: {cls.__name__} has no such parameter; {remedy or has}")
+        remedy = remedy or f"{has}, and gs.run itself takes {', '.join(of_run)}"
+        raise ConfigError(f"{name}: {cls.__name__} has no such parameter; {remedy}")
     return own, options
 
 
@@ -284,6 +293,8 @@ class Run(FinishedResult):
 
     @cached_property
     def _image(self) -> str:
+        if IN_TAB:
+            return "<p>The picture needs a local installation. Here, <code>film()</code> shows the run.</p>"
         try:
             axes: Any = self.plot()
         except NotSupported as error:
@@ -292,6 +303,7 @@ class Run(FinishedResult):
         description = html.escape(axes.get_title("left"))
         return f'<img src="data:image/png;base64,{data}" alt="{description}" style="max-width: 100%">'
 
+    @suggests_save
     def plot(self, ax: Axes | None = None, *, layout: Layout = None) -> Axes:
         """Draw the result on the network or, if the problem has requests, as a timeline.
 
@@ -318,6 +330,7 @@ class Run(FinishedResult):
         """
         return self.cluster.view(**options)
 
+    @suggests_save
     def film(self, **options: Any) -> FilmPlayer:
         """Return the film of the run. It plays in a notebook, and ``save`` writes it to a file.
 
@@ -326,6 +339,7 @@ class Run(FinishedResult):
         """
         return self.cluster.film(**options)
 
+    @suggests_save
     def space_time(self, **options: Unpack[DiagramOptions]) -> Diagram:
         """Return the space-time diagram of the run, or of the events that led to its violation.
 
@@ -334,6 +348,7 @@ class Run(FinishedResult):
         """
         return self.verdict.space_time(**options)
 
+    @suggests_save
     def message_diagram(self, **options: Unpack[MessageDiagramOptions]) -> MessageDiagram:
         """Draw the run as textbooks do, with a column for each phase. A violation is marked.
 

@@ -24,7 +24,8 @@ def none_among(nodes: Sequence[str]) -> str:
 
 def silent_node(view: RunView, what: str) -> str | None:
     """Describe a running node that has delivered nothing, or return None."""
-    return first(f"{node} has not delivered {what}" for node in view.running if node not in view.last)
+    how = "" if view.last else " with me.deliver"  # The author may not know how a node gives its answer.
+    return first(f"{node} has not delivered {what}{how}" for node in view.running if node not in view.last)
 
 
 def repeated_delivery(view: RunView) -> str | None:

@@ -516,6 +516,8 @@ class Core:
         reason = unknown
         if graph is not None and node in graph.nodes:
             reason = f"{self.name} has no link to {node}"
+        elif isinstance(node, list | tuple | set) and any(peer in node for peer in self.peers):
+            reason = "expected one node, so write a loop over these"
         peers = short(", ".join(self.peers), 1_000) or "none"
         return f"{reason}; me.peers are {peers}"
 

@@ -167,14 +167,16 @@ def roles_in(protocol: Any) -> dict[str, Role]:
 
 def _check_role(name: object, given: object) -> None:
     """Raise :class:`ConfigError` if an entry of a mapping of roles has an invalid name, or clearly is no class."""
-    hint = "; nx.Graph(...) makes a network from a dictionary of neighbours" if isinstance(given, list) else ""
+    hint = ""
+    if isinstance(given, list | set | Mapping):
+        hint = "; a network is a whole networkx graph, which nx.Graph(...) makes from a dictionary of neighbours"
     if not isinstance(name, str) or not _ROLE_NAME.fullmatch(name):
         raise ConfigError(
             f"the role {name!r:.100}: a name begins with a letter, and has at most 32 letters, digits, _ and -{hint}"
         )
     if name.lower() in _RESERVED:
         raise ConfigError(f"the role {name!r}: GoStore uses that name itself; choose another one")
-    if isinstance(given, tuple | list | int | str):
+    if isinstance(given, tuple | list | set | dict | int | str):
         raise ConfigError(f"the role {name!r} is {given!r:.100}: expected a class or a role, as in {_EXAMPLE}{hint}")
 
 

@@ -30,7 +30,7 @@ from gostore.check.predicates import Invariant, subject_of
 from gostore.check.shrinking import minimal_subset
 from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.verdict import CheckCoverage
 from gostore.faults.assumed_faults import (
     DEFAULT_PROFILE,
@@ -380,6 +380,15 @@ def _with_notes(result: FaultSearchResult, key: str, notes: Iterable[str]) -> Fa
     return replace(result, checked=replace(result.checked, bounds=bounds))
 
 
+_REMEDIES: Final = {
+    "crashes": "choose the kinds with faults=['kill'], and their number with max_down=",
+    "partition": "choose the kinds with faults=['partition']",
+    "runs": "it makes one run for each of seeds=",
+    "limit_s": "the number of seeds= decides its time",
+}
+"""What to do instead of passing these keywords of the other searches."""
+
+
 def search_faults(
     system: ProtocolOrSpecification | NodesArgument,
     workload: Workload | None = None,
@@ -423,6 +432,9 @@ def search_faults(
         BadRequest: An argument is invalid. Any other exception that the test raises without faults propagates.
         ConfigError: The specification has a field that the faults do not respect, such as ``max_delay_s``.
     """
+    for keyword, remedy in _REMEDIES.items():
+        if options.get(keyword):
+            raise ConfigError(f"gs.search_faults has no argument {keyword!r}; {remedy}")
     specs = _specifications(system, check, always, options)
     faults, max_down, broken_assumptions = _fault_plan(system, options, faults, max_down, schedule)
     for spec in specs:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import importlib
 import sys
 import types
+from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -34,10 +35,7 @@ def lazy(
             try:
                 return old_attribute(package, name)
             except AttributeError as error:
-                public = sorted(known for known in homes if not known.startswith("_"))
-                same = [known for known in public if known.lower().replace("_", "") == name.lower().replace("_", "")]
-                hint = f"did you mean {same[0]}?" if same else f"it has {', '.join(public)}"
-                raise AttributeError(f"{error}; {hint}") from None
+                raise AttributeError(f"{error}; {_hint(name, homes)}") from None
         home = homes[name]
         try:
             module = importlib.import_module(home)
@@ -55,6 +53,27 @@ def lazy(
         return sorted({*module["__all__"], *(name for name in module if name.startswith("__"))})
 
     return load, names
+
+
+def _hint(name: str, homes: Mapping[str, str]) -> str:
+    """Return the public name that ``name`` misspells, or else all of them."""
+    public = sorted(known for known in homes if not known.startswith("_"))
+    if near := [known for known in public if _is_misspelling(name, known)]:
+        return f"did you mean {' or '.join(near)}?"
+    has_library = "algorithms" in homes and name[:1].isupper()
+    library = f"if that is an algorithm of the library, write gs.algorithms.{name}; " if has_library else ""
+    return f"{library}it has {', '.join(public)}"
+
+
+def _is_misspelling(name: str, known: str) -> bool:
+    """Return whether two names begin alike, and have the same letters but for one. Case and underscores are ignored.
+
+    ``difflib`` is not imported for this, because every ``from package import module`` first asks for an attribute.
+    """
+    if name[:1].lower() != known[:1].lower():
+        return False
+    given, meant = (Counter(text.lower().replace("_", "")) for text in (name, known))
+    return (given - meant).total() + (meant - given).total() <= 1
 
 
 def callable_package(package: str, function: Callable[..., Any]) -> None:

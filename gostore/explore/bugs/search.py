@@ -243,11 +243,16 @@ def _has_retry(trace: Trace) -> bool:
 def _validate(limit_s: object, seed: object, runs: object, jobs: object) -> None:
     if is_graph(limit_s) or isinstance(limit_s, list | tuple):
         raise ConfigError("the second argument of gs.find_bugs is limit_s, in seconds; pass the network as nodes=...")
+    if isinstance(limit_s, str | dict) or callable(limit_s):
+        raise ConfigError(
+            f"limit_s = {limit_s!r:.60}: expected seconds, as a number. The class declares its problem with "
+            "@gs.solves; for your own invariant or requests, pass gs.problems.specify(TheClass, always=..., ask=...)"
+        )
     if limit_s is not None:
         check_positive_number("limit_s", limit_s, expected="seconds, more than 0")
     if seed is not None and type(seed) not in (int, str):
         raise ConfigError(f"seed = {seed!r:.60}: expected an integer or a string")
     if runs is not None and not is_exact_int(runs, at_least=1):
-        raise ConfigError(f"runs = {runs!r:.60}: expected a number of runs, 1 or more")
+        raise ConfigError(f"runs = {runs!r:.60}: expected a number of runs, 1 or more, as an int")
     if jobs is not None and not is_exact_int(jobs, at_least=1, at_most=JOBS_MAX):
         raise ConfigError(f"jobs = {jobs!r:.60}: expected a number of processes, from 1 to {JOBS_MAX:,}")

@@ -9,11 +9,13 @@ import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
+from difflib import get_close_matches
 from pathlib import PurePath
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
 from gostore.core.policy_slots import PolicySource
+from gostore.core.usage_hints import member_hint
 
 ERROR_CHARACTERS: Final = 500
 """The maximum length of an error message in an event, in characters. User code can raise messages of any size."""
@@ -126,9 +128,22 @@ def describe_user_error(error: BaseException, source: str = "") -> str:
 
 
 def _me_hint(error: AttributeError) -> str:
-    """Return a "did you mean" hint if the user wrote, for example, ``self.send`` instead of ``self.me.send``."""
-    me = getattr(error.obj, "__dict__", {}).get("me")
-    return f"; did you mean self.me.{error.name}?" if me is not None and error.name in dir(me) else ""
+    """Return the remedy for a missing attribute of a node's object or of its ``me``, as in ``self.send``."""
+    if error.name is None or error.obj is None:
+        return ""
+    if (me := _me_of(error.obj)) is not None:
+        if error.name in dir(me):
+            return f"; did you mean self.me.{error.name}?"
+        if near := get_close_matches(error.name, dir(error.obj), 1, cutoff=0.8):
+            return f"; did you mean {near[0]}?"
+        return "; assign it first, in on_start or __init__. An override of these must call that of super()"
+    owners = (frame.f_locals.get("self") for frame, _ in traceback.walk_tb(error.__traceback__))
+    is_me = any(_me_of(owner) is error.obj for owner in owners)
+    return f"; {member_hint(error.name, dir(error.obj))}" if is_me else ""
+
+
+def _me_of(owner: object) -> object:
+    return getattr(owner, "__dict__", {}).get("me")
 
 
 def describe_failure(error: BaseException, source: PolicySource) -> str:

@@ -89,7 +89,8 @@ class FilmPlayer(PictureView, FinishedResult):
     if not TYPE_CHECKING:  # A type checker should still report the mistake.
 
         def __getattr__(self, name: str) -> NoReturn:
-            raise_missing_attribute(self, name, "a film plays as the last line of a cell, or after save('film.html')")
+            hint = "a film plays as the last line of a cell, or after save('film.html'); for a result, use gs.run"
+            raise_missing_attribute(self, name, hint)
 
     @property
     def headlines(self) -> list[str]:

@@ -15,6 +15,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
+from gostore.core.usage_hints import MemberHints
 from gostore.core.user_arguments import is_exact_int, is_number
 from gostore.protocol.layer_messages import layers_in_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
@@ -74,7 +75,7 @@ class DrawnMessage(NamedTuple):
     arrives_px: float | None
 
 
-class MessageDiagram:
+class MessageDiagram(MemberHints):
     """The message diagram of a run. A notebook displays it; ``cluster.message_diagram()`` returns one."""
 
     def __init__(self, drawing: Drawing, row_px: float = math.inf) -> None:
