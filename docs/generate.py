@@ -55,7 +55,6 @@ LIMITS: Final[dict[str, tuple[tuple[str, str, str], ...]]] = {
         ("simulated nodes of the store", "sim.cluster:NODES_MAX", ""),
         ("simulated nodes of a protocol", "sim.protocol_membership:NODES_MAX", ""),
         ("nodes of a demonstration", "demonstration.playing:DEMO_NODES_MAX", ""),
-        ("nodes of `gs.run` for a problem on graphs, without a graph", "problems.solved_run:COMPLETE_NODES_MAX", ""),
         ("virtual time of one call", "sim.world:VIRTUAL_S_MAX", "virtual_s_max="),
         ("callbacks of one call", "sim.world:CALLBACKS_MAX", "callbacks_max="),
         ("events kept", "trace.journal:EVENTS_KEPT_MAX", ""),
