@@ -44,7 +44,7 @@ from gostore.usercode.protocol_code import CALLBACKS, LIBRARY, library_class_in
 from gostore.usercode.runtime.class_contract import check_callback, check_constructor, has_constructor
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import describe_failure
-from gostore.usercode.runtime.loader import ROLE, Code
+from gostore.usercode.runtime.loader import ROLE, VIRTUAL, Code
 from gostore.usercode.runtime.module_isolation import IsolatedModules
 from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies
 from gostore.usercode.runtime.output_capture import ROUTING, NodeOutput, attributed_to
@@ -272,7 +272,9 @@ class Program:
             outside.is_loading = False
         if self._libraries:
             self._later_names.adapt(self._users_definitions(outside.modules))
-            if f"{LIBRARY}.replica" in self._libraries:
+            # A real node that runs an entry itself has no reader of its log, and saves the cost of watching.
+            may_be_read = VIRTUAL in node_builtins or not any(library_class_in(self.source.source))
+            if may_be_read and f"{LIBRARY}.replica" in self._libraries:
                 for names in (self._code.latest, *map(vars, outside.modules.loaded.values())):
                     self._log_watch.watch(names.values())
         # The node has its own copy of these classes, whose instances must still compare equal to the user's.

@@ -115,4 +115,5 @@ def test_a_search_for_words_that_a_diagram_leaves_out_warns():
         assert "10.0.0.3" not in text
     with warned("leaves out 'n10_0_0_1'", times=3):
         assert ("n10_0_0_1" in text, text.count("n10_0_0_1"), text.find("n10_0_0_1")) == (False, 0, -1)
-    assert pickle.loads(pickle.dumps(text)) == text
+    stored = pickle.loads(pickle.dumps(text))
+    assert (type(stored), stored) == (str, text)

@@ -12,10 +12,13 @@ class RewordedText(str):
 
     _complete: str
 
-    def __new__(cls, shown: str, rows: Iterable[str] = ()) -> Self:
+    def __new__(cls, shown: str, rows: Iterable[str]) -> Self:
         text = super().__new__(cls, shown)
         text._complete = "\n".join(rows)
         return text
+
+    def __reduce__(self) -> tuple[type[str], tuple[str]]:
+        return str, (str(self),)  # A copy or a stored value is plain text.
 
     def __contains__(self, words: Any) -> bool:
         self._warn_if_reworded(words)
