@@ -39,7 +39,7 @@ TABLE: Final = {
     "self.me.send('n2', range(2))": "send list",
     "1 / 0": "division by zero",
     "self.send('n2', 'x')": r"no attribute 'send'; did you mean self\.me\.send\?",
-    "self.sent('n2', 'x')": r"no attribute 'sent'\n",
+    "self.sent('n2', 'x')": r"no attribute 'sent'; assign it first",
 }
 """What the class does when it is asked to -> what is said about it."""
 
