@@ -3,16 +3,19 @@
 import asyncio
 import hashlib
 import random
+from functools import partial
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 import gostore as gs
-from gostore.core.errors import Unavailable
+from gostore.core.errors import NotFound, Unavailable
+from gostore.env import Env
 from gostore.services.fs.content.replicas import Replicas
 from gostore.services.fs.ops import write_path
 from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
+from gostore.sim import world
 
 CHUNK = 256 * 1024
 
@@ -76,26 +79,80 @@ def test_the_window_opens_only_for_fast_owners(kit, monkeypatch, delay_s, fails,
     assert max(widths) == window
 
 
-@pytest.mark.parametrize("has_threads", [True, False])
-def test_a_long_write_survives_the_node_that_received_it(monkeypatch, has_threads):
+@pytest.mark.parametrize("fault", ["kill", "power_cut"])
+@pytest.mark.parametrize("victim", ["receiver", "owner"])
+def test_a_bulk_write_survives_a_fault(monkeypatch, victim, fault):
     monkeypatch.setattr(write_path, "BULK_FROM_BYTES", 4 * CHUNK)
+    monkeypatch.setattr(world, "Env", partial(Env, offload=offload))
     content = random.Random(1).randbytes(40 * CHUNK + 5)
-    windows = set()
+    receivers = note_bulk_receivers(monkeypatch)
+
+    async def write_under_fault():
+        write = asyncio.create_task(cluster.fs.write("/large", content))
+        while not (receivers or write.done()):
+            await cluster.sleep(0.001)
+        assert not write.done()
+        node = next(name for name in cluster.nodes if (name == receivers[0]) == (victim == "receiver"))
+        await getattr(cluster.faults, fault)(node)
+        return await write
+
+    with gs.simulate(3, fs={"chunk_size_bytes": CHUNK}) as cluster:
+        assert cluster.run(write_under_fault())["checksum"] == hashlib.sha256(content).hexdigest()
+        assert cluster.fs.read_sync("/large") == content
+
+
+def test_a_simulation_keeps_the_batches_of_released_seeds(monkeypatch):
+    monkeypatch.setattr(write_path, "BULK_FROM_BYTES", 4 * CHUNK)
+    receivers = note_bulk_receivers(monkeypatch)
+    with gs.simulate(1, fs={"chunk_size_bytes": CHUNK}) as cluster:
+        cluster.fs.write_sync("/large", random.Random(1).randbytes(20 * CHUNK))
+    assert not receivers
+
+
+def note_bulk_receivers(monkeypatch):
+    """Return a list that gets the name of a node whenever it stores a batch in bulk."""
+    receivers = []
     store = Replicas.store
 
     def store_and_note(self, pieces, **options):
-        if has_threads:  # which a simulated node lacks, so that the runs of released seeds stay as they are
-            self._env.offload = offload
-        windows.add(options["window"])
+        if options["window"] > 1:
+            receivers.append(self._env.name)
         return store(self, pieces, **options)
 
     monkeypatch.setattr(Replicas, "store", store_and_note)
-    with gs.simulate(3, fs={"chunk_size_bytes": CHUNK}) as cluster:
-        cluster.fs.write_sync("/large", content, via="n1")
-        assert cluster.fs.read_sync("/large", via="n1") == content
-        cluster.faults.kill_sync("n1")
-        assert cluster.fs.read_sync("/large") == content
-    assert windows == ({1, write_path.BULK_WINDOW} if has_threads else {1})
+    return receivers
+
+
+def test_a_hash_that_ends_after_its_write_was_cancelled_does_no_harm(kit, monkeypatch):
+    monkeypatch.setattr(write_path, "BULK_FROM_BYTES", 4 * CHUNK)
+    unfinished = []
+
+    async def write(writer):
+        for number in range(30):
+            await writer.append(bytes([number]) * CHUNK)
+
+    async def main():
+        async def cancel_meanwhile(compute):
+            unfinished.append(compute)
+            if len(unfinished) == 2:  # the hashes of the file and of the chunk
+                task.cancel()
+            await asyncio.Event().wait()
+
+        async with kit.Cluster(nodes=3, chunk_size_bytes=CHUNK) as cluster:
+            fs = cluster.nodes["n1"].fs
+            fs.writer_context.env.offload = cancel_meanwhile
+            writer = fs.writer("/large")
+            task = asyncio.create_task(write(writer))
+            with pytest.raises(asyncio.CancelledError):
+                await task
+            for compute in unfinished:  # A thread cannot be cancelled.
+                compute()
+            assert writer.written()[1] == b""
+            assert fs.writer_context.room.held == 0
+            with pytest.raises(NotFound):
+                await fs.find("/large")
+
+    kit.run(main)
 
 
 @pytest.mark.processes
