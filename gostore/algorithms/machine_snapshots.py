@@ -1,7 +1,7 @@
 """Captures the state of a state machine, and splits it into chunks that each fit into a message.
 
 The state of a machine is its attributes, or what its ``__getstate__`` returns if it has a ``__setstate__``. A large
-list, dictionary, set or text is halved until its parts are small enough, so the work per chunk hardly depends on the
+list, dictionary, set or text is divided until its parts are small enough, so the work per chunk hardly depends on the
 number of items.
 """
 
@@ -10,10 +10,14 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
-from typing import Any
+from itertools import pairwise
+from typing import Any, Final
 
 from gostore import printed_length
 from gostore.algorithms.batches import BATCH_CHARACTERS_MAX
+
+PARTS_MAX: Final = 256
+"""The most parts into which one round divides a container. A single item may cause all of its size."""
 
 
 @dataclass(frozen=True)
@@ -70,17 +74,27 @@ def return_to_class(machine: object, names: Iterable[str]) -> None:
         setattr(owner, name, vars(machine).pop(name))
 
 
+def _count_of_parts(items: int, characters: float) -> int:
+    """Return into how many parts a container is divided. Each round of halving would measure all of it again."""
+    count = 2
+    while count < PARTS_MAX and count * BATCH_CHARACTERS_MAX < characters:
+        count *= 2
+    return min(count, items)
+
+
 def split(value: Any, path: tuple[Hashable, ...] = ()) -> list[Chunk]:
     """Return the chunks of a value. A large value of another type than the built-in containers stays in one piece."""
     kind = type(value)
-    if kind not in (dict, list, tuple, set, frozenset, str, bytes) or printed_length(value) <= BATCH_CHARACTERS_MAX:
+    characters = printed_length(value) if kind in (dict, list, tuple, set, frozenset, str, bytes) else 0
+    if characters <= BATCH_CHARACTERS_MAX:
         return [Chunk(path, value)]
     if len(value) > 1:
-        middle = len(value) // 2
         items = value
         if kind in (dict, set, frozenset):
             items = list(value.items() if kind is dict else value)
-        return split(kind(items[:middle]), path) + split(kind(items[middle:]), path)
+        count = _count_of_parts(len(value), characters)
+        bounds = [len(value) * number // count for number in range(count + 1)]
+        return [chunk for start, stop in pairwise(bounds) for chunk in split(kind(items[start:stop]), path)]
     if kind not in (dict, list):
         return [Chunk(path, value)]
     # One item is too large. Its first chunk takes its place, and the others extend it there.
