@@ -98,6 +98,8 @@ def measure_idle(name):
     """Print the median latency of one client and that of a steady load, and return whether they are close."""
     protocol = getattr(gs.algorithms, name)
     rate, warmup_s, seconds = (100, 3, 7) if issubclass(protocol, SignedReplica) else (900, 2, 2.5)
+    if name == "Nakamoto":  # its blocks come at random times, so a median needs many of them
+        seconds = 45
     with (
         warnings.catch_warnings(action="ignore"),
         gs.simulate(protocol, 5, seed=1, hashed=False, latency=gs.algorithms.FIVE_REGIONS) as cluster,

@@ -122,3 +122,34 @@ def test_raft_waits_for_overtaken_entries_but_not_for_lost_ones(window, loss, bo
         table = cluster.load_sync("n1", ("write", 1), rate=300, seconds=1.2, warmup_s=0.8)
     assert set(table.outcome) == {"ok"}
     assert bounds_ms[0] < table.latency_ms.quantile(0.9) < bounds_ms[1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [101, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in (102, 103))])
+@pytest.mark.parametrize("name", ["Raft", "SnapshotRaft", "DeployedRaft"])
+def test_raft_is_linearizable_if_its_leader_crashes_while_requests_wait_for_a_gap(name, seed):
+    def request(key, number):
+        return ("write", key, number) if number % 4 else ("read", key)
+
+    async def crash_at_a_gap():
+        await cluster.sleep(0.7)
+        await cluster.faults.loss(0.05)
+        for _ in range(100):
+            await cluster.sleep(0.005)
+            if any(node._early for node in cluster.instances().values()):
+                await cluster.faults.restart("n1")
+                return
+        pytest.fail("no request has waited")
+
+    async def run():
+        load = cluster.load(None, request, rate=300, count=450, keys=150, retry=True, timeout_s=60)
+        return (await asyncio.gather(load, crash_at_a_gap()))[0]
+
+    protocol = gs.role(getattr(gs.algorithms, name), leader="n1")
+    with gs.simulate(protocol, 3, seed=seed, latency=[0.04, 0.042]) as cluster:
+        cluster.ask_sync("n1", "write", 0, -1)
+        assert set(cluster.run(run()).outcome) == {"ok"}
+        cluster.sleep_sync(2)
+        first, *others = cluster.instances().values()
+        assert all(node.machine.values == first.machine.values for node in others)
+        assert gs.check(cluster, "register")
