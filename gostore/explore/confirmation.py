@@ -13,7 +13,7 @@ from gostore.check.api import check as check_history
 from gostore.check.predicates import name_of, subject_of, violated_invariant
 from gostore.core.errors import BadRequest, PolicyError
 from gostore.core.plural import plural
-from gostore.explore.counterexample_token import Token, budget_of
+from gostore.explore.counterexample_token import Token
 from gostore.explore.diagnosis.step_text import describe_first_draws, describe_steps
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.findings import FailureKind, Findings, Violation
@@ -107,7 +107,7 @@ def trace_from_token(config: Setup, token: Token) -> Trace:
     """Return the trace of a ``token`` that a search of ``config`` has made in another process."""
 
     def rebuild() -> Trace:
-        rules = config.rules(token.network, budget_of(token.steps), token.answers)
+        rules = token.rules_in(config)
         walk = Walk(rules)
         steps = list(walk.along(map(walk.step_of, token.steps)))
         trace = _trace_of(config, rules, Failure(token.what, token.kind, steps))

@@ -28,6 +28,7 @@ from gostore.explore.model.clients import request_entry
 from gostore.explore.model.fixed_random import BRANCHING, SAMPLING
 from gostore.explore.model.global_state import Budget, Rules, Step
 from gostore.explore.model.network import Network
+from gostore.explore.model.single_order_monitor import LimitedOrdersMonitor
 from gostore.explore.model.step import StepKind
 from gostore.explore.token_properties import TokenProperties, describe_missing
 from gostore.explore.walk import TokenStep, encode_steps
@@ -107,6 +108,10 @@ class Token:
         """The revision of the library's modules that the search used, or 0 if the token states none."""
         numbers = [stored.partition("@")[2] for stored in self.classes.values()]
         return max((int(number[:9]) for number in numbers if number.isdecimal()), default=0)
+
+    def rules_in(self, config: Setup) -> Rules:
+        """Return new rules of ``config``, with a budget of faults and timers that suffices for the steps."""
+        return config.rules(self.network, budget_of(self.steps), self.answers, linearizability=LimitedOrdersMonitor)
 
     def predicates_in(self, spec: Specification) -> tuple[Predicate, ...]:
         """Return the predicate of ``spec`` that this token violates or reaches.

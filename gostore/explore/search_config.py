@@ -32,7 +32,6 @@ from gostore.explore.model.object_states import NAMES, NODES_MAX, HiddenStateFou
 from gostore.explore.model.observations import AssumptionRevised, Observations
 from gostore.explore.model.record_monitor import Detail, RecordMonitor
 from gostore.explore.model.retrying_clients import RetryingClients, retry_targets
-from gostore.explore.model.single_order_monitor import SingleOrderMonitor
 from gostore.explore.model.steering import Steering
 from gostore.explore.model.transitions import NodeTransitions, TrackedStateParts
 from gostore.explore.timing.choice import timing_for
@@ -175,13 +174,13 @@ class Setup:
         answers: str = BRANCHING,
         *,
         all_times: bool = False,
-        keeps_one_order: bool = False,
+        linearizability: type[LinearizabilityMonitor] = LinearizabilityMonitor,
     ) -> Rules:
         """Build the transition rules that the model checker searches, for a network model and a fault budget.
 
         ``answers`` is the kind of the nodes' random generator, for which an old token names another. The rules may
         raise :class:`HiddenStateFound`, so use them within :meth:`settled`. With ``all_times``, clock readings are
-        symbolic if time is continuous. Rules for single runs, whose states need not merge, pass ``keeps_one_order``.
+        symbolic if time is continuous. Rules for single runs pass a monitor of ``linearizability`` with fewer orders.
         """
         # The number of a request encodes its client, and its position among that client's requests.
         numbered = {
@@ -198,7 +197,7 @@ class Setup:
             for number, ask in numbered.items()
         }
         if self.start is None:
-            monitor = self._monitor(numbered, keeps_one_order=keeps_one_order)
+            monitor = self._monitor(numbered, linearizability)
             initial_history = InitialHistory(monitor.first)
         else:
             # The requests that the simulation has already made get the numbers after those of all clients.
@@ -251,7 +250,9 @@ class Setup:
         rules = self.rules(Network.of(self.channels), budget, all_times=True)
         return rules.with_steering(renumbers_calls=True) if self.observed.calls_recur else rules
 
-    def _monitor(self, asks: Mapping[int, PlannedRequest], *, keeps_one_order: bool = False) -> PropertyMonitor:
+    def _monitor(
+        self, asks: Mapping[int, PlannedRequest], linearizability: type[LinearizabilityMonitor] = LinearizabilityMonitor
+    ) -> PropertyMonitor:
         """Create the monitor of the property ``check`` for the requests ``asks``, which are keyed by number.
 
         Raises :class:`ConfigError` if the property cannot be checked for these requests.
@@ -269,9 +270,14 @@ class Setup:
         elif isinstance(check, Replied) or check == TRANSACTIONS or spec.consistency not in (None, LINEARIZABLE):
             monitor = HistoryMonitor(spec.replace(check=check), asks, observed)
         else:
-            cls = SingleOrderMonitor if keeps_one_order else LinearizabilityMonitor
             monitor = make_monitor(
-                check, asks, names, initial=spec.initial, kinds=spec.kinds, observed=observed, linearizability=cls
+                check,
+                asks,
+                names,
+                initial=spec.initial,
+                kinds=spec.kinds,
+                observed=observed,
+                linearizability=linearizability,
             )
         monitor.classes = self.classes
         monitor.byzantine = self.byzantine

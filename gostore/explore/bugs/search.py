@@ -24,7 +24,6 @@ from gostore.explore.bugs.deadlines import DeadlineStage
 from gostore.explore.bugs.instances import Instances, clock_error_of
 from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
-from gostore.explore.counterexample_token import budget_of
 from gostore.explore.findings import Findings, Violation
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
@@ -233,7 +232,7 @@ def _has_retry(trace: Trace) -> bool:
     token = trace.token
 
     def finds_retry() -> bool:
-        walk = Walk(trace.setup.rules(token.network, budget_of(token.steps), token.answers))
+        walk = Walk(token.rules_in(trace.setup))
         requests = (step for step in walk.along(map(walk.step_of, token.steps)) if step.kind == StepKind.REQUEST)
         return any(walk.rules.clients.is_waiting(walk.state.clients, step.what) for step in requests)
 

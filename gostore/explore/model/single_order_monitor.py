@@ -12,11 +12,15 @@ import math
 from collections.abc import Collection
 from typing import Any, Final, NamedTuple
 
-from gostore.check.models import REFUSED, Call, State
-from gostore.explore.model.monitors import LinearizabilityMonitor, describe_waiting
+from gostore.check.models import REFUSED, Call, Register, State
+from gostore.explore.model.approximations import Cause
+from gostore.explore.model.monitors import LinearizabilityMonitor, Linearizations, describe_waiting
 
 EXTENSION_POINTS: Final = 8
 """The work after which a known order is given up. Proving that it has no extension would take exponential time."""
+
+ORDERS_MAX: Final = 5_000
+"""The number of orders that the model of a single run tries for one reply, before it keeps only one."""
 
 
 class _Reply(NamedTuple):
@@ -117,4 +121,59 @@ class SingleOrderMonitor(LinearizabilityMonitor):
             end = known.ends.get(self._keys[request], _Point(0, self._starts[known.start]))
             if request in end.early or self._runs(end.state, (request,)):
                 return describe_waiting(self._asks[request])
+        return ""
+
+
+class _TooManyOrders(Exception):
+    """Ends the enumeration of the orders for one reply."""
+
+
+class _AllOrders(frozenset[Linearizations]):
+    """The state of a monitor that keeps all orders, with any one ``history`` that has them."""
+
+    history: _History
+
+
+class LimitedOrdersMonitor(SingleOrderMonitor):
+    """Keeps all orders while they are few, and then one. It serves the model that confirms or replays a single run.
+
+    All orders let a search for cycles merge states, and decide whether a waiting request is blocked.
+    """
+
+    _orders_left = math.inf
+
+    def _first_state(self) -> Any:
+        first = _AllOrders(LinearizabilityMonitor._first_state(self))
+        first.history = super()._first_state()
+        return first
+
+    def _extended(self, known: Any, request: int, call: Call | None, concurrent: tuple[int, ...]) -> Any:
+        if isinstance(known, _History):
+            return super()._extended(known, request, call, concurrent)
+        history = super()._extended(known.history, request, call, concurrent)
+        self._orders_left = ORDERS_MAX
+        try:
+            orders = _AllOrders(LinearizabilityMonitor._extended(self, known, request, call, concurrent))
+        except _TooManyOrders:
+            return history
+        finally:
+            self._orders_left = math.inf
+        orders.history = history
+        return orders
+
+    def _runs(self, state: State, after: tuple[int | Call, ...]) -> bool:
+        self._orders_left -= 1
+        if self._orders_left < 0:
+            raise _TooManyOrders
+        return super()._runs(state, after)
+
+    def at_end(self, known: Any, waiting: tuple[int, ...]) -> str:
+        """Describe a waiting request that could complete in every order. One order shows that only for a register."""
+        if not isinstance(known, _History):
+            return LinearizabilityMonitor.at_end(self, known, waiting)
+        suspicion = super().at_end(known, waiting)
+        if not suspicion or isinstance(self._model, Register):
+            return suspicion
+        text = "a request may wait for ever, but too many others were pending to tell whether it is blocked"
+        self.observed.approximations.add(Cause.UNDECIDED, text)
         return ""

@@ -364,9 +364,7 @@ def _perform_unverified(token: Token, found: Setup) -> CounterexampleReplay | No
 
 
 def _count_valid_steps(token: Token, found: Setup) -> int:
-    return found.settled(
-        lambda: count_valid_steps(found.rules(token.network, budget_of(token.steps), token.answers), token.steps)
-    )
+    return found.settled(lambda: count_valid_steps(token.rules_in(found), token.steps))
 
 
 def _perform_after_corrections(token: Token, found: Setup, corrections: str) -> CounterexampleReplay:

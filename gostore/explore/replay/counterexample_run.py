@@ -17,7 +17,7 @@ from gostore.check.predicates import Predicate, argument_of, name_of, subject_of
 from gostore.check.specification import PREDICATES
 from gostore.check.witnesses import describe_witness
 from gostore.core.errors import GoStoreError
-from gostore.explore.counterexample_token import Token, budget_of
+from gostore.explore.counterexample_token import Token
 from gostore.explore.liveness.trace_verdict import Stall, stall_of
 from gostore.explore.model.global_state import Step, ViolationFound
 from gostore.explore.model.network import Network
@@ -49,7 +49,7 @@ def find_stalled_goal(token: Token, found: Setup) -> StalledGoal | None:
     """Return the goal that the steps of ``token`` violate in the model, or None."""
 
     def stall_for(goal: Predicate) -> Stall | None:
-        rules = found.rules(token.network, budget_of(token.steps), token.answers)
+        rules = token.rules_in(found)
         return stall_of(rules, goal, token)
 
     if token.kind != "eventually":

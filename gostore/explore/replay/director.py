@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any, Final, cast
 
 from gostore.check.predicates import functions_in
-from gostore.explore.counterexample_token import Token, budget_of
+from gostore.explore.counterexample_token import Token
 from gostore.explore.model.global_state import Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
@@ -68,7 +68,7 @@ class Director:
 
     def _new_rules(self) -> Rules:
         """Return fresh rules of the model, with a budget of faults and timers that suffices for the token's steps."""
-        return self.found.rules(self.token.network, budget_of(self.token.steps), self.token.answers)
+        return self.token.rules_in(self.found)
 
     def _create_nodes(self, draws: Mapping[tuple[int, int], Sequence[Any]]) -> tuple[DirectedNodes, SimProtocolCluster]:
         """Create the nodes and their cluster. ``draws`` has the random numbers of each node's index and incarnation."""

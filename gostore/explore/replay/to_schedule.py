@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.check.specification import PREDICATES, Specification
 from gostore.core.errors import GoStoreError
-from gostore.explore.counterexample_token import Token, budget_of
+from gostore.explore.counterexample_token import Token
 from gostore.explore.model.global_state import Step
 from gostore.explore.model.step import StepKind
 from gostore.explore.search_config import Setup
@@ -79,7 +79,7 @@ def _build_schedule(token: Token, config: Setup) -> Steps:
 
     Half a step earlier, the links on which that step sends get the faults that its messages need.
     """
-    walk = Walk(config.rules(token.network, budget_of(token.steps), token.answers))
+    walk = Walk(token.rules_in(config))
     arrivals = _arrivals_in(token)
     after_end = len(token.steps) + 2
     schedule: Steps = []

@@ -14,6 +14,7 @@ from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.fixed_random import EXACT, SAMPLING
 from gostore.explore.model.global_state import Budget, Rules
 from gostore.explore.model.network import Network
+from gostore.explore.model.single_order_monitor import LimitedOrdersMonitor, SingleOrderMonitor
 from gostore.explore.properties import describe_undecided
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
@@ -64,7 +65,8 @@ class Sampler(ABC):
         network = Network.of(self.config.channels)
         budget = self._budget._replace(doubles=DOUBLES_MAX * network.is_lossy)
         answers = EXACT if self.config.spec.is_timed else SAMPLING
-        return self.config.rules(network, budget, answers, keeps_one_order=keeps_one_order)
+        monitor = SingleOrderMonitor if keeps_one_order else LimitedOrdersMonitor
+        return self.config.rules(network, budget, answers, linearizability=monitor)
 
     @abstractmethod
     def sample(self) -> Iterator[Found]:

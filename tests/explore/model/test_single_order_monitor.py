@@ -6,7 +6,7 @@ import pytest
 
 from gostore.check.planned_requests import PlannedRequest
 from gostore.explore.model.monitors import LinearizabilityMonitor, Rejection
-from gostore.explore.model.single_order_monitor import SingleOrderMonitor
+from gostore.explore.model.single_order_monitor import LimitedOrdersMonitor, SingleOrderMonitor
 from gostore.protocol.values import pack
 
 OPERATIONS = {
@@ -21,10 +21,10 @@ OPERATIONS = {
 
 
 def verdicts_on_a_history(model, rng):
-    """Yield whether each of the two monitors rejects each reply of a random history, up to the first rejection."""
+    """Yield whether each of the monitors rejects each reply of a random history, up to the first rejection."""
     chosen = rng.choices(OPERATIONS[model], k=7)
     asks = {number: PlannedRequest(rng.choice("ab"), 0, kind, args) for number, (kind, args, _) in enumerate(chosen)}
-    monitors = [cls(model, asks) for cls in (LinearizabilityMonitor, SingleOrderMonitor)]
+    monitors = [cls(model, asks) for cls in (LinearizabilityMonitor, SingleOrderMonitor, LimitedOrdersMonitor)]
     states = [monitor.first for monitor in monitors]
     unsent = list(asks)
     waiting = []
@@ -40,17 +40,19 @@ def verdicts_on_a_history(model, rng):
 
 
 @pytest.mark.parametrize("model", OPERATIONS)
-def test_both_monitors_reject_the_same_replies(model):
+def test_all_monitors_reject_the_same_replies(model, monkeypatch):
+    monkeypatch.setattr("gostore.explore.model.single_order_monitor.ORDERS_MAX", 20)
     verdicts = {verdict for seed in range(300) for verdict in verdicts_on_a_history(model, Random(seed))}
-    assert verdicts == {(False, False), (True, True)}
+    assert verdicts == {(False,) * 3, (True,) * 3}
 
 
 @pytest.mark.parametrize("read_first", [False, True])
-def test_sixty_pending_writes_take_few_steps_of_the_model(read_first, monkeypatch):
+@pytest.mark.parametrize(("cls", "steps_max"), [(SingleOrderMonitor, 50_000), (LimitedOrdersMonitor, 400_000)])
+def test_sixty_pending_writes_take_few_steps_of_the_model(cls, steps_max, read_first, monkeypatch):
     asks = {number: PlannedRequest(f"c{number}", 0, "write", (number + 1,)) for number in range(60)}
     asks[60] = PlannedRequest("reader", 0, "read", ())
-    monitor = SingleOrderMonitor("register", asks)
-    allowed = iter(range(50_000))
+    monitor = cls("register", asks)
+    allowed = iter(range(steps_max))
     step = type(monitor._model).step
     monkeypatch.setattr(type(monitor._model), "step", lambda *arguments: (next(allowed), step(*arguments))[1])
     known = monitor.first
