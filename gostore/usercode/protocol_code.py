@@ -26,6 +26,8 @@ LIBRARY: Final = "gostore.algorithms"
 LIBRARY_MARK: Final = "  # the library's class "
 """Precedes the dotted name of a captured class of the library, at the end of its source's first line."""
 
+_PROTOCOL_PACKAGES: Final = (f"{LIBRARY}.", "gostore.bench.held_out.", "gostore.lab.exam.outcomes.miniatures.")
+
 _TELLING_CALLBACKS: Final = {**CALLBACKS, "on_round": 1, "on_link": 2}
 
 
@@ -50,7 +52,7 @@ def is_protocol_library(name: object) -> bool:
     if not isinstance(name, str) or (module := sys.modules.get(name)) is None:
         return False
     if name.partition(".")[0] == "gostore":
-        return name.startswith((f"{LIBRARY}.", "gostore.bench.held_out.")) and "__path__" not in vars(module)
+        return name.startswith(_PROTOCOL_PACKAGES) and "__path__" not in vars(module)
     return is_installed_source(name) and _defines_protocol_class(name, len(vars(module)))
 
 

@@ -53,11 +53,13 @@ class Puzzle(NamedTuple):
     change: str
     answer_steps: int = 0
     crashes: int = 0
+    module: str = ""
+    """The module of the class ``name``, if the library's class is too large for a sheet."""
 
     def specification(self, roles: tuple[str, ...]) -> Specification:
         """Return the scenario and its property. Raises ``EntryOmitted`` if the installation lacks the algorithm."""
         package = "gostore.algorithms.mistakes" if self.change else "gostore.algorithms"
-        module = import_module(f"{package}.{gs.algorithms.MODULES[self.algorithm.entry]}")
+        module = import_module(self.module or f"{package}.{gs.algorithms.MODULES[self.algorithm.entry]}")
         spec = self.algorithm.specify(getattr(module, self.name), *roles)
         return spec.replace(crashes=self.crashes, deadlock=False)
 
@@ -73,6 +75,23 @@ def renamed(text: str, names: Sequence[str]) -> str:
 def cast_of(roles: Sequence[str]) -> tuple[str, ...]:
     """Return the assignment of :data:`NODES` to the roles that :func:`renamed` turns into ``roles``."""
     return tuple(NODES[sorted(roles).index(node)] for node in roles)
+
+
+def specifier(
+    ask: dict[int, list[tuple[Any, ...]]], timers: Sequence[int] = (), **fields: Any
+) -> Callable[..., Specification]:
+    """Return the function that specifies these requests and timeouts. Each integer is the position of a node."""
+
+    def specify(cls: type, *nodes: str) -> Specification:
+        clients: dict[str, list[Any]] = {}
+        for position, requests in ask.items():
+            for number, request in enumerate(requests, 1):
+                client = nodes[position] if number == 1 else f"{nodes[position]}/{number}"
+                clients[client] = [tuple(nodes[word] if isinstance(word, int) else word for word in request)]
+        budget = {nodes[position]: 1 for position in timers}
+        return Specification(cls, nodes, ask=clients or None, timers=budget or 0, **fields)
+
+    return specify
 
 
 def _specify_paxos(cls: type, *nodes: str) -> Specification:

@@ -14,7 +14,7 @@ _RECEIVES: Final = r"receives?|received|gets?|got|handles|←|<-+"
 _FILLER: Final = re.compile(
     rf"{_RECEIVES}|a|an|the|its|s|and|then|is|has|to|from|of|at|by|on|for|with|node|server|message|term|ballot|value"
     r"|sends?|sent|arrives?|arrival|reaches|delivers?|delivered|replies|answers|grants|election|expire[sd]?|fires"
-    r"|starts?|takes|coordinator|participant|proposer|acceptor|candidate"
+    r"|starts?|takes|coordinator|participant|proposer|acceptor|candidate|primary|backup|replica|head|tail|tag"
 )
 _NODE: Final = r"\bn\d+\b"
 

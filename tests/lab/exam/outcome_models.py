@@ -197,6 +197,189 @@ class Clocks(WithFacts):
         yield f"has the vector {state}"
 
 
+class HastyPaxos(Paxos):
+    def receive(self, node, state, sender, kind, value=None):
+        self.has_mistake = False  # That of the base class is another one.
+        super().receive(node, state, sender, kind, value)
+        if kind == "Promise":
+            super().receive(node, state, node, "Accepted")
+
+
+class Register(WithFacts):
+    """The ABD register without a write-back."""
+
+    def fresh(self):
+        return {"value": "0", "said": []}
+
+    def name(self, position):
+        return list(self.nodes)[position]
+
+    def act(self, node, state, what, value=None):
+        if what == "read":
+            self.send(node, self.name(0), "Query")
+        else:
+            state["value"] = max(state["value"], value)
+            self.send_to_all(node, f"Store({value})", value)
+
+    def receive(self, node, state, sender, kind, value="0"):
+        if kind == "Query":
+            self.send(node, sender, "Reply", state["value"])
+        elif kind == "Done":
+            self.send(node, sender, "Query")
+        elif kind == "Reply":
+            state["said"].append(f"has read {max(state['value'], value)}")
+            if node == self.name(1):
+                self.send(node, self.name(2), "Done")
+        else:
+            state["value"] = max(state["value"], value)
+
+    def facts_of(self, node, state):
+        return [f"stores {state['value']}", *state["said"]]
+
+
+class Quorums(Register):
+    def receive(self, node, state, sender, kind, value="0"):
+        state["value"] = max(state["value"], value)
+        if kind == "Done":
+            state["said"] = [f"has read {state['value']}"]
+        elif kind != "Ack":
+            self.send(node, sender, "Ack")
+        elif not state["said"]:
+            state["said"] = [f"has completed its write with the Ack of {sender}"]
+            if node == self.name(0):
+                self.send(node, self.name(2), "Done")
+
+
+class Chain(Register):
+    is_fifo = True
+
+    def act(self, node, state, what, value=None):
+        if what == "read":
+            state["said"] = [f"has begun its read while it stored {state['value']}"]
+            self.send(node, self.name(0), "Query")
+        else:
+            self.send(node, self.name(1), "Store", value)
+
+    def receive(self, node, state, sender, kind, value=None):
+        position = list(self.nodes).index(node)
+        if kind == "Query":
+            self.send(node, sender, "Reply", state["value"])
+        elif kind == "Reply":
+            state["said"].append(f"has read {value}")
+        elif (kind, position) == ("Store", 1):
+            self.send(node, self.name(2), kind, value)
+        else:
+            state["value"] = value
+            if position:
+                self.send(node, self.name(position - 1), "Ack", value)
+
+
+class Views(Register):
+    def fresh(self):
+        return {"value": "w", "said": [], "view": 1, "done": "no"}
+
+    def act(self, node, state, what, value=None):
+        if what == "suspect":
+            state["view"] = 2
+            self.send_to_all(node, "View")
+        elif node != self.name(state["view"] - 1):
+            return
+        elif what == "read":
+            state["said"] = [f"has begun its read with {state['done']} Done", f"has read {state['value']}"]
+        elif state["view"] == 1:
+            self.send(node, self.name(1), "Forward")
+        else:
+            state["value"] = value
+            self.send(node, self.name(0), f"Done({value})", value)
+
+    def receive(self, node, state, sender, kind, value=None):
+        if value:
+            state["done"] = f"{value} in its latest"
+        elif kind != "Forward":
+            state.update({"View": {"view": 2}, "Ack": {"value": "x"}}[kind])
+        elif state["view"] == 1:
+            state["value"] = "x"
+            self.send(node, sender, "Ack")
+
+    def facts_of(self, node, state):
+        yield f"is in view {state['view']}"
+        if node != self.name(2):
+            yield from super().facts_of(node, state)
+
+
+class Tags(WithFacts):
+    def fresh(self):
+        return {"tags": [], "named": ""}
+
+    def act(self, node, state, what, tag=None):
+        update = what.title(), *(tag or state["tags"])
+        self.send_to_all(node, *update)
+        self.receive(node, state, node, *update)
+
+    def receive(self, node, state, sender, kind, *tags):
+        if kind == "Add":
+            state["tags"] = sorted([*state["tags"], *tags])
+        else:
+            state.update(tags=sorted({*state["tags"]} - {*tags}), named=" and ".join(tags) or "nothing")
+
+    def facts_of(self, node, state):
+        yield f"has exactly {' and '.join(state['tags'])}" if state["tags"] else "has no tag"
+        if state["named"]:
+            yield f"has applied a Remove that names exactly {state['named']}"
+
+
+class Dependencies(WithFacts):
+    def __init__(self, question):
+        super().__init__(question)
+        self.waits = "rule 2" in question.change
+
+    def fresh(self):
+        return {"first": None, "committed": {}}
+
+    def act(self, node, state, _, command):
+        self.send(node, max(self.nodes), "PreAccept", command, min(state["committed"], default=None))
+
+    def receive(self, node, state, sender, kind, command, other):
+        if kind == "PreAccept":
+            self.send(node, sender, "Reply", command, other if self.waits else state["first"])
+            state["first"] = command
+            return
+        state["committed"][command] = other
+        if kind == "Reply":
+            self.send_to_all(node, "Commit", command, other)
+
+    def facts_of(self, node, state):
+        committed = state["committed"]
+        order = list(committed)
+        if self.waits and order and committed[order[0]]:
+            order = order[::-1] if len(order) == 2 else []
+        yield delivered(order).replace("delivered", "executed")
+        for command, other in committed.items():
+            yield f"has committed {command} as depending on {other or 'nothing'}"
+
+
+class Equivocation(WithFacts):
+    def fresh(self):
+        return {"accepted": None, "x": 0, "y": 0}
+
+    def act(self, node, state, what, value):
+        if what == "Endorse":
+            state[value] += 1
+        elif not state["accepted"]:
+            state["accepted"] = value
+            self.send_to_all(node, "Vote", value)
+
+    def receive(self, node, state, sender, kind, value):
+        state[value] += 1
+
+    def facts_of(self, node, state):
+        if not (value := state["accepted"]):
+            return ["has accepted nothing"]
+        votes = ("1 vote", "2 votes", "3 votes")[state[value]]
+        progress = f"has decided {value}" if state[value] else "has accepted a value, but not decided"
+        return [f"has accepted {value}, and counts exactly {votes} for it", progress]
+
+
 MODELS = {
     "Paxos": Paxos,
     "election": Election,
@@ -206,8 +389,17 @@ MODELS = {
     "links": Links,
     "Lamport clocks": Lock,
     "vector clocks": Clocks,
+    "register": Register,
+    "quorums": Quorums,
+    "chain replication": Chain,
+    "backup replication": Views,
+    "set": Tags,
+    "(EPaxos)": Dependencies,
+    "(PBFT)": Equivocation,
 }
 
 
 def outcome_model_of(question):
+    if "one acceptance" in question.change:
+        return HastyPaxos(question)
     return next(model for ending, model in MODELS.items() if question.title.endswith(ending))(question)

@@ -61,7 +61,7 @@ def test_a_model_of_the_printed_rules_has_the_same_outcomes_at_the_same_distance
                 continue
             model = outcome_model_of(question)
             for step in part.key.split("; "):
-                model.take(on_paper(step))
+                model.take(step if step in model.steps() else on_paper(step))
             assert set(part.prompt[:-1].split("; ")) <= model.facts()
 
 

@@ -5,34 +5,22 @@ An exam's file stores these facts as they are worded here. Practice uses none of
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from gostore.check.specification import Specification
 from gostore.lab.exam import puzzles
 from gostore.lab.exam.message_text import value_text
-from gostore.lab.exam.puzzles import LOSSY, Algorithm, Puzzle
+from gostore.lab.exam.outcomes import miniatures
+from gostore.lab.exam.outcomes.miniatures import add_wins_set, epaxos, pbft, primary_backup, registers
+from gostore.lab.exam.puzzles import LOSSY, Algorithm, Puzzle, specifier
 from gostore.lab.exam.questions import listed
-
-
-def _specifier(ask: dict[int, list[tuple[Any, ...]]], timers: Sequence[int] = ()) -> Callable[..., Specification]:
-    """Return the function that specifies these requests and timeouts. Each integer is the position of a node."""
-
-    def specify(cls: type, *nodes: str) -> Specification:
-        clients: dict[str, list[Any]] = {}
-        for position, requests in ask.items():
-            for number, request in enumerate(requests, 1):
-                client = nodes[position] if number == 1 else f"{nodes[position]}/{number}"
-                clients[client] = [tuple(nodes[word] if isinstance(word, int) else word for word in request)]
-        return Specification(cls, nodes, ask=clients or None, timers={nodes[position]: 1 for position in timers} or 0)
-
-    return specify
 
 
 def _specify_election(cls: type, *nodes: str) -> Specification:
     from gostore.lab.exam.outcomes.raft_election import CLASSES
 
-    return _specifier({}, timers=(0, 1))(CLASSES[cls], *nodes)
+    return specifier({}, timers=(0, 1))(CLASSES[cls], *nodes)
 
 
 def _paxos_facts(node: Any, _: Sequence[str]) -> list[str]:
@@ -125,14 +113,14 @@ COMMIT: Final = puzzles.COMMIT._replace(
         *puzzles.COMMIT.rules[:3],
         "At its timeout, a participant sends Inquiry. The coordinator answers with its Decision if it has one.",
     ),
-    specify=_specifier({0: [("commit",)]}, timers=(0, 1, 2)),
+    specify=specifier({0: [("commit",)]}, timers=(0, 1, 2)),
     facts=_commit_facts,
 )
 CAUSAL: Final = puzzles.CAUSAL._replace(facts=_causal_facts)
 SNAPSHOT: Final = puzzles.SNAPSHOT._replace(
     setting="Three nodes have FIFO channels, and n2 and n3 may each send the other one value, in a Payload. A node's "
     "balance is the number of Payloads that it has sent minus those that it has received.",
-    specify=_specifier({0: [("snapshot",)], 1: [("send", 2, "x")], 2: [("send", 1, "y")]}),
+    specify=specifier({0: [("snapshot",)], 1: [("send", 2, "x")], 2: [("send", 1, "y")]}),
     facts=_snapshot_facts,
 )
 LINKS: Final = Algorithm(
@@ -147,7 +135,7 @@ LINKS: Final = Algorithm(
         "The receiver delivers the value of a Data, unless it has delivered that value before.",
     ),
     "a value is delivered twice",
-    _specifier({0: [("send", 2, "x")], 1: [("send", 2, "y")]}, timers=(0, 1)),
+    specifier({0: [("send", 2, "x")], 1: [("send", 2, "y")]}, timers=(0, 1)),
     lambda node: f"{len(node.unacknowledged)} unacknowledged",
     facts=_link_facts,
 )
@@ -164,7 +152,7 @@ LOCK: Final = Algorithm(
         "With both Permissions, a node is in the critical section.",
     ),
     "two nodes are in the critical section",
-    _specifier({0: [("enter",)], 1: [("enter",)]}),
+    specifier({0: [("enter",)], 1: [("enter",)]}),
     lambda node: ", ".join(_lock_facts(node, ())) or "no claim",
     facts=_lock_facts,
 )
@@ -179,15 +167,29 @@ CLOCKS: Final = Algorithm(
         "The receiver then adds 1 to its own entry.",
     ),
     "a clock runs backwards",
-    _specifier({0: [("send", 1, "w"), ("send", 2, "x")], 1: [("send", 2, "y")], 2: [("send", 0, "z")]}),
+    specifier({0: [("send", 1, "w"), ("send", 2, "x")], 1: [("send", 2, "y")], 2: [("send", 0, "z")]}),
     lambda node: f"vector {value_text(node.vector)}",
     facts=lambda node, _: [f"has the vector {value_text(node.vector)}"],
+)
+
+_MINIATURES: Final = (
+    *registers.PUZZLES,
+    *primary_backup.PUZZLES,
+    *add_wins_set.PUZZLES,
+    *pbft.PUZZLES,
+    *epaxos.PUZZLES,
+    Puzzle(
+        "DisjointQuorums",
+        PAXOS,
+        "In rule 5, one acceptance is enough, so a proposer decides in the step in which it sends Accept.",
+        module=f"{miniatures.__name__}.flexible_paxos",
+    ),
 )
 
 CORRECT: Final = {
     algorithm.entry: Puzzle(algorithm.entry, algorithm, "", crashes=int(algorithm is RAFT))
     for algorithm in (SNAPSHOT, CLOCKS, LOCK, CAUSAL, LINKS, PAXOS, RAFT, COMMIT)
-}
+} | {puzzle.name: puzzle for puzzle in _MINIATURES if not puzzle.change}
 MISTAKEN: Final = {
     name: CORRECT[algorithm.entry]._replace(name=name, change=change)
     for name, algorithm, change in (
@@ -203,5 +205,5 @@ MISTAKEN: Final = {
         ),
         ("AbortsWhenUncertain", COMMIT, "In rule 4, a participant sends nothing at its timeout, and decides to abort."),
     )
-}
+} | {puzzle.name: puzzle for puzzle in _MINIATURES if puzzle.change}
 ALL_PUZZLES: Final = puzzles.PUZZLES | CORRECT | MISTAKEN
