@@ -266,17 +266,17 @@ def check(
     return mark
 
 
-_needs_feedback = ContextVar("needs_feedback", default=True)
+needs_feedback = ContextVar("needs_feedback", default=True)
 
 
 @contextmanager
 def without_feedback() -> Iterator[None]:
-    """Skip the extra runs of :func:`simplest`, for a caller that only asks whether a check fails."""
-    token = _needs_feedback.set(False)
+    """Skip :func:`simplest` and the shrinking of an attack, for a caller that only asks whether a check fails."""
+    token = needs_feedback.set(False)
     try:
         yield
     finally:
-        _needs_feedback.reset(token)
+        needs_feedback.reset(token)
 
 
 def simplest(run: Callable[[], T], *simpler: Callable[[], object], shrinking: ProtocolSubject | None = None) -> T:
@@ -293,7 +293,7 @@ def simplest(run: Callable[[], T], *simpler: Callable[[], object], shrinking: Pr
     try:
         return run()
     except Wrong:
-        if not _needs_feedback.get():
+        if not needs_feedback.get():
             raise
         for other in simpler:
             with suppress(Inconclusive):

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import os
+from contextlib import closing
 from itertools import combinations
 from typing import Any
 
 import pytest
 
 from gostore.lab.checks import Wrong
-from gostore.lab.grading.grader import grade
+from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.grading.grader import grade, run_check, submitted_code
 from gostore.lab.labs import Lab, find_labs, labs_folder
 from gostore.lab.proof import Mistake, mistakes_of
-from gostore.lab.ui.notebook_interface import OpenLab
+from gostore.lab.ui.notebook_interface import OpenLab, shown_cluster
 from gostore.trace import Causality
+from gostore.usercode.runtime.error_reports import quiet
 from gostore.viz.spacetime.model import SpaceTime
 from gostore.viz.spacetime.violation import events_of
 from tests.support import seeds
@@ -102,6 +105,26 @@ def test_a_mistake_of_some_labs_is_in_its_picture(lab: Lab) -> None:
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(("lab", "mistake"), MISTAKES, ids=lambda value: getattr(value, "name", value))
 def test_both_sides_and_the_way_between_are_in_the_picture(lab: str, mistake: Mistake) -> None:
+    """The run that catches the bug is drawn itself. The other two tests repeat it in the sandbox, as `show` does."""
+    check = LABS[lab].check(mistake.check)
+    source = mistake.applied_to(LABS[lab].reference.read_text(encoding="utf-8"))
+    tried = [1] if check.once else range(OF_THIS_COMMIT, OF_THIS_COMMIT + SEEDS_MAX)
+    subject = ProtocolSubject(submitted_code(LABS[lab], source), trusted="hash(" not in source)
+    subject.shown = True
+    with closing(subject), quiet():
+        failures = (run_check(check, subject, seed, first=seed == tried[0])[0] for seed in tried)
+        wrong = next(filter(None, failures), None)
+        assert wrong is not None
+        cluster = shown_cluster(subject, wrong)
+    diagram = cluster.explain(wrong.text, wrong.time_s, about=wrong.about)
+    assert missing(cluster, wrong, diagram) == [], diagram.text()
+
+
+@pytest.mark.slow
+@pytest.mark.sweep
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(("lab", "mistake"), MISTAKES, ids=lambda value: getattr(value, "name", value))
+def test_the_picture_shows_the_failure_of_the_grade(lab: str, mistake: Mistake) -> None:
     check = LABS[lab].check(mistake.check)
     # A directed schedule is the same for every seed.
     for seed in SEEDS[:1] if check.once else SEEDS if os.environ.get("ALL_SEEDS") else [OF_THIS_COMMIT]:

@@ -22,7 +22,7 @@ from gostore.lab.attacks.schedule import (
     has_action,
 )
 from gostore.lab.attacks.target import Target
-from gostore.lab.checks import Draws, Inconclusive
+from gostore.lab.checks import Draws, Inconclusive, needs_feedback
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject
@@ -134,7 +134,7 @@ def attack(
             raise run.wrong
         if run.symptom is None:
             continue
-        if protocol.minimizes or run.wrong is not None:
+        if needs_feedback.get() and (protocol.minimizes or run.wrong is not None):
             run = _diagnose(FailedEpisode(runner, case, run), allowed)
         if run.wrong is not None:
             raise run.wrong

@@ -9,7 +9,7 @@ from gostore.core.errors import GoStoreError, NotSupported
 from gostore.lab import Wrong, find_labs, load_lab
 from gostore.lab.adversary import FaultModel, Target, attack
 from gostore.lab.attacks import search
-from gostore.lab.checks import Draws
+from gostore.lab.checks import Draws, without_feedback
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.submissions import extract_class_source
@@ -221,4 +221,5 @@ def test_the_forgotten_vote_is_found():
 @pytest.mark.parametrize(("lab", "bug"), [(lab, bug) for lab in BUGS for bug in BUGS[lab] if bug not in MISSED[lab]])
 def test_a_bug_that_is_derived_from_the_paper_is_found(lab, bug):
     """A change to the simulator's random draws gives other episodes, so a rare bug may take further seeds."""
-    assert any(attack_alone(lab, planted(lab, bug), seed) for seed in range(1, 7))
+    with without_feedback():
+        assert any(attack_alone(lab, planted(lab, bug), seed) for seed in range(1, 7))
