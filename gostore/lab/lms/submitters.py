@@ -34,9 +34,10 @@ def submitters_of(
     messages = []
     if roster is not None:
         trials = [file for file, name in from_canvas.items() if name.user in roster.test_ids]
-        for file in trials if len(trials) < len(files) else ():
-            del submitters[file]
-            messages.append(f"{file} is from Canvas's test student, and is left out")
+        if len(trials) < len(files):  # Without other files, the lecturer is trying the grader out.
+            for file in trials:
+                del submitters[file]
+                messages.append(f"{file} is from Canvas's test student, and is left out")
         numbers = _canvas_numbers_in(roster, from_canvas.values())
         clues = {file: _clues_of(file, given, pattern, from_canvas.get(file), numbers) for file in submitters}
         candidates = {file: roster.candidates(clues[file]) for file in submitters}

@@ -136,7 +136,8 @@ def _most_telling(run: Run, steps: Sequence[Row], events: Sequence[Event], rows_
         kept.update(map(id, select_explanation(run.causality, run.facts, rows_max // 4)))
     candidates = set(map(id, events))
     is_excerpt = rows_max <= EXCERPT_ROWS_MAX
-    for step in _nearest_first(run, steps, later) if is_excerpt else sorted(steps, key=ranks.__getitem__):
+    by_priority = _nearest_first(run, steps, later) if is_excerpt else sorted(steps, key=ranks.__getitem__)
+    for step in by_priority:
         if len(kept & candidates) >= rows_max:
             break
         # Of a broadcast, one send shows the message. Others are drawn if their arrival is.
