@@ -391,14 +391,14 @@ class ProtocolSubject(Subject):
     def find_bugs(self, spec: Specification, /, *, runs: int, seed: int, reach: Predicate, **fields: object) -> None:
         """Look for a bug in the student's class with :func:`gostore.find_bugs`, in addition to a check's own runs.
 
-        If the runs cannot judge the class, the check is inconclusive, but its other runs still earn its points.
+        If the search cannot run the class, the check is inconclusive, but its other runs still earn its points.
 
         Args:
             spec: A :class:`Specification` without a class.
             runs: The number of random runs.
             seed: Their seed.
             reach: A predicate, as for ``sometimes``, that some run must reach, such as that a command is committed.
-                If none does, a tenth as many further runs get the largest budget of timers.
+                If none does, further runs get the largest budget of timers. If these fail too, no points are earned.
             **fields: New values for fields of the specification.
 
         Raises:

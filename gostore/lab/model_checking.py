@@ -15,7 +15,6 @@ A search earns its points only if it has judged the class:
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -24,7 +23,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.history import Outcome
 from gostore.check.observed_properties import in_scenario, reads_records
 from gostore.check.planned_requests import PlannedRequest, parse_client_requests
-from gostore.check.predicates import Predicate, functions_in, name_of
+from gostore.check.predicates import Predicate, functions_in
 from gostore.check.run_view import HiddenObjectsError, Scenario
 from gostore.check.specification import TIMERS_MAX, Specification
 from gostore.check.user_properties import Replied
@@ -44,6 +43,7 @@ from gostore.explore.run import search
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError
+from gostore.lab.milestones import TRIAL_SHARE, Milestone, with_timers
 from gostore.lab.random_orders import random_orders
 from gostore.protocol.class_loading import Program
 from gostore.sim.specified_run import SpecifiedRun
@@ -60,9 +60,6 @@ SEARCH_BYTES: Final = 1 << 30
 FUTURES_MAX: Final = 5_000
 """The number of global states explored to find the step after which a violation was unavoidable."""
 
-TRIAL_SHARE: Final = 0.1
-"""The share of a search's states or runs with which a larger budget of timers is tried."""
-
 UNMERGED_STATES_MAX: Final = 1_000
 """The limit of a search on a Python that hides the state of suspended callbacks. There, every step runs a callback."""
 
@@ -76,6 +73,8 @@ NOT_REPLAYABLE: Final = "Does your class keep state outside its attributes, such
 NOT_JUDGED: Final = "the search was inconclusive for your class"
 
 NOT_REACHED: Final = "The search has tried more and more timeouts. Does your class make progress without faults?"
+
+ONLY_SAMPLED: Final = "your class needs so many timeouts that the search was random"
 
 TOO_MANY_STATES: Final = "The search reached its limit first. Does your class answer, and can it send fewer messages?"
 
@@ -94,7 +93,7 @@ def model_check(
     a violation.
     """
     try:
-        _check_with_sandbox(subject, _without_objects(spec), start, max_states, answers, options)
+        _check_with_sandbox(subject, spec, start, max_states, answers, options)
     except HiddenObjectsError:
         raise Inconclusive(NEEDS_PEEK, hint="This is a mistake in the lab's checks. Tell your teacher.") from None
 
@@ -119,21 +118,23 @@ def _without_objects(spec: Specification) -> Specification:
 def _check_with_sandbox(
     subject: ProtocolSubject, spec: Specification, start: Any, max_states: int, answers: bool, options: dict[str, Any]
 ) -> None:
-    """Do the work of :func:`model_check` for a specification that needs no object of a node."""
+    """Do the work of :func:`model_check`. Raises :class:`HiddenObjectsError` if it needs a node's object."""
     reach = options.pop("reach", None)
-    search_options = SearchOptions(start, **options)
+    milestone = None if reach is None else Milestone(reach)
+    spec = _without_objects(spec if milestone is None else milestone.added_to(spec))
+    search_options = SearchOptions(start, diagnoses=False, **options)  # No grade shows the diagnosis.
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            if reach is not None:
-                with_class, search_options, max_states = _reaching(
-                    subject, with_class, search_options, max_states, reach
-                )
-                spec = spec.replace(timers=with_class.timers)
             run = partial(_search, with_class, search_options)
             result = None if frame_state.is_readable() else run(max_states=min(max_states, UNMERGED_STATES_MAX))
             if result is None or not result.unidentified:
                 result = run(max_states=max_states)
+            if milestone and not (milestone.is_reached or result.violation or result.unidentified):
+                result, max_states = milestone.search_further(_search, with_class, search_options, max_states)
+                spec = spec.replace(timers=result.spec.timers)
+                if result.checked.bounds.get("mode") == "random":
+                    subject.evidence += CheckEvidence(gaps=(ONLY_SAMPLED,))
     except PolicyError as error:
         # Random runs restart the nodes that they crash.
         _refuse_class(subject, spec.replace(crashes=0) if spec.has_final_crashes else spec, error, start, answers)
@@ -142,14 +143,14 @@ def _check_with_sandbox(
     if result.kind is FailureKind.UNREACHABLE:
         raise Wrong(f"{result.violation} ({plural(result.states, 'state')})")
     if result.violation:
-        wrong = _continued_failure(result, start) if result.continued else _replayed_failure(subject, spec, result)
-        wrong.steps_table = _table_of_steps(result) if subject.shown else ""
-        raise wrong
+        raise _failure(subject, spec, result, start)
     if mismatch := _approximations(result, Cause.NOT_REPRODUCED):
         subject.withhold_points(mismatch, NOT_REPLAYABLE)
         return
     if answers and result.never:
         raise Wrong(result.never, hint=UNANSWERED)
+    if milestone and not result.unidentified:
+        _require(subject, milestone)
     _account_for_gaps(subject, spec, result)
     if answers and spec.ask and (unanswered := _ask_all(subject, spec)) and result.stopped:
         gap = f"it did not finish, and in a run without faults no request {unanswered[0]!r} gets an answer"
@@ -169,67 +170,34 @@ def _undisturbed(result: Exploration) -> Exploration:
     return result
 
 
-def _reaching(
-    subject: ProtocolSubject, spec: Specification, options: SearchOptions, max_states: int, reach: Predicate
-) -> tuple[Specification, SearchOptions, int]:
-    """Return a search that gets as far as ``reach``. If there is none, withhold the points and return the given one."""
-    unchecked = dict.fromkeys(["always", "check", *spec.predicates])
-    probe = _without_objects(spec.replace(**unchecked | {"sometimes": reach}, deadlock=False))
-    result = _search(probe, options, max_states)
-    if result.witness:
-        return spec, options, max_states
-    factor = 1
-    trial_states = math.ceil(TRIAL_SHARE * max_states)
-    while not (result.witness or result.stopped) and factor < TIMERS_MAX:
-        factor *= 2
-        result = _search(_with_timers(probe, factor), options, trial_states)
-    # A class that counts ticks has spent that budget on one timeout, and the lab has asked for several.
-    raised = _with_timers(spec, factor * spec.timer_budget)
-    if result.witness and not _search(raised, options, trial_states).stopped:
-        return raised, options, max_states
-    # A search would spend its states on the interleavings of ticks, but random runs get past them.
-    sampling = replace(options, mode="random")
-    if result.witness or result.stopped:
-        result = _search(_with_timers(probe, TIMERS_MAX), sampling, max_states)
-    if result.witness:
-        subject.evidence += CheckEvidence(gaps=("your class needs so many timeouts that the search was random",))
-        # A random step costs more than a state, because its callback is rarely in the cache.
-        return _with_timers(spec, TIMERS_MAX), sampling, result.states + 2 * trial_states
-    subject.withhold_points(f"{NOT_JUDGED}: it reached no state with {name_of(reach)}", NOT_REACHED)
-    return spec, options, max_states
-
-
-def _with_timers(spec: Specification, factor: int) -> Specification:
-    """Return ``spec`` with ``factor`` times its budget of timers, as far as the model checker allows."""
-    factor = min(factor, TIMERS_MAX // max(spec.timer_budget, 1))
-    if isinstance(spec.timers, Mapping):
-        return spec.replace(timers={node: factor * most for node, most in spec.timers.items()})
-    return spec.replace(timers=factor * spec.timer_budget)
+def _require(subject: ProtocolSubject, milestone: Milestone) -> None:
+    if not milestone.is_reached:
+        subject.withhold_points(f"{NOT_JUDGED}: it reached no state with {milestone.name}", NOT_REACHED)
 
 
 def sample_runs(subject: ProtocolSubject, spec: Specification, runs: int, seed: int, reach: Predicate) -> None:
     """Do the work of :meth:`~gostore.lab.class_under_test.ProtocolSubject.find_bugs`."""
-    spec = _without_objects(spec.replace(sometimes=reach))
+    milestone = Milestone(reach)
+    spec = _without_objects(milestone.added_to(spec))
     executions = 0
     try:
-        for factor, count in ((1, runs), (TIMERS_MAX, math.ceil(TRIAL_SHARE * runs))):
-            spec = _with_timers(spec, factor)
+        for factor, count in ((1, runs), (TIMERS_MAX, math.ceil(TRIAL_SHARE * runs)), (TIMERS_MAX, runs)):
+            spec = with_timers(spec, factor)
             with_class = spec.replace(protocol=subject.program())
             with subject.on_one_cpu():
                 result = _undisturbed(find_bugs(with_class, seed=seed, runs=count, jobs=1))
             if result.violation and result.kind is not FailureKind.UNREACHABLE:
-                raise _replayed_failure(subject, spec, result)
+                raise _failure(subject, spec, result)
             executions += result.checked.seen.get("executions", 0)
-            if result.witness:
+            if milestone.is_reached:
                 break
     except PolicyError as error:
         subject.evidence += CheckEvidence(gaps=(f"gs.find_bugs cannot run your class: {error.message}",))
         return
-    gaps = [_approximations(result, Cause.NOT_REPRODUCED)]
-    if not result.witness:
-        gaps.append(f"gs.find_bugs reached no state with {name_of(reach)}")
-    seen = {"executions": executions}
-    subject.evidence += CheckEvidence(result.checked.properties, seen=seen, gaps=tuple(filter(None, gaps)))
+    _require(subject, milestone)
+    subject.evidence += CheckEvidence(result.checked.properties, seen={"executions": executions})
+    if mismatch := _approximations(result, Cause.NOT_REPRODUCED):
+        subject.evidence += CheckEvidence(gaps=(mismatch,))
 
 
 def _approximations(result: Exploration, *causes: Cause) -> str:
@@ -286,6 +254,14 @@ def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyEr
     if start is None and spec.partition is None and spec.prune is None:
         with suppress(Inconclusive):  # The points are withheld already, and the check goes on.
             random_orders(partial(subject.simulate_scenario, spec), spec.without(*spec.predicates), answers=answers)
+
+
+def _failure(subject: ProtocolSubject, spec: Specification, result: Exploration, start: Any = None) -> Wrong:
+    """Return a counterexample as a check's failure, with the effects of its steps if the run is to be shown."""
+    wrong = _continued_failure(result, start) if result.continued else _replayed_failure(subject, spec, result)
+    if subject.shown:
+        wrong.steps_table = _table_of_steps(result)
+    return wrong
 
 
 def _continued_failure(result: Exploration, start: Any) -> Wrong:

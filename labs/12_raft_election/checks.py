@@ -634,7 +634,12 @@ def model_checking_finds_no_violation(leader, rng):
 
 def a_leader(answers):
     """Some node names a leader."""
-    return any(is_answer(answer) and answer[1] is not None for answer in answers.values())
+    return bool(terms_with_leader(answers))
+
+
+def terms_with_leader(answers):
+    """Return the term of each node that names a leader."""
+    return {node: answer[0] for node, answer in answers.items() if is_answer(answer) and answer[1] is not None}
 
 
 @contextmanager
@@ -687,7 +692,10 @@ GENERAL_CHECK = gs.check.replied(one_name_in_replies)
 
 
 def any_order_of_a_later_election(leader, rng):
-    """Every order of messages from a moment on at which a leader was elected and then falls silent."""
+    """Every order of messages from a moment on at which a leader was elected and then falls silent.
+
+    A scene may return what its search must reach. For a class that counts ticks, `silent` ends before any election.
+    """
     later = SPECIFICATION.replace(ask=None, channels="fifo", crashes=0)
 
     async def silent(cluster, nodes, last_s):
@@ -696,22 +704,47 @@ def any_order_of_a_later_election(leader, rng):
         await cluster.faults.delay(30.0, source=old)
         await cluster.sleep(last_s)
 
+    async def missed(cluster, nodes, last_s):
+        """All messages are under way, and the followers have timed out, however many ticks that takes."""
+        term, old = await Observer(cluster).begun(nodes)
+        await cluster.faults.delay(30.0, source=old)
+        await cluster.sleep(last_s)  # the followers answer the last heartbeat
+        waiting = {node for node in nodes if node != old}
+        await cluster.faults.delay(30.0, source=sorted(waiting))
+        since_s = cluster.sim.now
+        while waiting and cluster.sim.now < since_s + WITHIN_S:
+            await cluster.sleep(0.05)
+            waiting -= {event.node for event in cluster.events.of_kind("send") if event.time_s > since_s}
+
+        def a_successor(answers):
+            """Some node names the leader of a later term."""
+            return any(named > term for named in terms_with_leader(answers).values())
+
+        return a_successor
+
     async def back(cluster, nodes, last_s):
         """The leader was cut off, and the others have elected another."""
         observer = Observer(cluster)
-        _, old = await observer.begun(nodes)
+        term, old = await observer.begun(nodes)
         others = [node for node in nodes if node != old]
         cut = await cluster.faults.partition([old], others)
         await observer.agreed(others, "Two of three nodes can reach each other. Is that a majority?")
         await cluster.faults.heal(cut)
         await cluster.sleep(last_s)
 
+        def a_deposed_leader(answers):
+            """The former leader names the leader of a later term."""
+            return terms_with_leader(answers).get(old, term) > term
+
+        return a_deposed_leader
+
     for scene, last_s, more in ((silent, 0.05, {"timers": 3}), (silent, 0.4, {"timers": 2}),
+                                (missed, 0.05, {"timers": 1}),
                                 (back, 0.0, {"timers": 2}), (back, 0.0, {"timers": 1, "crashes": 1})):  # fmt: skip
         with leader.simulate(3, rng, channels="fifo") as cluster:
-            cluster.run(scene(cluster, list(cluster.nodes), last_s))
+            goal = cluster.run(scene(cluster, list(cluster.nodes), last_s))
             with hinted():
-                leader.explore(later, start=cluster, max_states=10_000, **more)
+                leader.explore(later, start=cluster, reach=goal, max_states=10_000, **more)
 
 
 class Elections(Target):

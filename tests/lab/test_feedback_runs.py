@@ -22,11 +22,16 @@ class Generous:
 
 
 @pytest.mark.processes
-def test_the_counterexample_of_a_sandboxed_class_has_its_effects_as_text():
+@pytest.mark.parametrize(
+    ("search", "limits"),
+    [(ProtocolSubject.explore, {"max_states": 100}), (ProtocolSubject.find_bugs, {"runs": 5, "seed": 1})],
+)
+def test_the_counterexample_of_a_sandboxed_class_has_its_effects_as_text(search, limits):
+    spec = gs.Specification(nodes=2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock")
     with closing(ProtocolSubject(PolicySource("Generous", GENEROUS))) as subject:
         subject.shown = True
         with pytest.raises(Wrong) as failure:
-            subject.explore(2, ask={"n1": ["enter"], "n2": ["enter"]}, check="lock", max_states=100)
+            search(subject, spec, reach=gs.check.observed(lambda run: True), **limits)
     page = failure_html(subject.clusters[-1], failure.value)
     assert "said = '<script>'; in on_request: word = '<script>'; answers the enter of step 1" in unescape(page)
     assert "<script>" not in page

@@ -26,11 +26,27 @@ def failure(lab, function, source):
         return run_check(check, subject, 1)[0]
 
 
-def test_a_search_that_reaches_no_leader_earns_nothing():
-    source = edited(ELECTION.reference.read_text("utf-8"), ('self.me.timer("election",', "max(0,"))
-    found = failure(ELECTION, SEARCH, source)
+@pytest.mark.parametrize(
+    ("number", "search", "milestone"),
+    [
+        ("12", SEARCH, "a_leader"),
+        ("12", "random_runs", "a_leader"),
+        ("13", "random_runs", "a_commit"),
+    ],
+)
+def test_a_search_that_reaches_nothing_earns_nothing(number, search, milestone):
+    lab = load_lab(LABS, number)
+    found = failure(lab, search, edited(lab.reference.read_text("utf-8"), ('self.me.timer("election",', "max(0,")))
     assert isinstance(found, Inconclusive)
-    assert "reached no state with a_leader" in found.text
+    assert f"reached no state with {milestone}" in found.text
+
+
+@pytest.mark.slow
+def test_the_search_of_a_later_election_gets_past_ticks():
+    late_bug = " if self.voted_for in (None, sender)", " if self.voted_for in (None, sender) or term > 1"
+    found = failure(ELECTION, "any_order_of_a_later_election", ticking(ELECTION, 0.05, late_bug))
+    assert type(found) is Wrong
+    assert "steps later" in found.text
 
 
 @pytest.mark.slow
