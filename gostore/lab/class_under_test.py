@@ -162,6 +162,16 @@ class Subject:
                 f"all checks together took more than {remote.SUBMISSION_S_MAX:.0f} s of CPU time", hint=TOO_SLOW
             )
 
+    def renew_time_limit(self) -> None:
+        """Give a search as much CPU time as a whole check. The submission's total limit still applies.
+
+        A class that counts ticks needs several searches in one check, and must pass on a slow machine too.
+        """
+        for student in self._students.values():
+            if not student.broken:
+                student.begin()
+        self.limit()
+
     def _drop(self, key: tuple[int, int]) -> None:
         student = self._students.pop(key)
         self._spent_s += student.spent_s

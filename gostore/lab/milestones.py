@@ -19,7 +19,7 @@ from gostore.explore.remedies import SearchOptions
 from gostore.explore.result import Exploration
 
 TRIAL_SHARE: Final = 0.1
-"""The share of a search's states or runs with which a larger budget of timers is tried."""
+"""The share of a search's states with which a larger budget of timers is tried."""
 
 RANDOM_STEPS_MAX: Final = 10_000
 """The steps of the last attempt to reach a milestone. With ticks of 10 ms, an election takes a few hundred."""
@@ -63,7 +63,7 @@ class Milestone:
         trial_states = math.ceil(TRIAL_SHARE * max_states)
         for doublings in range(1, TIMERS_MAX.bit_length() + 1):
             was_reached = self.is_reached
-            result = search(with_timers(spec, 2**doublings), options, trial_states)
+            result = search(_with_timers(spec, 2**doublings), options, trial_states)
             # The budget that first reaches the milestone is spent on one timeout, and a race needs a second one.
             if result.violation or (was_reached and not result.stopped):
                 return result, trial_states
@@ -71,14 +71,20 @@ class Milestone:
                 break
         else:
             return result, trial_states
-        for steps in (trial_states, trial_states + RANDOM_STEPS_MAX):
-            result = search(with_timers(spec, TIMERS_MAX), replace(options, mode="random"), steps)
+        return self.sample_further(search, spec, options, trial_states)
+
+    def sample_further(
+        self, search: Search, spec: Specification, options: SearchOptions, least_steps: int
+    ) -> tuple[Exploration, int]:
+        """Run ``spec`` at random with the most timers, and return the last search with its limit of steps."""
+        for steps in (least_steps, least_steps + RANDOM_STEPS_MAX):
+            result = search(_with_timers(spec, TIMERS_MAX), replace(options, mode="random"), steps)
             if result.violation or self.is_reached:
                 break
         return result, steps
 
 
-def with_timers(spec: Specification, factor: int) -> Specification:
+def _with_timers(spec: Specification, factor: int) -> Specification:
     """Return ``spec`` with ``factor`` times its budget of timers, as far as the model checker allows."""
     factor = min(factor, TIMERS_MAX // max(spec.timer_budget, 1))
     if isinstance(spec.timers, Mapping):

@@ -14,7 +14,6 @@ A search earns its points only if it has judged the class:
 
 from __future__ import annotations
 
-import math
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -25,7 +24,7 @@ from gostore.check.observed_properties import in_scenario, reads_records
 from gostore.check.planned_requests import PlannedRequest, parse_client_requests
 from gostore.check.predicates import Predicate, functions_in
 from gostore.check.run_view import HiddenObjectsError, Scenario
-from gostore.check.specification import TIMERS_MAX, Specification
+from gostore.check.specification import Specification
 from gostore.check.user_properties import Replied
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.plural import plural
@@ -43,7 +42,7 @@ from gostore.explore.run import search
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError
-from gostore.lab.milestones import TRIAL_SHARE, Milestone, with_timers
+from gostore.lab.milestones import Milestone
 from gostore.lab.random_orders import random_orders
 from gostore.protocol.class_loading import Program
 from gostore.sim.specified_run import SpecifiedRun
@@ -126,12 +125,13 @@ def _check_with_sandbox(
     try:
         with_class = spec.replace(protocol=subject.program())
         with subject.on_one_cpu():
-            run = partial(_search, with_class, search_options)
+            search_class = partial(_search, subject)
+            run = partial(search_class, with_class, search_options)
             result = None if frame_state.is_readable() else run(max_states=min(max_states, UNMERGED_STATES_MAX))
             if result is None or not result.unidentified:
                 result = run(max_states=max_states)
             if milestone and not (milestone.is_reached or result.violation or result.unidentified):
-                result, max_states = milestone.search_further(_search, with_class, search_options, max_states)
+                result, max_states = milestone.search_further(search_class, with_class, search_options, max_states)
                 spec = spec.replace(timers=result.spec.timers)
                 if result.checked.bounds.get("mode") == "random":
                     subject.evidence += CheckEvidence(gaps=(ONLY_SAMPLED,))
@@ -140,8 +140,6 @@ def _check_with_sandbox(
         _refuse_class(subject, spec.replace(crashes=0) if spec.has_final_crashes else spec, error, start, answers)
         return
     subject.evidence += _evidence_of(result, max_states)
-    if result.kind is FailureKind.UNREACHABLE:
-        raise Wrong(f"{result.violation} ({plural(result.states, 'state')})")
     if result.violation:
         raise _failure(subject, spec, result, start)
     if mismatch := _approximations(result, Cause.NOT_REPRODUCED):
@@ -157,7 +155,8 @@ def _check_with_sandbox(
         subject.withhold_points(f"{NOT_JUDGED}: {gap}", UNANSWERED)
 
 
-def _search(spec: Specification, options: SearchOptions, max_states: int) -> Exploration:
+def _search(subject: ProtocolSubject, spec: Specification, options: SearchOptions, max_states: int) -> Exploration:
+    subject.renew_time_limit()
     return _undisturbed(search(spec, options, limit_s=UNLIMITED_S, max_memory=SEARCH_BYTES, max_states=max_states))
 
 
@@ -179,22 +178,21 @@ def sample_runs(subject: ProtocolSubject, spec: Specification, runs: int, seed: 
     """Do the work of :meth:`~gostore.lab.class_under_test.ProtocolSubject.find_bugs`."""
     milestone = Milestone(reach)
     spec = _without_objects(milestone.added_to(spec))
-    executions = 0
+    subject.renew_time_limit()
     try:
-        for factor, count in ((1, runs), (TIMERS_MAX, math.ceil(TRIAL_SHARE * runs)), (TIMERS_MAX, runs)):
-            spec = with_timers(spec, factor)
-            with_class = spec.replace(protocol=subject.program())
-            with subject.on_one_cpu():
-                result = _undisturbed(find_bugs(with_class, seed=seed, runs=count, jobs=1))
-            if result.violation and result.kind is not FailureKind.UNREACHABLE:
-                raise _failure(subject, spec, result)
-            executions += result.checked.seen.get("executions", 0)
-            if milestone.is_reached:
-                break
+        with_class = spec.replace(protocol=subject.program())
+        with subject.on_one_cpu():
+            result = _undisturbed(find_bugs(with_class, seed=seed, runs=runs, jobs=1))
+            if not (milestone.is_reached or result.violation):
+                options = SearchOptions(None, seed=seed)
+                result, _ = milestone.sample_further(partial(_search, subject), with_class, options, result.states)
     except PolicyError as error:
         subject.evidence += CheckEvidence(gaps=(f"gs.find_bugs cannot run your class: {error.message}",))
         return
+    if result.violation:
+        raise _failure(subject, spec.replace(timers=result.spec.timers), result)
     _require(subject, milestone)
+    executions = result.checked.seen.get("executions", 0)
     subject.evidence += CheckEvidence(result.checked.properties, seen={"executions": executions})
     if mismatch := _approximations(result, Cause.NOT_REPRODUCED):
         subject.evidence += CheckEvidence(gaps=(mismatch,))
@@ -258,6 +256,8 @@ def _refuse_class(subject: ProtocolSubject, spec: Specification, error: PolicyEr
 
 def _failure(subject: ProtocolSubject, spec: Specification, result: Exploration, start: Any = None) -> Wrong:
     """Return a counterexample as a check's failure, with the effects of its steps if the run is to be shown."""
+    if result.kind is FailureKind.UNREACHABLE:
+        return Wrong(f"{result.violation} ({plural(result.states, 'state')})")
     wrong = _continued_failure(result, start) if result.continued else _replayed_failure(subject, spec, result)
     if subject.shown:
         wrong.steps_table = _table_of_steps(result)
