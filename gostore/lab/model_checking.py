@@ -42,7 +42,7 @@ from gostore.explore.run import search
 from gostore.lab.check_coverage import CheckEvidence, CutOffSearch
 from gostore.lab.checks import UNANSWERED, Inconclusive, Wrong
 from gostore.lab.errors import NO_GRADE, GraderError
-from gostore.lab.milestones import Milestone
+from gostore.lab.grading.milestones import Milestone
 from gostore.lab.random_orders import random_orders
 from gostore.protocol.class_loading import Program
 from gostore.sim.specified_run import SpecifiedRun

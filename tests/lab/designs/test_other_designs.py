@@ -8,6 +8,7 @@ import pytest
 from gostore.lab import load_lab
 from gostore.lab.checks import Inconclusive, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
+from gostore.lab.grading import milestones
 from gostore.lab.grading.grader import run_check
 from gostore.lab.labs import load_module
 from gostore.lab.submissions import extract_class_source
@@ -34,7 +35,9 @@ def failure(lab, function, source):
         ("13", "random_runs", "a_commit"),
     ],
 )
-def test_a_search_that_reaches_nothing_earns_nothing(number, search, milestone):
+def test_a_search_that_reaches_nothing_earns_nothing(number, search, milestone, monkeypatch):
+    monkeypatch.setattr(milestones, "RANDOM_STEPS_MAX", 100)
+    monkeypatch.setattr(milestones, "TRIAL_SHARE", 0.01)
     lab = load_lab(LABS, number)
     found = failure(lab, search, edited(lab.reference.read_text("utf-8"), ('self.me.timer("election",', "max(0,")))
     assert isinstance(found, Inconclusive)
