@@ -68,7 +68,7 @@ def test_a_page_is_answered_saved_and_marked(tools, chromium, tmp_path):
 def test_a_page_offers_exactly_the_steps_of_the_engine_also_after_a_violation(tools, chromium, tmp_path):
     _, parts = open_page(chromium, tmp_path, "--kinds", "counterexample")
     parts = {label[0]: (label, part) for label, part in parts.items() if part.key != "impossible"}
-    assert len(parts) == 5
+    assert len(parts) == 6
     rng = Random(1)
     for label, part in parts.values():
         graph = unchecked_graph_of(part.scenario.puzzle, NODES)
