@@ -123,6 +123,8 @@ class _SharedSampler(FaultSampler):
         self._search.plan_next_run()
 
     def _may_heal(self, execution: Execution) -> bool:
+        if not (self._budget.timers or self.cycles):  # Such a test is about the state at rest, which comes soon.
+            return True
         share = PROGRESS_SHARE if self._heals_briefly else self._healing_share(execution)
         if self._shared.progress_work > share * self._shared.work:
             return False
