@@ -109,3 +109,12 @@ def test_a_picture_also_reads_real_processes(name):
             assert view.picture["notices"] == []
             assert view.picture["key"]["name"] or view.picture["figures"]
             assert view.picture["figures"] or name != "ABD", "it must say that the disks are unknown"
+
+
+def test_the_film_of_a_mistake_begins_like_the_correct_one_and_before_its_first_step():
+    correct = gs.demo(gs.algorithms.Paxos)
+    broken = gs.demo(gs.algorithms.Paxos, "NeverSaves")
+    first, second = (frame["picture"] for frame in frames_in(broken.playback)[:2])
+    assert first["key"] == frames_in(correct.playback)[0]["picture"]["key"]
+    times = sorted(set(map(float, re.findall(r'data-s="(.*?)"', broken.diagram_rows))))
+    assert first["motion"]["time_s"] < times[0] <= second["motion"]["time_s"] < times[1]

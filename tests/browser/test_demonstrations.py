@@ -17,19 +17,27 @@ return [figure.querySelectorAll("[data-future=true]").length, figure.querySelect
 """
 
 
-def open_pbft(tools: ModuleType, chromium: Any, folder: Path, theme: str = "light") -> Any:
+@pytest.fixture(scope="module")
+def pbft(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The saved demonstration of PBFT, without the films of its mistakes."""
+    played = gs.demo(gs.algorithms.PBFT)
+    played._other_films.clear()
+    return played.save(tmp_path_factory.mktemp("film") / "pbft.html")
+
+
+def open_film(tools: ModuleType, chromium: Any, page: Path, theme: str = "light") -> Any:
     """Open the page, and return its button for the next frame."""
     window = {"width": 1366, "height": 768, "deviceScaleFactor": 1, "mobile": False}
     chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", window)
     features = [{"name": "prefers-color-scheme", "value": theme}]
     chromium.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
-    chromium.get(gs.demo(gs.algorithms.PBFT).save(folder / "pbft.html").as_uri())
+    chromium.get(page.as_uri())
     return tools.wait_for("the player", lambda: chromium.find_elements("css selector", ".gs-film-next"))[0]
 
 
 @pytest.mark.slow
-def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
-    next_frame = open_pbft(tools, chromium, tmp_path)
+def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, pbft: Path) -> None:
+    next_frame = open_film(tools, chromium, pbft)
     faded, row = chromium.execute_script(FIGURE)
     assert row.startswith("1 / ")
     headlines = []
@@ -42,6 +50,16 @@ def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, tmp_path
     last = row.removeprefix("1 / ")
     assert chromium.execute_script(FIGURE) == [0, f"{last} / {last}"]
     assert tools.errors_of(chromium) == []
+
+
+@pytest.mark.slow
+def test_a_slow_message_does_not_turn_the_diagram_ahead(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
+    played = gs.demo(gs.algorithms.FifoBroadcast)
+    played._other_films.clear()
+    next_frame = open_film(tools, chromium, played.save(tmp_path / "fifo.html"))
+    for _ in range(played.headlines.index("The message to n3 is slow.")):
+        next_frame.click()
+    assert chromium.execute_script(FIGURE)[1].startswith("1 / ")
 
 
 @pytest.mark.slow
@@ -100,7 +118,7 @@ def test_a_class_without_rules_plays_without_a_switch(tools: ModuleType, chromiu
 
 @pytest.mark.slow
 @pytest.mark.parametrize("theme", ["light", "dark"])
-def test_it_has_no_serious_fault_of_accessibility(tools: ModuleType, chromium: Any, tmp_path: Path, theme: str) -> None:
-    open_pbft(tools, chromium, tmp_path, theme).click()
+def test_it_has_no_serious_fault_of_accessibility(tools: ModuleType, chromium: Any, pbft: Path, theme: str) -> None:
+    open_film(tools, chromium, pbft, theme).click()
     chromium.execute_script(axe_source())
     assert chromium.execute_script(SERIOUS) == []

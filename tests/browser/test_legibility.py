@@ -37,6 +37,52 @@ def test_no_text_is_clipped_covered_or_small(tools: ModuleType, chromium: Any, t
     assert tools.errors_of(chromium) == []
 
 
+@gs.shows(
+    label="turns",
+    log="orders",
+    figure=lambda node: gs.figures.Tally("Confirmations of the latest order", node.confirmed, needed=3, among=5),
+    requests=[("order", "carol", "green tea"), ("order", "bartholomew", "espresso")],
+)
+class Cafe:
+    """A user's class, with a declared picture, long values and no script."""
+
+    def __init__(self, me: gs.Me) -> None:
+        self.me = me
+        self.turns = 0
+        self.orders: list[Any] = []
+        self.confirmed: set[str] = set()
+
+    def on_request(self, request: gs.Request) -> None:
+        self.request = request
+        self.confirmed = set()
+        self.me.explain("tells all that {} wants {}", *request.args)
+        for node in self.me.nodes():
+            self.me.send(node, ("note", *request.args))
+
+    def on_message(self, sender: str, message: Any) -> None:
+        if message[0] == "note":
+            self.turns += 1
+            self.orders.append(message[1:])
+            self.me.explain("notes the order of {}", message[1])
+            self.me.send(sender, ("noted",))
+            return
+        self.confirmed.add(sender)
+        if len(self.confirmed) == len(self.me.nodes()):
+            self.me.explain("has all confirmations")
+            self.request.reply("ordered")
+
+
+@pytest.mark.parametrize("cls", [gs.algorithms.Paxos, Cafe])
+def test_each_layout_is_legible(tools: ModuleType, chromium: Any, tmp_path: Path, cls: type) -> None:
+    frames = list(range(len(open_demonstration(tools, chromium, tmp_path, cls))))
+    for layout, width, height in (("page", 898, 642), ("narrow", 580, 1078), ("lecture", 1366, 768)):
+        chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", PLAYER | {"width": width, "height": height})
+        if layout == "lecture":
+            chromium.execute_script('document.querySelector(".gs-to-lecture").click()')
+        assert chromium.execute_script(MEASURE, frames) == {}, layout
+        chromium.execute_script('document.querySelector(".gs-now").click()')
+
+
 def test_the_measurement_finds_planted_faults(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     open_demonstration(tools, chromium, tmp_path, gs.algorithms.LamportClock)
     for fault, rule in {

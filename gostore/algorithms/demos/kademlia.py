@@ -12,6 +12,8 @@ from gostore.algorithms.overlays import IDENTIFIER_BITS, identifier_of
 
 SHOWN_BITS = 9
 """Enough to tell the nodes of the demonstration apart."""
+LISTED_NODES_MAX = 8
+"""The contacts of more nodes would not fit into one table."""
 
 
 def prefix(identifier: int) -> str:
@@ -23,6 +25,8 @@ def asked(node: Any) -> Any:
 
 
 def figure(node: Any) -> Any:
+    if len(node.me.nodes()) <= LISTED_NODES_MAX:
+        yield gs.figures.Row("Contacts in the buckets", [name for bucket in node.buckets.values() for name in bucket])
     for lookup in node.lookups.values():
         if lookup.request is None:  # it only refreshes a bucket
             continue

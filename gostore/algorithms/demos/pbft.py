@@ -118,19 +118,23 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("n2 trusts its own execution, and answers. The others send it their results too.", figure="Messages")
     view.caption("Had it fallen behind, it would trust f + 1 equal ones, since one is correct.", figure="Messages")
     view.step(0.05)
-    view.caption("Now the primary lies. It tells n2 that number 2 is the next write.")
-    view.caption("It tells n3 that number 2 is a no-op: an empty request, which needs no signature.")
+    view.caption("Now the primary lies. It tells n2 that number 2 is the next write.", figure="Messages")
+    view.caption("It tells n3 that number 2 is a no-op: an empty request, which needs no signature.", figure="Messages")
     send(cluster, "n3", "write", 2)
     view.step(0.125)
-    view.caption("Two quorums of 2f + 1 share a correct replica, so two requests never get one number.")
     view.caption(
-        "The prepares do not match, so nobody is prepared.", figure=["Prepares for write", "Prepares for no-op"]
+        "The prepares do not match, so nobody is prepared.", figure=["Prepares for write(2)", "Prepares for no-op"]
+    )
+    view.caption(
+        "Two quorums of 2f + 1 share a correct replica, so two requests never get one number.",
+        figure=["Prepares for write(2)", "Prepares for no-op"],
     )
     view.step(0.3)
     assert all(len(cluster.instances()[node].log) == 1 for node in ("n2", "n3", "n4"))
-    view.caption("A waiting backup reminds the primary, and at a timeout leaves the view.")
+    view.caption("A waiting backup reminds the primary, and at a timeout leaves the view.", figure="Messages")
     view.caption(
-        "It sends a signed view change, with a proof for each request that it has prepared: the 2f signed prepares."
+        "It sends a signed view change, with a proof for each request that it has prepared: the 2f signed prepares.",
+        figure="Messages",
     )
     cluster.eventually_sync(lambda nodes: not any(nodes[node].is_active for node in ("n2", "n3", "n4")))
     view.caption("In view 1, it is the turn of n2. It announces the new view with 2f + 1 view changes.")
@@ -141,6 +145,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     )
     cluster.eventually_sync(lambda nodes: all(len(nodes[node].log) == 2 for node in ("n2", "n3", "n4")))
     view.step(0.06)
-    view.caption("Now and then, 2f + 1 replicas sign a checkpoint of their log, and discard older messages.")
+    view.caption(
+        "Now and then, 2f + 1 replicas sign a checkpoint of their log, and discard older messages.", figure="log"
+    )
     view.caption("The correct replicas have executed both writes in one order, despite the liar.", figure="log")
     assert cluster.instances()["n3"].leader == "n2"

@@ -46,9 +46,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.faults.isolate_sync("n1")
     view.caption("n1 is cut off. The others elect a new leader, and overwrite the value.", figure="log", skip=True)
     cluster.ask_sync("n2", "write", 2)
-    view.caption(
-        "n1 lacks that write, but may still take itself for the leader. It gets a read.", figure="log", skip=True
-    )
+    view.caption("n1 lacks that write, but may still take itself for the leader.", figure="log")
+    view.caption("It gets a read, and asks for confirmations in vain.", figure="log", skip=True)
     with suppress(gs.GoStoreError):
         assert cluster.ask_sync("n1", "read", timeout_s=0.3) != 1
     view.caption("n1 has got no confirmation, so it has not served its stale value.", figure="log")

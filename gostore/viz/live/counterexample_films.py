@@ -31,6 +31,8 @@ COUNTEREXAMPLE_STEPS_MAX: Final = 300
 """A counterexample is replayed once for each step, so the time grows with the square of its length."""
 FADED_STEPS: Final = 2
 """A message that never arrives is drawn for this many steps."""
+BEFORE_NEXT_STEP_S: Final = 1e-7
+"""A replay rests at the very time of its next step, which the diagram beside the film must not show yet."""
 HEADLINE_CHARACTERS_MAX: Final = 150
 DETAILS_CHARACTERS_MAX: Final = 220
 
@@ -51,6 +53,8 @@ class FilmColors(NamedTuple):
     def of(cls, film: Film) -> FilmColors:
         keys = [key for frame in film.frames if (key := frame.picture.get("key"))]
         values = {text: color for key in keys for text, color, _ in key["swatches"]}
+        if "none" in values:  # the key's word for None
+            values["None"] = values["none"]
         return cls([label for label, _ in film.frames[-1].picture["types"]], keys[-1]["name"] if keys else "", values)
 
 
@@ -103,6 +107,7 @@ def film_counterexample(
         # The model checker has no clock and no latencies. It holds each message back until a step delivers it.
         flights = [flight for flight in _flights(run, step) if not encodings.hidden.has_label(flight["type"])]
         picture["motion"] = picture["motion"] | {"flights": flights, "dots": [], "timers": {}}
+        picture["motion"]["time_s"] -= BEFORE_NEXT_STEP_S
         picture |= {
             "uptime": "",
             "is_finished": False,

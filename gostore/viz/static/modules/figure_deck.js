@@ -8,7 +8,7 @@ import { stateCard } from "./state_figures.js";
 const GAP_PX = 10; // as in state_figures.css
 const LARGE = 1.3; // the least scale of a film's first figure, before another one gets room
 const SCALES = [2, 1.8, 1.6, 1.45, 1.3, 1.15, 1];
-const FIGURE_PX = 200; // a film shows at most one figure for each such part of its height
+const FIGURE_PX = 200; // a film shows at most two figures, or one for each such part of its height
 
 /**
  * @typedef {object} Card One figure.
@@ -75,7 +75,8 @@ export class FigureDeck {
     const order = [this.picked, ...this.focus, ...this.cards.map(({ title }) => title)];
     const ranked = [...this.cards].sort((a, b) => order.indexOf(a.title) - order.indexOf(b.title));
     const unit = Math.max(1, 0.55 * this.zoom());
-    const count = this.isFilm && this.zoom() === 1 ? Math.floor(this.element.clientHeight / FIGURE_PX) : Infinity;
+    const inFilm = Math.max(2, Math.floor(this.element.clientHeight / (unit * FIGURE_PX)));
+    const count = this.isFilm ? inFilm + Number(this.zoom() > 1) : Infinity; // a lecture has one more
     /** @param {Card[]} cards @param {number} first the scale of the first @param {number} other */
     const fits = (cards, first, other) => {
       const heights = cards.map((card, index) => card.fit(width, unit * (index ? other : first)));
