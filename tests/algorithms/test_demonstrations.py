@@ -38,7 +38,8 @@ def test_an_entry_has_its_own_demonstration(cls):
 def test_pbft_plays_a_write_with_its_reasons_beside_the_diagram_of_its_paper():
     played = gs.demo(gs.algorithms.PBFT)
     assert played.diagram.phases[:5] == ["SignedCommand", "PrePrepare", "Prepare", "Commit", "Result"]
-    assert "n1 has 1 of 2 prepares." in " ".join(played.headlines)  # the paper's 2f, without the pre-prepare
+    # These are the paper's 2f, without the pre-prepare. The earlier count of n1 would contradict the frame.
+    assert "Each of n1, n2, n3, n4 has 2 of 2 prepares; is prepared, and commits to number 1." in played.headlines
     assert {node["role"] for node in frames_in(played.playback)[1]["picture"]["nodes"]} == {"primary", "backup"}
 
 

@@ -90,5 +90,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption(f"When {predecessor} stabilizes, {successor} names n17, which is the closer successor.", skip=True)
     run_stabilization(cluster, view, predecessor)
     cluster.eventually_sync(lambda nodes: nodes[predecessor].successors[0] == "n17")
-    view.caption("A silent successor would be replaced by the next in the node's list.")
-    view.caption("The ring is whole again. Correct successors give correct results; fingers only add speed.")
+    view.caption("A silent successor would be replaced by the next in the node's list.", figure="Identifiers")
+    view.caption(
+        "The ring is whole again. Correct successors give correct results; fingers only add speed.",
+        figure="Identifiers",
+    )

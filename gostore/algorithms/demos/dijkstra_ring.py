@@ -35,10 +35,10 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A node whose value differs from its predecessor's is privileged, and copies it.")  # thumbnail
     view.step(0.8)
     view.caption("Only n1 has another rule: it is privileged when the two values are equal, and then adds 1.")
-    view.caption("Until then, its value flushes the others out.")
+    view.caption("Until then, the value of n1 flushes the others out.")
     cluster.eventually_sync(one_is_privileged)
     view.caption("K exceeds the number of values on the ring, so n1 always reaches one that nobody has.")
-    view.caption("One privilege is left, and passes from node to node.")
+    view.caption("Only n4 is still privileged. That privilege passes from node to node.")
     view.step(4)
     assert one_is_privileged(cluster.instances())
-    view.caption("The ring has repaired itself: exactly one node is privileged, and that stays so.")
+    view.caption("The ring has repaired itself: exactly one node is privileged, now n4, and that stays so.")

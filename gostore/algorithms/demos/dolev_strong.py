@@ -36,7 +36,7 @@ def simulation(cls: type) -> Cluster:
 def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("The correct nodes must agree on the sender's value, although f = 2 nodes lie.")
     view.caption("They have signatures, and f + 1 synchronous rounds. The sender n1 signs its value for all.")
-    view.caption("In round r, a node extracts a new value that has r signatures, the sender's among them.")
+    view.caption("In round r, a node accepts, or extracts, a new value with r signatures, the sender's among them.")
     view.caption("It adds its own, and relays the value. But n1 gives n2 a second value in secret.")
     cluster.wait_rounds_sync(1)
     view.caption("n2 adds its signature, and reveals the second value only to n3.")  # thumbnail

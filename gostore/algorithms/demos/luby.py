@@ -49,7 +49,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("A node that stays marked joins the set.")
     cluster.wait_rounds_sync(1)
     view.caption("Round 2: a new member tells its neighbours, which are excluded.")
-    view.caption("A member decides True, and they False.")
+    view.caption("A member decides True, and an excluded node False.")
     cluster.wait_rounds_sync(1)
     view.caption("Round 3: the excluded nodes tell their neighbours, whose degrees fall.")
     view.caption("The undecided nodes then begin the next phase.")

@@ -40,15 +40,15 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     view.caption("Each node has a quorum of about √n voters, and any two quorums share one.")
     view.caption("A voter has one vote, so only one node can have all votes of its quorum, and enter.")
     cluster.run(compete(cluster, "n1", "n2", "n5"))
-    view.caption("n1, n2 and n5 ask at once, with timestamps.", time_s=0.5)
+    view.caption("n1, n2 and n5 ask at once. Requests are ordered by timestamp, and then by name.", time_s=0.5)
     view.caption(
         "A voter whose vote is taken queues a request, and says Failed if an earlier one is ahead of it.", time_s=0.5
     )
     view.caption("Each has a vote that another needs, which would be a deadlock.", time_s=1.5)  # thumbnail
     view.caption("So a voter that gets an earlier request asks for its vote back.", time_s=1.9)
-    view.caption("A node that has got a Failed cannot win yet, and relinquishes it.", time_s=1.9)
+    view.caption("A node that has got a Failed cannot win yet, and gives that vote back.", time_s=1.9)
     view.caption(
         "A node that leaves releases its voters, and each votes for the earliest request in its queue.", time_s=3.9
     )
     assert gs.check(cluster.history, "lock")
-    view.caption("n1, n2 and n5 have held the lock one after the other, without a deadlock.")
+    view.caption("n2, n1 and n5 have held the lock one after the other, without a deadlock.")

@@ -65,7 +65,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     send(cluster, "n1", "write", 1)
     view.step(0.01)
     mine(cluster, view, "n1")
-    view.caption("The other side extends the same parent, so the chain forks.")  # thumbnail
+    view.caption("The other side extends the same parent, so the chain forks.", figure="Blocks")  # thumbnail
     mine(cluster, view, "n2")
     view.caption("The side with more mining power tends to grow faster.", figure="Blocks")
     view.caption("Among equally long branches, a node stays on the one that it has seen first.", figure="Blocks")

@@ -33,7 +33,7 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.faults.isolate_sync("n3")
     view.caption("n3 is cut off, and its election timeout passes.", figure="log", skip=True)
     cluster.eventually_sync(lambda nodes: bool(nodes["n3"].pre_votes))
-    view.caption("It has only its own pre-vote, and so stays in term 1.", figure="Pre-votes")  # thumbnail
+    view.caption("n3 has only its own pre-vote, and so stays in term 1.", figure="Pre-votes")  # thumbnail
     cluster.faults.heal_sync()
     view.caption("n3 returns, and asks again.", figure="Pre-votes")
     view.caption(

@@ -50,8 +50,8 @@ def script(cluster: Cluster, view: gs.ClusterView) -> None:
     cluster.faults.kill_sync("n1")
     view.caption("n1 crashes. The next running node, n2, takes over and brings all into its state.")  # thumbnail
     cluster.eventually_sync(lambda nodes: nodes["n2"].phase == "acks")
-    view.caption("A committable backup commits, because all have voted yes.", figure="States")
-    view.caption("An uncertain one would abort, because nobody can have committed.", figure="States")
+    view.caption("A committable successor commits, because all have voted yes.", figure="States")
+    view.caption("An uncertain successor would abort, because nobody can have committed.", figure="States")
     cluster.wait_settled_sync()
     assert all(cluster.delivered(node) == ["commit"] for node in ("n2", "n3", "n4"))
     view.caption("This needs a perfect failure detector: in a partition, two sides could decide differently.")

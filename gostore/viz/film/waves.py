@@ -58,11 +58,13 @@ class _Sentences:
         self._latest_of_node: dict[str, _Statement] = {}
         self._stages: dict[str, int] = {}
         """The latest stage in which each predicate occurs."""
+        self._added: list[tuple[str, str]] = []
 
     def __bool__(self) -> bool:
         return bool(self._nodes)
 
     def add(self, node: str, predicate: str) -> None:
+        self._added.append((node, predicate))
         kind = self._kind_of(predicate)
         stage = self._stages.get(predicate, 0)
         if (earlier := self._latest_of_node.get(node)) is not None:
@@ -74,6 +76,14 @@ class _Sentences:
         self._nodes[statement] = self._nodes.pop(statement, set())
         self._nodes[statement].add(node)
         self._first_of_kind.setdefault(kind, statement)
+
+    def without_outdated(self) -> _Sentences:
+        """Leave out a count such as "has 1 vote" if its node goes on to "has 2 votes; leads", which the frame draws."""
+        current = _Sentences(self._names)
+        for node, predicate in self._added:
+            if not self._kind_of(self._latest_of_node[node].predicate).startswith(f"{self._kind_of(predicate)} "):
+                current.add(node, predicate)
+        return current
 
     def has_room_for(self, node: str, predicate: str) -> bool:
         if self._is_crowd or not self._nodes or self._kind_of(predicate) in self._first_of_kind:
@@ -183,7 +193,8 @@ class _Wave:
             "is_routine": all(frame.picture["is_routine"] for frame in self._frames),
         }
         picture["story"] = labelled_story(picture)
-        if self._reasons and (narration := self._reasons.text(counts_steps=False)) != head:
+        if self._reasons and self._reasons.text(counts_steps=False) != head:
+            narration = self._reasons.without_outdated().text(counts_steps=False)
             picture["narration"] = labelled_story(picture | {"story": setting.story(narration, "")})["head"]
         return replace(last, picture=picture, is_key=any(frame.is_key for frame in self._frames))
 
