@@ -433,7 +433,7 @@ def search_faults(
         ConfigError: The specification has a field that the faults do not respect, such as ``max_delay_s``.
     """
     for keyword, remedy in _REMEDIES.items():
-        if options.get(keyword):
+        if options.get(keyword) and not _has_hosts(system):
             raise ConfigError(f"gs.search_faults has no argument {keyword!r}; {remedy}")
     specs = _specifications(system, check, always, options)
     faults, max_down, broken_assumptions = _fault_plan(system, options, faults, max_down, schedule)
