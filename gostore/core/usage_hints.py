@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import functools
 import inspect
-import os
 import types
 from collections.abc import Callable, Collection, Generator, Mapping
 from difflib import get_close_matches
+from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, Final, NoReturn, ParamSpec, Self, TypeVar
 
 P = ParamSpec("P")
@@ -158,7 +158,7 @@ def suggests_save(method: Callable[P, T]) -> Callable[P, T]:
 
     @functools.wraps(method)
     def call(*args: Any, **keywords: Any) -> T:
-        if len(args) > 1 and isinstance(args[1], str | os.PathLike):
+        if len(args) > 1 and isinstance(args[1], str | PurePath):
             name = method.__name__
             raise TypeError(f"{name}() takes its options by keyword; to write a file, use {name}().save({args[1]!r})")
         return method(*args, **keywords)

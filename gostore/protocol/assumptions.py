@@ -22,20 +22,13 @@ from gostore.protocol.groups import groups_of
 from gostore.protocol.roles import NODES_MAX, Role, node_names, roles_in
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.substitutes import accept_substitutes
+from gostore.protocol.tolerances import BYZANTINE_DEFAULT, TOLERANCES, tolerated_count
 from gostore.protocol.topology_shapes import SHAPES, SPARSE_SHAPES, with_shape
 from gostore.usercode.declarations import ASSUMPTIONS, Declaration, declaration_of
 
 C = TypeVar("C", bound=type)
 
 FAULT_MODELS: Final = ("none", "crash-stop", "crash-recovery", "byzantine")
-
-_TOLERANCES: Final[Mapping[str, Callable[[int], int]]] = {
-    "minority": lambda nodes: (nodes - 1) // 2,
-    "third": lambda nodes: (nodes - 1) // 3,
-    "quarter": lambda nodes: (nodes - 1) // 4,
-    "all but one": lambda nodes: nodes - 1,
-}
-"""The number of faulty nodes that each value of ``tolerates`` allows in a cluster of a given size."""
 
 _VARIABILITY: Final = ("fixed", "dynamic")
 
@@ -101,7 +94,7 @@ class Assumptions:
             raise ConfigError(f"nodes_min must be a number from 1 to {NODES_MAX:,}, got {self.nodes_min!r:.60}")
         is_node_count = is_exact_int(self.tolerates, at_least=0)
         if not is_node_count:
-            _check_choice("tolerates", self.tolerates, tuple(_TOLERANCES), "a number of nodes or ")
+            _check_choice("tolerates", self.tolerates, tuple(TOLERANCES), "a number of nodes or ")
         if self.tolerates is not None and self.faults is None:
             raise ConfigError("tolerates= counts faulty nodes, so it needs their kind, as in faults='crash-stop'")
         delay_s = self.max_delay_s
@@ -156,16 +149,13 @@ class Assumptions:
         """The value of ``tolerates``, or the default for the fault model."""
         if self.tolerates is not None:
             return self.tolerates
-        return "third" if self.faults == "byzantine" else "minority"
+        return BYZANTINE_DEFAULT if self.faults == "byzantine" else "minority"
 
     def faulty_max(self, nodes: int) -> int:
         """Return how many of ``nodes`` nodes may be faulty; with crash-recovery, at the same time."""
         if self.faults == "none":
             return 0
-        if isinstance(self.tolerance, int):
-            # At least one node stays correct.
-            return min(self.tolerance, nodes - 1)
-        return _TOLERANCES[self.tolerance](nodes)
+        return tolerated_count(self.tolerance, nodes)
 
     def describe_tolerance(self, nodes: int) -> str:
         """Return the assumption about the number of faulty nodes among ``nodes``, as a noun phrase."""

@@ -85,7 +85,7 @@ class _Subclass:
         # A value that is read before its only assignment can only be the entry's.
         uses.inherited |= {name for name in self._at_start.read_first - members if uses.assigned[name] == 1}
         # Between two classes of the user, super() may reach the user's own member.
-        uses.inherited -= set(filter(self._is_handed_down, later))
+        uses.inherited -= {name for name in later if self._is_handed_down(name)}
         relied_on = later & (uses.inherited | (uses.read - self._defined))
         self._knows_later_names = rows[0] is None or bool(relied_on)
         private = {name for name in self._defined if name.startswith("_") and not name.startswith(("__", "_abc_"))}

@@ -21,7 +21,6 @@ from gostore.protocol.actions import (
     WatchCrash,
     new_action,
 )
-from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.default_inputs import with_default_inputs
 from gostore.protocol.durable_state import (
     NODE_SCOPE,
@@ -43,6 +42,7 @@ from gostore.protocol.roles import Role, is_in_group, nodes_of
 from gostore.protocol.signatures import CLIENT, digest_of, signature_of
 from gostore.protocol.storage import Storage
 from gostore.protocol.tasks import EXPECTED_SECONDS, SPAWNED, is_duration
+from gostore.protocol.tolerances import BYZANTINE_DEFAULT, tolerated_count
 from gostore.protocol.value_walk import ATOMS
 from gostore.protocol.values import pack, short, unpack
 from gostore.usercode.declarations import declaration_of
@@ -749,10 +749,11 @@ class Me(Handle):
         """
         if not isinstance(layer, type | Role) or type(nodes) is not int or nodes < 1:
             raise TypeError(f"expected a class and a positive number of nodes, got {layer!r:.60} and {nodes!r:.60}")
-        assumed = assumptions_of(layer)
-        if assumed.faults != "byzantine":
+        declared = dict(declaration_of(layer.protocol if isinstance(layer, Role) else layer))
+        if declared.get("faults") != "byzantine":
             return 0
-        return max(assumed.faulty_max(nodes), (nodes - 1) // 2 if assumed.tolerance_attribute else 0)
+        count = tolerated_count(declared.get("tolerates", BYZANTINE_DEFAULT), nodes)
+        return max(count, tolerated_count("minority", nodes)) if declared.get("tolerance_attribute") else count
 
     def call_deterministic(self, condition: str, function: Callable[..., T], *args: object) -> T:
         """Return ``function(*args)``, and report a breach if it uses ``random``, ``uuid``, ``time`` or ``datetime``.
