@@ -12,7 +12,6 @@ from gostore.algorithms.raft_snapshots import SnapshotRaft
 @gs.solves(
     "state machine replication",
     reconfigures=True,
-    adds_servers=True,
     sizes=(4, 5),
     snapshots=True,
     tested_with={"snapshot_interval": (1, 2, 4)},

@@ -29,7 +29,6 @@ class ConfigurationEntry(Entry):
 @gs.solves(
     "state machine replication",
     reconfigures=True,
-    adds_servers=True,
     sizes=(4, 5),
     cost="messages ~ 2 * (n - 1) * (requests + 5 * time_s / timeout_s)",
 )
