@@ -84,7 +84,7 @@ class ExecutesOnCommit(EPaxos):
 
 PUZZLES: Final = puzzles_of(
     EPaxos,
-    "leaderless consensus (EPaxos)",
+    "a leaderless log (EPaxos)",
     "paxos",
     setting="Three replicas must execute the commands x and y in the same order. A proposer's quorum is itself and n3.",
     rules=(

@@ -59,7 +59,7 @@ class SmallQuorums(PBFT):
 
 PUZZLES: Final = puzzles_of(
     PBFT,
-    "a broadcast with a Byzantine primary (PBFT)",
+    "Byzantine voting (PBFT)",
     "broadcast",
     setting="n1, n2 and n3 are correct replicas, and you play the fourth, a Byzantine primary. In a step such as "
     "“n1 Propose x”, n1 receives that message from you. No message passes between n1 and n2.",
