@@ -96,7 +96,11 @@ def test_workloads_have_keys_and_equal_values(cls):
 
 
 def test_a_class_that_declares_it_gets_a_server_removed_and_added():
-    instances = Instances(gs.algorithms.ReconfigurableRaft, 0)
+    @gs.solves("state machine replication", adds_servers=True)
+    class Rejoins(gs.algorithms.ReconfigurableRaft):
+        pass
+
+    instances = Instances(Rejoins, 0)
     spec = next(spec for number in range(0, 60, 2) if "add_server" in str((spec := instances.drawn(0, number)).ask))
     result = find(spec, 10)
     assert not result.violation
