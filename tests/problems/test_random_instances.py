@@ -218,14 +218,3 @@ def test_a_tested_parameter_must_be_one_of_the_class():
 def test_tested_parameters_need_lists_of_values(given):
     with pytest.raises(ConfigError, match="expected a list of values for each parameter"):
         gs.Problem(tested_with=given)
-
-
-@gs.solves("state machine replication", adds_servers=True)
-class TakesServersBack(library.ReconfigurableRaft):
-    pass
-
-
-@pytest.mark.parametrize(("cls", "is_added"), [(TakesServersBack, True), (library.ReconfigurableRaft, False)])
-def test_a_server_is_added_only_if_the_class_declares_that(cls, is_added):
-    workloads = [specification_for(cls, 4, seed).ask for seed in range(30)]
-    assert ("add_server" in repr(workloads)) == is_added

@@ -100,6 +100,8 @@ def test_a_class_that_declares_it_gets_a_server_removed_and_added():
     class Rejoins(gs.algorithms.ReconfigurableRaft):
         pass
 
+    undeclared = Instances(gs.algorithms.ReconfigurableRaft, 0)
+    assert not any("add_server" in str(undeclared.drawn(0, number).ask) for number in range(0, 60, 2))
     instances = Instances(Rejoins, 0)
     spec = next(spec for number in range(0, 60, 2) if "add_server" in str((spec := instances.drawn(0, number)).ask))
     result = find(spec, 10)
