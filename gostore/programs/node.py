@@ -236,7 +236,7 @@ class ProgramCore(Core):
         """Turn the lines that a node's external program printed into actions, such as sends and replies.
 
         Threads may print in any order, so messages that were printed together are sorted by destination to keep the run
-        reproducible.
+        reproducible. A save stays ahead of the messages that follow it, because they must wait for the disk.
         """
         self._supervisor.watched = self._supervisor.watched and self._running.watched
         waiting: list[tuple[str, bytes, ProgramMessage]] = []
@@ -250,6 +250,7 @@ class ProgramCore(Core):
             if (message.to, message.body.get("type")) in _LOCAL_COMMANDS:
                 self._perform_all(waiting)
                 waiting = []
+                self._note_extensions()
             waiting.append((message.to, line, message))
         self._perform_all(waiting)
         if heard.wrong or heard.ended:
@@ -258,7 +259,7 @@ class ProgramCore(Core):
             self.do(SetTimer(_TICK, max(heard.wakes_s, TICK_S_MIN)))
 
     def _perform_all(self, waiting: list[tuple[str, bytes, ProgramMessage]]) -> None:
-        for _, line, message in sorted(waiting, key=lambda one: one[0]):
+        for _, line, message in sorted(waiting, key=lambda one: (one[0] != "disk", one[0])):
             try:
                 self._perform(message)
             except (ValueError, TypeError) as error:
@@ -275,7 +276,6 @@ class ProgramCore(Core):
         elif is_client(to):
             self._reply(message)
         elif (own := _LOCAL_COMMANDS.get((to, body.get("type")))) is not None:
-            self._note_extensions()
             own(self, body)
         elif to in SERVICES:
             raise InvalidLine(f"there is no service {to} here; start it with gs.program(..., services=[{to!r}])")

@@ -40,3 +40,28 @@ def test_a_program_that_dies_without_life_gets_the_upgrade_step(tmp_path):
         cluster.ask_sync("n1", "read")
         with pytest.raises(gs.GoStoreError, match='"extensions": true'):
             cluster.faults.restart_sync("n1")
+
+
+SAVING_NODE = """
+import json, sys
+for line in sys.stdin:
+    message = json.loads(line)
+    request, source = message["body"], {"src": message["dest"]}
+    if request["type"] == "init":
+        saved = request.get("saved")
+    elif request["type"] == "write":
+        print(json.dumps({**source, "dest": "disk", "body": {"type": "save", "value": 7}}))
+    body = {"type": request["type"] + "_ok", "in_reply_to": request["msg_id"], "saved": saved}
+    print(json.dumps({**source, "dest": message["src"], "body": body}), flush=True)
+"""
+
+
+def test_a_reply_waits_for_the_save_that_was_printed_before_it(tmp_path):
+    (tmp_path / "node.py").write_text(SAVING_NODE)
+    with gs.simulate(1, protocol=gs.program([sys.executable, tmp_path / "node.py"])) as cluster:
+        cluster.ask_sync("n1", "read")
+        cluster.faults.slow_disk_sync("n1", 0.2)
+        cluster.ask_sync("n1", "write")
+        cluster.faults.power_cut_sync("n1")
+        cluster.faults.restart_sync("n1")
+        assert cluster.ask_sync("n1", "read")["saved"] == 7
