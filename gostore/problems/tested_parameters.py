@@ -5,7 +5,8 @@ from __future__ import annotations
 import inspect
 from dataclasses import replace
 from random import Random
-from typing import Any
+from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from gostore.core.errors import ConfigError
 from gostore.problems.problem import Problem
@@ -14,6 +15,9 @@ from gostore.protocol.role_programs import prepare_role
 from gostore.protocol.roles import Role, takes_keyword
 from gostore.protocol.solving_layers import solver_of
 from gostore.usercode.runtime.resource_limits import ResourceLimits
+
+_ACCEPTED: Final[WeakKeyDictionary[type, dict[object, bool]]] = WeakKeyDictionary()
+"""The results of :func:`_accepts_parameters` for each class. A search asks for each of its many instances."""
 
 
 def with_tested_parameters(problem: Problem, protocol: Any, rng: Random) -> Any:
@@ -33,7 +37,7 @@ def with_tested_parameters(problem: Problem, protocol: Any, rng: Random) -> Any:
             continue
         drawn = replace(role, parameters={**role.parameters, name: rng.choice(values)})
         # An __init__ that passes its keywords on may add a value of its own for this one. Only a call shows that.
-        if _names_parameter(cls, name) or _accepts_parameters(drawn):
+        if _names_parameter(cls, name) or _accepts_parameters(cls, drawn):
             role = drawn
     return protocol if role is given else role
 
@@ -42,7 +46,17 @@ def _names_parameter(cls: Any, name: str) -> bool:
     return name in inspect.signature(cls.__init__).parameters
 
 
-def _accepts_parameters(role: Role) -> bool:
+def _accepts_parameters(cls: type, role: Role) -> bool:
+    """Return :func:`_starts_with` for a role of ``cls``. That compiles the class, so it is asked only once."""
+    constructors = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
+    key = (repr(role.parameters), *constructors)  # A notebook may replace a constructor.
+    known = _ACCEPTED.setdefault(cls, {})
+    if key not in known:
+        known[key] = _starts_with(role)
+    return known[key]
+
+
+def _starts_with(role: Role) -> bool:
     """Return whether ``__init__`` takes the role's parameters without a ``TypeError``, on a node's copy of the class.
 
     Other errors do not count, because this node lacks the graph and the inputs that the class may need.

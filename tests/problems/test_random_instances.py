@@ -6,6 +6,7 @@ import pytest
 import gostore as gs
 from gostore.algorithms.bellman_ford import Distance
 from gostore.core.errors import ConfigError
+from gostore.problems import tested_parameters
 from gostore.problems.scenarios import first_view, specification_for
 
 library = gs.algorithms
@@ -203,6 +204,21 @@ class BehindClosedMixin(PassesNothingOn, library.SnapshotRaft):
 def test_an_instance_draws_the_tested_parameters_that_are_left_open(protocol, intervals):
     drawn = [specification_for(protocol, 3, seed).protocol for seed in range(20)]
     assert {getattr(one, "parameters", {}).get("snapshot_interval") for one in drawn} == intervals
+
+
+def test_a_class_is_compiled_once_for_each_tested_value_until_its_constructor_changes(monkeypatch):
+    class PassesKeywordsOn(library.SnapshotRaft):
+        def __init__(self, me, **parameters):
+            super().__init__(me, **parameters)
+
+    started = []
+    monkeypatch.setattr(tested_parameters, "_starts_with", started.append)
+    for seed in range(20):
+        specification_for(PassesKeywordsOn, 3, seed)
+    assert sorted(role.parameters["snapshot_interval"] for role in started) == [1, 2, 4]
+    PassesKeywordsOn.__init__ = lambda self, me, **parameters: None
+    specification_for(PassesKeywordsOn, 3, 0)
+    assert len(started) == 4
 
 
 def test_a_tested_parameter_must_be_one_of_the_class():
