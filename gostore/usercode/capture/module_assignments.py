@@ -11,17 +11,21 @@ from __future__ import annotations
 import ast
 import functools
 import itertools
+import os
 import sys
 import types
 from collections.abc import Collection, Mapping
 from importlib.util import decode_source
-from typing import Any
+from typing import Any, Final
 
 from gostore.usercode.capture.source_lookup import cells, texts_of_file
 from gostore.usercode.literals import NOTHING
 from gostore.usercode.module_origin import is_own
 from gostore.usercode.program_snapshot import once_per_snapshot
 from gostore.usercode.syntax_trees import parse, unparse
+
+_ASSIGNED: Final[dict[str, tuple[object, object, frozenset[str]]]] = {}
+"""For each file of a user's module: the import that loaded it, the file's version, and what it assigns."""
 
 
 def assigned_in_module(module: types.ModuleType, assigned: Collection[str]) -> dict[str, Any]:
@@ -56,8 +60,24 @@ def assigned_by_program() -> set[str]:
     full_names = {_full(chain, imports) for chains, _ in notebook for chain in chains}
     for name in [*sys.modules]:
         if is_own(name) and (file := getattr(sys.modules[name], "__file__", None)):
-            full_names |= _assigned_in_file(file)
+            full_names |= _assigned_by_module(sys.modules[name], file)
     return full_names - {""}
+
+
+def _assigned_by_module(module: types.ModuleType, file: str) -> frozenset[str]:
+    """Return what the module's file assigns. A large program has too many files to read them for each cluster."""
+    try:
+        status = os.stat(file)
+    except OSError:
+        return _assigned_in_file(file)
+    version = (status.st_mtime_ns, status.st_size)
+    # A quick edit may keep the time and the size, but it takes effect only with a reload, which makes a new spec.
+    spec = getattr(module, "__spec__", None)
+    known_spec, known_version, assigned = _ASSIGNED.get(file, (None, None, frozenset()))
+    if spec is None or spec is not known_spec or version != known_version:
+        assigned = _assigned_in_file(file)
+        _ASSIGNED[file] = (spec, version, assigned)
+    return assigned
 
 
 def _assigned_in_file(file: str) -> frozenset[str]:
