@@ -6,6 +6,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
+from gostore.explore.bugs.instances import Instances
 
 
 @dataclass(frozen=True)
@@ -127,6 +128,44 @@ def test_such_a_lie_does_not_end_the_exhaustive_stage_of_find_bugs():
     spec = gs.Specification(AsksForSwap, 2, byzantine={"n2": "tampering"}, ask=ask, check="register")
     result = gs.find_bugs(spec, seed=0, runs=100, jobs=1)
     assert result.reason.count("a client got a reply that the check cannot judge") == 1
+
+
+class FailingSwap(gs.Problem):
+    check = "register"
+
+    def requests(self, rng, view, count):
+        return {node: [("cas", 1, 2)] for node in view.names if node not in view.byzantine}
+
+
+@gs.solves(FailingSwap, sizes=(4,))
+@gs.assumes(faults="byzantine", tolerates=1)
+class BelievesAnyPeer:
+    def on_request(self, request):
+        self.request = request
+        for peer in self.me.peers:
+            self.me.send(peer, "swap")
+
+    def on_message(self, sender, message):
+        if message == "swap":
+            self.me.send(sender, False)
+        elif hasattr(self, "request") and not self.request.answered:
+            self.request.reply(False if message is False else None)
+
+
+def test_after_such_a_lie_the_search_of_a_class_tries_further_tampering_nodes(monkeypatch):
+    behaviours = {}
+    draw = Instances.drawn
+
+    def drawn(instances, batch, number):
+        spec = draw(instances, batch, number)
+        behaviours[number] = set(spec.byzantine_nodes.values())
+        return spec
+
+    monkeypatch.setattr(Instances, "drawn", drawn)
+    assert "cannot judge" in gs.find_bugs(BelievesAnyPeer, seed=0, runs=80, jobs=1).reason
+    in_order = list(behaviours.values())
+    assert "tampering" not in in_order[0]
+    assert set().union(*in_order[-10:]) == {"tampering"}
 
 
 def test_a_request_that_the_check_refuses_is_still_an_error():

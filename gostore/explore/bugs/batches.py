@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.check.specification import Specification
 from gostore.explore.bugs.class_search import ClassSearch
-from gostore.explore.bugs.instances import Instances
+from gostore.explore.bugs.instances import Instances, has_tampering
 from gostore.explore.findings import Findings
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import SearchLimits
@@ -169,7 +169,7 @@ class _ClassBatch:
         self._prepared: list[tuple[object, Any]] = []
         self._tolerated: dict[int, Any] = {}
         self._releases = ExitStack()
-        self._configs = [map(self._compiled, count(parity, 2)) for parity in range(min(len(instances.sizes), 2))]
+        self._configs = [self._configs_of(index) for index in range(min(len(instances.sizes), 2))]
         self._searches = [self._new_search(index, 0) for index in range(len(self._configs))]
 
     def reports(self, on_run: Callable[[], None]) -> Iterator[Report]:
@@ -203,6 +203,12 @@ class _ClassBatch:
     def _new_search(self, index: int, run: int) -> ClassSearch:
         seed = f"{self._instances.seed} {self._batch.number} {index} {run}"
         return ClassSearch(self._configs[index], seed, self._limits)
+
+    def _configs_of(self, index: int) -> Iterator[tuple[int, Setup]]:
+        """Yield the instances of the search with this ``index``."""
+        for number in count(index, 2):
+            if has_tampering(self._batch.number, number) or not self._searches[index].has_malformed_reply:
+                yield self._compiled(number)
 
     def _compiled(self, number: int) -> tuple[int, Setup]:
         spec = self._instances.drawn(self._batch.number, number)

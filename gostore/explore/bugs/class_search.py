@@ -65,6 +65,7 @@ class _SharedState:
         self.pool = NodePool()
         self.log = ActivityLog()
         self.has_timers = False
+        self.has_malformed_reply = False
         self.durations_s: set[float] = set()
         self.work = 0
         self.stalls = 0
@@ -119,8 +120,11 @@ class _SharedSampler(FaultSampler):
         yield from super().sample()
         shared.progress_work += max(self._progress_work() - spent, 0)  # The model's count may have begun again.
         shared.has_timers |= self._system.has_timers
+        shared.has_malformed_reply |= self._has_malformed_reply
         assert isinstance(self._search, SharedSearch)
         self._search.plan_next_run()
+        if shared.has_malformed_reply:  # A tampering node draws its lies when it starts.
+            shared.guidance.checkpoint = None
 
     def _may_heal(self, execution: Execution) -> bool:
         if not (self._budget.timers or self.cycles):  # Such a test is about the state at rest, which comes soon.
@@ -204,6 +208,11 @@ class ClassSearch:
     def is_deep(self) -> bool:
         """Whether the class has timers and requests, so that its bugs may need several failovers."""
         return self._guidance.is_deep
+
+    @property
+    def has_malformed_reply(self) -> bool:
+        """Whether a client has got a lie that the check cannot judge. Other lies then promise a counterexample."""
+        return self._shared.has_malformed_reply
 
     @property
     def is_full(self) -> bool:

@@ -79,11 +79,16 @@ class Instances:
         larger = sizes[1:] or sizes
         size = larger[(batch + number // 2) % len(larger)] if number % 2 else sizes[0]
         spec = _with_varied_crashes(_with_time(specification_for(self.subject, size, seed)), Random(seed))
-        if (batch + number) % TAMPERING_EVERY == TAMPERING_EVERY - 1:
+        if has_tampering(batch, number):
             spec = _with_tampering(spec)
         if (batch + number) % RETRYING_EVERY == RETRYING_EVERY - 1 and declared_problem(self.subject).exactly_once:
             spec = _with_retries(spec)
         return _with_final_reads(spec, declared_problem(self.subject))
+
+
+def has_tampering(batch: int, number: int) -> bool:
+    """Return whether the Byzantine nodes alter messages in the instance with this ``number`` within a ``batch``."""
+    return (batch + number) % TAMPERING_EVERY == TAMPERING_EVERY - 1
 
 
 def _with_final_reads(spec: Specification, problem: Problem) -> Specification:
