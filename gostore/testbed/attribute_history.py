@@ -7,22 +7,15 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable
-from itertools import islice
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from gostore.core.events import Event
 from gostore.protocol.state_observer import AWAITING, SAVED, TIMERS
-from gostore.protocol.values import short
 from gostore.testbed.state_history import StateHistory, apply_splices
 
 CALLBACKS_MAX: Final = 2_000
 """The number of callbacks, from the start of a run, whose changes are listed."""
-CHARACTERS: Final = 60
-"""The length to which the preview of a value is shortened."""
-PARTS_MAX: Final = 12
-"""Maximum number of items of a collection that the preview of a value shows."""
 
-_COLLECTIONS: Final = (list, tuple, set, frozenset, dict)
 _PSEUDO_ATTRIBUTES: Final = (SAVED, TIMERS, AWAITING)
 """The parts of a node's state that the observer reports like attributes, although its object does not have them."""
 
@@ -63,12 +56,3 @@ def _latest_seq(events: list[Event], time_s: float) -> int:
     """Return the sequence number of the last of a node's events up to ``time_s``, or 0 if there is none."""
     earlier_count = bisect_right(events, time_s, key=lambda event: event.time_s)
     return events[earlier_count - 1].seq if earlier_count else 0
-
-
-def preview_value(value: Any) -> str:
-    """Return a short preview of a value. A large collection is shown by its length and its first items."""
-    if not isinstance(value, _COLLECTIONS) or len(value) <= PARTS_MAX:
-        return short(value, CHARACTERS)
-    items: Iterable[Any] = value.items() if isinstance(value, dict) else value
-    first_items = short(list(islice(items, PARTS_MAX)), CHARACTERS - 8)  # leaves room for the length
-    return f"{len(value)}: {first_items}"

@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.testbed.attribute_history import CALLBACKS_MAX, preview_value
+from gostore.testbed.attribute_history import CALLBACKS_MAX
 from gostore.trace.event_buffer import EventBuffer
 from gostore.viz.debugger.step_player import Steps
 from gostore.viz.live.film_player import Recording
@@ -77,9 +77,3 @@ def test_the_attributes_of_the_first_callbacks_are_available_as_plain_values() -
         for _ in range(CALLBACKS_MAX // 2):
             cluster.ask_sync("n1", "add", 1)
     assert len(cluster.events.attributes) == CALLBACKS_MAX
-
-
-@pytest.mark.parametrize("value", [list(range(10**5)), dict.fromkeys(range(10**5)), set(range(10**5)), "x" * 10**5])
-def test_a_large_attribute_is_previewed_by_its_first_items(value: Any) -> None:
-    assert len(preview_value(value)) <= 60
-    assert isinstance(value, str) or preview_value(value).startswith("100000: ")
