@@ -26,15 +26,10 @@ RETRY_MARK: Final = " (a retry)"
 
 
 class StepLine(NamedTuple):
-    """One line of a counterexample: a step, or the steps ``first`` to ``last`` of a synchronous round, from 1."""
+    """One line of a counterexample: the step ``first``, counted from 1, or the round that begins with it."""
 
     first: int
-    last: int
     text: str
-
-    def __str__(self) -> str:
-        numbers = str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
-        return f"{numbers:>3}. {self.text}"
 
 
 def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[StepLine]:
@@ -51,13 +46,13 @@ def describe_steps(rules: Rules, steps: Sequence[Step]) -> Iterator[StepLine]:
             if number == len(steps) or not rules.is_transient(rules.after(walk.state, step).nodes):
                 rounds += 1
                 text = f"round {rounds}: {_round_text(rules, of_round)}"
-                yield StepLine(number + 1 - len(of_round), number, text)
+                yield StepLine(number + 1 - len(of_round), text)
                 of_round.clear()
             continue
         arrives_again = any(
             later.kind in (StepKind.MESSAGE, StepKind.DOUBLE) and later.what == step.what for later in steps[number:]
         )
-        yield StepLine(number, number, text_of(rules, walk.state, step, shows_copy=not arrives_again))
+        yield StepLine(number, text_of(rules, walk.state, step, shows_copy=not arrives_again))
 
 
 def _round_text(rules: Rules, taken: Sequence[tuple[GlobalState, Step]]) -> str:

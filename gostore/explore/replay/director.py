@@ -51,11 +51,11 @@ class Director:
 
         # Do dry runs in the model first: only running the steps reveals which variables belong to a node's state.
         # ``settled`` repeats a function until it discovers no further ones.
-        draws = found.settled(lambda: draws_by_incarnation(self._new_rules(), token.steps))
-        found.settled(lambda: self._rehearse_functions(self._new_rules()))
+        draws = found.settled(lambda: draws_by_incarnation(token.rules_in(found), token.steps))
+        found.settled(lambda: self._rehearse_functions(token.rules_in(found)))
         stalled = find_stalled_goal(token, found)
 
-        self._walk = Walk(self._new_rules())
+        self._walk = Walk(token.rules_in(found))
         self._nodes, self.cluster = self._create_nodes(draws)
         self.log = self._nodes.log
         self.run = CounterexampleRun(token, found, self._walk, self.cluster, stalled)
@@ -65,10 +65,6 @@ class Director:
     def strayed(self) -> bool:
         """Whether a node restarted with other disk contents than in the search, so that another seed is needed."""
         return self._nodes.has_strayed
-
-    def _new_rules(self) -> Rules:
-        """Return fresh rules of the model, with a budget of faults and timers that suffices for the token's steps."""
-        return self.token.rules_in(self.found)
 
     def _create_nodes(self, draws: Mapping[tuple[int, int], Sequence[Any]]) -> tuple[DirectedNodes, SimProtocolCluster]:
         """Create the nodes and their cluster. ``draws`` has the random numbers of each node's index and incarnation."""

@@ -15,6 +15,7 @@ import heapq
 from collections import defaultdict
 from typing import Final
 
+from gostore.check.consistency.causal import mask_of
 from gostore.explore.model.global_state import Rules
 from gostore.explore.model.transitions import Event
 from gostore.explore.search.subsumption_search import is_externally_visible
@@ -42,7 +43,7 @@ def is_duplicate_independent(rules: Rules) -> bool:
             for _, outcome in nodes.branches(state, Event("message", message)):
                 if outcome.state != state or is_externally_visible(outcome):
                     return False
-                if _bits_of(outcome.sent) & ~already_sent:  # the duplicate may cause a new message
+                if mask_of(outcome.sent) & ~already_sent:  # the duplicate may cause a new message
                     return False
                 # A crash between two saves of the callback would leave another value on the disk.
                 if rules.budget.crashes and nodes.has_passing_save(outcome):
@@ -102,7 +103,7 @@ def _transitions_by_state(rules: Rules) -> dict[int, list[tuple[int, int, int]]]
         arrived = 1 << event.what if event.kind == "message" else _NO_MESSAGE
         interrupted = [outcome.cuts[number - 1] for number in rules.crash_points(outcome)]
         for variant in (outcome, *interrupted):
-            transitions[state].append((variant.state, arrived, _bits_of(variant.sent)))
+            transitions[state].append((variant.state, arrived, mask_of(variant.sent)))
     return transitions
 
 
@@ -136,11 +137,3 @@ def _certainly_sent(rules: Rules) -> dict[int, dict[int, int]]:
                 heapq.heappush(waiting, following)
                 is_waiting.add(following)
     return sent
-
-
-def _bits_of(messages: tuple[int, ...]) -> int:
-    """Return the bit set of the message numbers ``messages``."""
-    mask = 0
-    for message in messages:
-        mask |= 1 << message
-    return mask
