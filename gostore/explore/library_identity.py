@@ -47,7 +47,8 @@ class CapturedText(NamedTuple):
         return cls(first_line, imports, "".join(lines[len(imports) :]), tuple(modules))
 
     def __str__(self) -> str:
-        return module_bundle.append_bundle("".join([self.first_line, *self.imports, self.definitions]), self.modules)
+        code = "".join([self.first_line, *self.imports, self.definitions])
+        return module_bundle.append_bundle(code, self.modules)
 
     def with_imports(self, imports: Iterable[str]) -> Self:
         """Return this text with other import statements, in the order in which they are captured."""
@@ -61,7 +62,8 @@ class CapturedText(NamedTuple):
     def split_at_class(self) -> tuple[str, str]:
         """Return the definitions up to the end of the library's class, if there is one, and those that follow."""
         module, name = self.library_class
-        for statement in parse(self.definitions).body if name else ():
+        statements = parse(self.definitions).body if name else []
+        for statement in statements:
             if isinstance(statement, ast.ClassDef) and statement.name == name:
                 following = "\n".join(self.definitions.split("\n")[statement.end_lineno :])
                 return self.definitions.removesuffix(following), following
@@ -80,7 +82,9 @@ class CapturedText(NamedTuple):
     def users_part(self) -> str:
         """The definitions without the library's class and its constants."""
         restated = self.restated_constants
-        return "".join(line for line in self.split_at_class()[1].splitlines(keepends=True) if line not in restated)
+        _, following = self.split_at_class()
+        lines = following.splitlines(keepends=True)
+        return "".join(line for line in lines if line not in restated)
 
     @property
     def users_imports(self) -> set[str]:
@@ -109,7 +113,8 @@ def identity_of(source: str) -> str:
             modules.append(module)
         elif assignments := users_assignments(module):
             modules.append(replace(module, file="", text=assignments))
-    return str(text.with_imports(imports)._replace(definitions=text.users_part, modules=tuple(modules)))
+    users_text = text._replace(definitions=text.users_part, modules=tuple(modules))
+    return str(users_text.with_imports(imports))
 
 
 def name_bound_by(statement: str) -> str:
@@ -135,7 +140,8 @@ def _is_restated(line: str, module: str, computed: Mapping[str, ast.expr]) -> bo
     if expression is None or unparse(expression) != unparse(computed[path]):
         return True  # Another release has computed the value.
     owner = functools.reduce(getattr, path.split(".")[:-1], sys.modules[module])
-    value = eval(unparse(expression), {**vars(sys.modules[module]), **vars(owner)})  # noqa: S307
+    scope = {**vars(sys.modules[module]), **vars(owner)}
+    value = eval(unparse(expression), scope)  # noqa: S307
     if not is_plain(value):
         return False
     literal = format_literal(value)
@@ -144,7 +150,8 @@ def _is_restated(line: str, module: str, computed: Mapping[str, ast.expr]) -> bo
 
 @functools.cache
 def _installed_constants(module: str) -> dict[str, ast.expr]:
-    return dict(_computed_constants(parse(inspect.getsource(sys.modules[module])).body))
+    tree = parse(inspect.getsource(sys.modules[module]))
+    return dict(_computed_constants(tree.body))
 
 
 def _computed_constants(body: list[ast.stmt]) -> Iterator[tuple[str, ast.expr]]:

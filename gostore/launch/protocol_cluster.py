@@ -118,9 +118,9 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         self._left: Recording | None = None
         """The recording that was saved when the cluster stopped, or None before that."""
         settings = {"rest": {"port": -1}}
-        self._is_relaunched = is_restarted = (place.root / RECORD).exists()
+        self._is_relaunched = (place.root / RECORD).exists()
         super().__init__(place, node_count, name=name, secret=secret, timeout_s=timeout_s, settings=settings)
-        if is_restarted:
+        if self._is_relaunched:
             # The nodes may remember the requests of earlier runs, and would take a new one for a retry. No client sends
             # a request each microsecond, so its earlier counts are all below this.
             self.request_ids.base = time.time_ns() // 1000
@@ -147,7 +147,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
                 f"the node counts of the roles differ from the saved cluster: {place.root} holds the nodes "
                 f"{', '.join(self.nodes)}; give the roles these counts"
             )
-        record = (read_record(place.root) or {}) if is_restarted else {}
+        record = (read_record(place.root) or {}) if self._is_relaunched else {}
         self._retired_earlier = record.get("retired_names", [])
         if first_nodes := record.get("first_nodes"):
             self.model_watch.note_earlier_change(first_nodes)

@@ -13,13 +13,23 @@ def skipped_value(lives: Sequence[Life], correct: Collection[str], *, is_uniform
 
     A correct node owes the values of all correct nodes and, if agreement ``is_uniform``, those of all other lives.
     """
-    logs = [life for life in lives if life[0] in correct]
+    logs = [(node, log) for node, log in lives if node in correct]
+    if is_uniform and (skipped := _missing_predecessor(logs, lives)):
+        return skipped
+    return _first_difference(logs)
+
+
+def _missing_predecessor(logs: Sequence[Life], lives: Sequence[Life]) -> str | None:
     for node, log in logs:
         delivered = set(log)
-        for other, theirs in lives if is_uniform else ():
+        for other, theirs in lives:
             for earlier, later in pairwise(theirs):
                 if later in delivered and earlier not in delivered:
                     return f"{node} delivered {later} without {earlier}, which {other} delivered before it"
+    return None
+
+
+def _first_difference(logs: Sequence[Life]) -> str | None:
     for node, log in logs:
         for other, theirs in logs:
             for position, (value, expected) in enumerate(zip(log, theirs, strict=False), 1):
@@ -33,7 +43,8 @@ def gap_in_lives(lives: Sequence[Life]) -> str | None:
     following: dict[Hashable, tuple[str, Hashable]] = {}
     started = set()
     for node, log in lives:
-        for before, value in pairwise(log if node in started else ["the start", *log]):
+        values = log if node in started else ["the start", *log]
+        for before, value in pairwise(values):
             other, theirs = following.setdefault(before, (node, value))
             if theirs != value:
                 return f"after {before}, {node} delivered {value}, but {other} delivered {theirs}"

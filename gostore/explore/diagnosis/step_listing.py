@@ -51,7 +51,8 @@ def rows_of(reports: Sequence[StepReport]) -> Iterator[StepRow]:
             if is_idle:
                 yield from _idle_row(list(run))
             elif round_number:
-                yield from (_row(list(turn)) for _, turn in groupby(run, key=lambda step: step.node))
+                for _, turn in groupby(run, key=lambda step: step.node):
+                    yield _row(list(turn))
             else:
                 yield from (_row([step]) for step in run)
 
@@ -59,7 +60,8 @@ def rows_of(reports: Sequence[StepReport]) -> Iterator[StepRow]:
 def film_notes(reports: Sequence[StepReport], *, has_changes: bool = True) -> dict[int, dict[str, str]]:
     """Return what a film says about each step that gets a frame; see ``film_counterexample``."""
     notes: dict[int, dict[str, str]] = {0: {}}
-    for is_idle, group in groupby((report for report in reports if report.number), key=_is_idle):
+    numbered = (report for report in reports if report.number)
+    for is_idle, group in groupby(numbered, key=_is_idle):
         steps = list(group)
         if not is_idle:
             for step in steps:
@@ -67,12 +69,14 @@ def film_notes(reports: Sequence[StepReport], *, has_changes: bool = True) -> di
                 changes = step.changes if has_changes else []
                 notes[step.number] = {"event": step.text, "changes": "; ".join([*origin, *changes])}
         elif text := _describe_idle(steps):
-            notes[steps[-1].number] = {
-                "head": text if any(step.label for step in steps) else text[0].upper() + text[1:]
-            }
+            has_losses = any(step.label for step in steps)
+            if not has_losses:  # The text of a loss may begin with a node's name, which keeps its case.
+                text = text[0].upper() + text[1:]
+            notes[steps[-1].number] = {"head": text}
     marks = [(report, deviation) for report in reports for deviation in report.deviations]
     # Other initial values matter only through the steps that they change.
-    for report, deviation in reversed([mark for mark in marks if not mark[1].is_setup] or marks):
+    after_setup = [(report, deviation) for report, deviation in marks if not deviation.is_setup]
+    for report, deviation in reversed(after_setup or marks):  # The first deviation of a step prevails.
         arrival = f"receives {report.label}, and " if report.label else ""
         notes[report.number] |= {"node": deviation.node, "does": arrival + deviation.does, "would": deviation.would}
     return notes
@@ -100,7 +104,8 @@ def _describe_idle(steps: Sequence[StepReport]) -> str:
     if any(abs(seconds) >= WAIT_S_MIN for seconds in waited_s.values()):
         shown = {clock: describe_seconds(round(seconds, 4) or 0) for clock, seconds in waited_s.items()}
         others = ", ".join(f"{text} at {node}" for node, text in shown.items() if text != shown[""])
-        parts.append(f"time advances by {shown['']}" + (f" (by the clocks: {others})" if others else ""))
+        clocks = f" (by the clocks: {others})" if others else ""
+        parts.append(f"time advances by {shown['']}{clocks}")
     return "; ".join(parts)
 
 
@@ -138,7 +143,9 @@ def _bounded(texts: list[str], count_max: int) -> list[str]:
 
 def _printable(text: str) -> str:
     """Escape control characters, so that a user's value neither starts a line nor steers a terminal."""
-    return text if text.isprintable() else "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
+    if text.isprintable():
+        return text
+    return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
 
 
 def lines_of(rows: Iterable[StepRow]) -> list[str]:
@@ -147,10 +154,13 @@ def lines_of(rows: Iterable[StepRow]) -> list[str]:
     In a long listing, they stand beside it. That leaves nothing out, because any step may be the faulty one.
     """
     rows = list(rows)
-    is_long = sum(1 + bool(row.effects) + len(row.deviations) for row in rows) > LINES_MAX
+    line_count = sum(1 + bool(row.effects) + len(row.deviations) for row in rows)
+    if line_count > LINES_MAX:
+        rows = _one_line_rows(rows)
     lines = []
-    for row in _one_line_rows(rows) if is_long else rows:
-        lines.append(f"{row.numbers:>3}. {row.text}" + (f"  [{row.functions}]" if row.functions else ""))
+    for row in rows:
+        functions = f"  [{row.functions}]" if row.functions else ""
+        lines.append(f"{row.numbers:>3}. {row.text}{functions}")
         if row.effects:
             lines.append(f"       {'; '.join(row.effects)}")
         lines += [f"     ! {deviation}" for deviation in row.deviations]
@@ -161,7 +171,8 @@ def _one_line_rows(rows: Iterable[StepRow]) -> Iterator[StepRow]:
     """Move the effects behind their event. To make room, refer to an earlier row that has the same functions."""
     references: dict[str, str] = {}
     for row in rows:
-        functions = min(row.functions, references.get(row.functions, row.functions), key=len)
+        reference = references.get(row.functions, row.functions)
+        functions = min(row.functions, reference, key=len)
         references.setdefault(row.functions, f"as in {row.numbers}")
         text = f"{row.text}  ⇒ {'; '.join(row.effects)}" if row.effects else row.text
         yield row._replace(text=text, functions=functions, effects=())
@@ -171,9 +182,15 @@ def table_of(rows: Iterable[StepRow]) -> str:
     """Return the rows as an HTML table, or "" if there are none."""
     body = []
     for row in rows:
-        event = escape(row.text) + (f"<br><i>{escape(row.functions)}</i>" if row.functions else "")
-        effects = escape("; ".join(row.effects)) + "".join(_MARK.format(escape(one)) for one in row.deviations)
+        event = escape(row.text)
+        if row.functions:
+            event += f"<br><i>{escape(row.functions)}</i>"
+        effects = escape("; ".join(row.effects))
+        effects += "".join(_MARK.format(escape(one)) for one in row.deviations)
         cells = [("white-space: nowrap", row.numbers), (_TEXT_STYLE, event), (_TEXT_STYLE, effects)]
-        body.append(_printable(f"<tr>{''.join(_CELL.format(*cell) for cell in cells)}</tr>"))
+        markup = "".join(_CELL.format(style, content) for style, content in cells)
+        body.append(_printable(f"<tr>{markup}</tr>"))
+    if not body:
+        return ""
     head = "".join(f'<th style="text-align: left">{name}</th>' for name in ("Step", "Event", "Effects"))
-    return f'<table style="table-layout: auto; width: 100%"><tr>{head}</tr>{"".join(body)}</table>' if body else ""
+    return f'<table style="table-layout: auto; width: 100%"><tr>{head}</tr>{"".join(body)}</table>'

@@ -65,7 +65,9 @@ class LineLog:
             classes = {blocks[number].method.partition(".")[0] for number in ran} - {""}
             for number, (body, start, parent, method) in enumerate(blocks):
                 where, first = locate(body[start].lineno)
-                if first and (number in ran or parent in ran or method.partition(".")[0] in classes):
+                is_near = number in ran or parent in ran
+                is_of_used_class = method.partition(".")[0] in classes
+                if first and (is_near or is_of_used_class):
                     last = first + (body[-1].end_lineno or 0) - body[start].lineno
                     covered[Lines(where, first, last, method)] = number in ran
         return covered
@@ -86,9 +88,12 @@ def probe_builtins() -> dict[str, object]:
 
 def insert_probes(tree: ast.Module, file: str) -> ast.Module:
     """Insert a probe before each block within a function, and return the tree."""
-    for number, (body, start, _, _) in reversed(list(enumerate(_blocks_of(tree)))):
-        probe = ast.Expr(ast.Call(ast.Name(PROBE, ast.Load()), [ast.Constant(f"{number} {file}")], []))
-        body.insert(start, ast.fix_missing_locations(ast.copy_location(probe, body[start])))
+    numbered = list(enumerate(_blocks_of(tree)))
+    for number, (body, start, _, _) in reversed(numbered):  # An insertion moves the later blocks of its body.
+        key = ast.Constant(f"{number} {file}")
+        probe = ast.Expr(ast.Call(ast.Name(PROBE, ast.Load()), [key], []))
+        ast.copy_location(probe, body[start])
+        body.insert(start, ast.fix_missing_locations(probe))
     return tree
 
 
@@ -116,14 +121,16 @@ def _blocks_of(tree: ast.Module) -> list[_Block]:
             begins_block = bool(inner) or any(isinstance(part, ast.Await) for part in ast.walk(statement))
 
     for outer in tree.body:
-        for one in outer.body if isinstance(outer, ast.ClassDef) else [outer]:
-            if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef):
-                add(one.body, None, f"{outer.name}.{one.name}" if isinstance(outer, ast.ClassDef) else "")
+        if isinstance(outer, ast.FunctionDef | ast.AsyncFunctionDef):
+            add(outer.body, None)
+        elif isinstance(outer, ast.ClassDef):
+            for member in outer.body:
+                if isinstance(member, ast.FunctionDef | ast.AsyncFunctionDef):
+                    add(member.body, None, f"{outer.name}.{member.name}")
     return blocks
 
 
 def _bodies_of(statement: ast.stmt) -> list[list[ast.stmt]]:
     owners = [statement, *getattr(statement, "handlers", ()), *getattr(statement, "cases", ())]
-    return [
-        body for owner in owners for name in ("body", "orelse", "finalbody") if (body := getattr(owner, name, None))
-    ]
+    bodies = [getattr(owner, name, None) for owner in owners for name in ("body", "orelse", "finalbody")]
+    return [body for body in bodies if body]
