@@ -94,22 +94,26 @@ def measure(name, clients, **options):
     return kept >= KEPT_MIN and not notes
 
 
-def measure_idle(name):
-    """Print the median latency of one client and that of a steady load, and return whether they are close."""
-    protocol = getattr(gs.algorithms, name)
-    rate, warmup_s, seconds = (100, 3, 7) if issubclass(protocol, SignedReplica) else (900, 2, 2.5)
-    if name == "Nakamoto":  # its blocks come at random times, so a median needs many of them
-        seconds = 45
+def median_latency_ms(protocol, **load):
+    """Return the median latency of a load on a new cluster in five regions."""
     with (
         warnings.catch_warnings(action="ignore"),
         gs.simulate(protocol, 5, seed=1, hashed=False, latency=gs.algorithms.FIVE_REGIONS) as cluster,
     ):
         cluster.disable_recording()
         cluster.ask_sync("n1", "write", 0, timeout_s=60)
-        alone, loaded = (
-            cluster.load_sync("n2", lambda number: ("write", number, 1), timeout_s=60, **load).latency_ms.median()
-            for load in ({"clients": 1, "count": 25}, {"rate": rate, "seconds": seconds, "warmup_s": warmup_s})
-        )
+        return cluster.load_sync("n2", lambda number: ("write", number, 1), timeout_s=60, **load).latency_ms.median()
+
+
+def measure_idle(name):
+    """Print the median latency of one client and that of a steady load, and return whether they are close."""
+    protocol = getattr(gs.algorithms, name)
+    rate, warmup_s, seconds = (100, 3, 7) if issubclass(protocol, SignedReplica) else (900, 2, 2.5)
+    count = 25
+    if name == "Nakamoto":  # its blocks come at random times, so a median needs many of them
+        count, seconds = 100, 300
+    alone = median_latency_ms(protocol, clients=1, count=count)
+    loaded = median_latency_ms(protocol, rate=rate, seconds=seconds, warmup_s=warmup_s)
     print(f"{name:24}{alone:6.0f} ms alone, {loaded:6.0f} ms at {rate} writes per second", flush=True)
     return loaded <= LATENCY_RATIO_MAX * alone
 
