@@ -45,10 +45,14 @@ def lab_exam() -> None:
     "--questions", "count", type=click.IntRange(1, QUESTIONS_MAX),
     help="The number of questions for each student.  [default: 8, or one of each form if there are fewer]",
 )  # fmt: skip
+@click.option(
+    "--edition", type=click.IntRange(1, 2),
+    help="The set of questions. 1 gives the sheets of releases up to 0.3.0.post3022.  [default: 2]",
+)  # fmt: skip
 @command
 def exam_create(
     title: str, roster_file: Path, secret: Path, target: Path, topics: tuple[str, ...], kinds: tuple[str, ...],
-    count: int | None, roster_columns: tuple[str, ...], roster_encoding: str | None,
+    count: int | None, edition: int | None, roster_columns: tuple[str, ...], roster_encoding: str | None,
 ) -> None:  # fmt: skip
     """Write the sheets to print, the pages for a browser, and the keys of the exam TITLE.
 
@@ -63,7 +67,7 @@ def exam_create(
     exam_folder.check_unused(target)
     roster = load_roster(roster_file, roster_columns, roster_encoding)
     seed = read_secret(secret)
-    forms = choose_forms(seed, title, _names_in(topics), _names_in(kinds), count)
+    forms = choose_forms(seed, title, _names_in(topics), _names_in(kinds), count, edition or 2)
     sheets = draw_sheets(seed, title, roster.students, forms)
     exam_folder.write_exam(target, title, roster, sheets)
     rows = [
@@ -78,6 +82,11 @@ def exam_create(
         f"Print {target / exam_folder.SHEETS}, or give each student their own file of {target / exam_folder.PAGES}. "
         f"Keep {target / exam_folder.KEYS.parent} to yourself: it has the keys, and marking needs it."
     )
+    if edition is None:
+        say(
+            "These sheets are of edition 2. Their keys do not fit sheets from GoStore 0.3.0.post3022 or earlier; "
+            "to create such an exam again, pass --edition 1."
+        )
     print_json({"folder": str(target), "students": len(sheets), "points_max": points, "questions": rows})
 
 

@@ -1,12 +1,14 @@
 """An exam and a student's answers in version 1 of their formats are still marked. They cover every form but one."""
 
 import json
+import zlib
 from pathlib import Path
 
 import pytest
 
 import gostore as gs
-from tests.lab.exam.exams import mark
+from gostore.lab.exam.sheets import read_exam
+from tests.lab.exam.exams import create, mark, parts_of, run
 
 EXAM = Path(__file__).with_name("exam_v1")
 
@@ -25,3 +27,17 @@ def test_stored_answers_get_at_least_their_stored_marks(folder):
 
 def test_a_seed_of_the_practice_keeps_its_questions():
     assert f"{gs.lab.practice(seed=1)!r}\n" == (EXAM / "7bdb763" / "practice.txt").read_text("utf-8")
+
+
+def test_edition_1_has_the_sheet_and_the_keys_that_release_7bdb763_drew_from_the_secret(tmp_path):
+    (sheet,) = read_exam(create(tmp_path, "--edition", "1", roster="id\nada\n")).sheets
+    keys = "|".join(part.key for part in parts_of(sheet).values())
+    assert (sheet.code, zlib.crc32(keys.encode())) == ("NQKS-PMTJ-HQJW", 3477913344)
+
+
+def test_a_lecturer_who_names_no_edition_is_told_of_the_earlier_one(tmp_path):
+    assert "--edition 2" in create(tmp_path, "--edition", "1", "--kinds", "outcome", status=1)
+    words = ["exam", "create", "Quiz", "--kinds", "clocks", "--roster", tmp_path / "roster.csv"]
+    words += ["--secret", tmp_path / "secret"]
+    assert "--edition 1" in run(*words, "--to", tmp_path / "default").stderr
+    assert "--edition 1" not in run(*words, "--to", tmp_path / "chosen", "--edition", "2").stderr

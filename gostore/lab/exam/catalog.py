@@ -125,8 +125,11 @@ def forms_of(topics: Sequence[str], kinds: Sequence[str], rng: Random, offered: 
     return [form for form in forms if form.kind != COUNTEREXAMPLE or puzzles[form.topic] is form]
 
 
-def balanced_choice(forms: Sequence[Form], count: int, rng: Random) -> list[Form]:
-    """Return ``count`` of the forms, spread evenly over topics and kinds. One recurs only after all others."""
+def balanced_choice(forms: Sequence[Form], count: int, rng: Random, execution_weight: int = 1) -> list[Form]:
+    """Return ``count`` of the forms, spread evenly over topics and kinds. One recurs only after all others.
+
+    A form that asks for an execution counts as ``execution_weight`` forms of its kind.
+    """
     used: Counter[str] = Counter()
     shuffled = rng.sample(forms, len(forms))
     # A kind or topic with few forms goes first, because the others can still be covered later.
@@ -137,7 +140,7 @@ def balanced_choice(forms: Sequence[Form], count: int, rng: Random) -> list[Form
         form = min(shuffled, key=lambda one: (used[one.name], used[one.topic] + used[one.kind], used[one.topic]))
         used.update([form.name, form.topic, form.kind])
         if form.kind in (COUNTEREXAMPLE, OUTCOME):  # Executions take longer, so a sheet gets fewer of them.
-            used[form.kind] += 1
+            used[form.kind] += execution_weight - 1
         chosen.append(form)
     return sorted(chosen, key=forms.index)
 

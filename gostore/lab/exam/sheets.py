@@ -12,8 +12,8 @@ from string import ascii_lowercase
 from typing import Any, Final, NamedTuple
 
 from gostore.core.errors import BadRequest, NotFound, NotSupported
-from gostore.lab.exam.catalog import EXAM_FORMS, balanced_choice, forms_of
-from gostore.lab.exam.questions import AnswerType, Form, Part, Question, Scenario
+from gostore.lab.exam.catalog import EXAM_FORMS, FORMS, balanced_choice, forms_of
+from gostore.lab.exam.questions import OUTCOME, AnswerType, Form, Part, Question, Scenario
 from gostore.lab.gradebook.roster import Roster, Student
 
 FORMAT: Final = "gostore-exam"
@@ -69,12 +69,18 @@ def _digest(secret: bytes, *context: object) -> bytes:
 
 
 def choose_forms(
-    secret: bytes, title: str, topics: Sequence[str], kinds: Sequence[str], count: int | None
+    secret: bytes, title: str, topics: Sequence[str], kinds: Sequence[str], count: int | None, edition: int = 2
 ) -> list[Form]:
-    """Return the forms that all students of an exam get. Raises :class:`BadRequest` for unsuitable topics or kinds."""
+    """Return the forms that all students of an exam get. Raises :class:`BadRequest` for unsuitable topics or kinds.
+
+    An ``edition`` must keep giving the same sheets for a secret, because lecturers recover lost keys that way.
+    """
+    if edition == 1 and OUTCOME in kinds:
+        raise BadRequest(f"edition 1 has no question of the kind {OUTCOME}; omit that kind, or pass --edition 2")
+    offered, execution_weight = (FORMS, 1) if edition == 1 else (EXAM_FORMS, 2)
     rng = Random(_digest(secret, "forms", title))
-    forms = forms_of(topics, kinds, rng, EXAM_FORMS)
-    chosen = balanced_choice(forms, count or min(QUESTIONS, len(forms)), rng)
+    forms = forms_of(topics, kinds, rng, offered)
+    chosen = balanced_choice(forms, count or min(QUESTIONS, len(forms)), rng, execution_weight)
     covered = {name for form in chosen for name in (form.topic, form.kind)}
     if missing := [name for name in (*topics, *kinds) if name not in covered]:
         raise BadRequest(f"{len(chosen)} questions leave out {', '.join(missing)}; raise --questions")
@@ -148,7 +154,9 @@ def read_exam(folder: Path) -> ExamKeys:
         roster = Roster(file, [sheet.student for sheet in sheets], is_from_canvas=stored["is_from_canvas"])
         return ExamKeys(stored["title"], roster, sheets)
     except (ValueError, KeyError, TypeError, RecursionError):
-        raise BadRequest(f"{file} is damaged; create the exam again with the same secret and options") from None
+        raise BadRequest(
+            f"{file} is damaged; create the exam again with the same secret, options and edition"
+        ) from None
 
 
 def _sheet_in(stored: dict[str, Any]) -> SheetKey:
