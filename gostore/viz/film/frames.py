@@ -106,9 +106,7 @@ class Film:
         self.thinned_until_s = -math.inf
         """The time up to which frames have been left out."""
 
-    def add_picture(
-        self, position: Position, picture: Picture, ring: dict[str, Any], step: FilmedStep | None = None
-    ) -> None:
+    def add_picture(self, position: Position, picture: Picture, ring: dict[str, Any]) -> None:
         """Append a picture. Unless the film is stepwise, one that shows nothing new is left out."""
         if not self.frames:
             self.frames.append(Frame(position, picture, ring, is_key=True))
@@ -117,7 +115,7 @@ class Film:
         is_same = ring == last.ring and _content(picture) == _content(last.picture)
         if is_same and not (self.is_stepwise or last.pulses):
             return
-        self._append(next_frame(last, position, picture, ring, step))
+        self._append(next_frame(last, position, picture, ring, None))
 
     def add_pulses(self, position: Position, pulses: Sequence[Sequence[Any]]) -> None:
         """Append messages to the latest picture."""

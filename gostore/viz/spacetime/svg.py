@@ -14,7 +14,7 @@ from gostore.viz.cluster.recent_events import affected_nodes
 from gostore.viz.spacetime.bands import BOTH, DISK, DOWN, INSIDE, NETWORK, PAUSED
 from gostore.viz.spacetime.labels import label_of, short
 from gostore.viz.spacetime.model import DiagramRow, SpaceTime
-from gostore.viz.spacetime.panels import Panel
+from gostore.viz.spacetime.panels import Panel, _text
 from gostore.viz.svg_colors import FONT, dark_style_sheet, ink, printable
 
 ROW_PX: Final = 20
@@ -497,10 +497,6 @@ def _cross(x: float, y: float, arm: float = 5) -> str:
         f'<path {ink("s-drop")} d="M{x - arm:.1f} {y - arm:.1f}l{2 * arm:g} {2 * arm:g}m0 {-2 * arm:g}'
         f'l{-2 * arm:g} {2 * arm:g}" stroke-width="2.2"/>'
     )
-
-
-def _text(x: float, y: float, text: str, look: str, *, anchor: str = "start") -> str:
-    return f'<text {ink(look)} x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}">{escape(text)}</text>'
 
 
 def _cut_quoted(text: str, characters: int) -> str:
