@@ -21,6 +21,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.core.errors import NotSupported
@@ -42,7 +43,7 @@ from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, w
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
 from gostore.viz.live.filming import Filming
 from gostore.viz.live.following import SAMPLE_PATH, Following
-from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
+from gostore.viz.live.key_markers import Location, Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
 from gostore.viz.live.periodic import pump_of_view
 from gostore.viz.live.protocol_watch import ProtocolWatch
@@ -244,7 +245,7 @@ class LiveViewController(Following, Filming):
         Args:
             key: Any key. No object needs to have it.
         """
-        self._track_location(lambda: key_mark(key, self._source.locate_sync(key)))
+        self._track_location(lambda: self._source.locate_sync(key), partial(key_mark, key))
 
     def show_file(self, path: str) -> None:
         """Mark where a file is stored on the live view's token ring, and highlight its replicas.
@@ -254,7 +255,7 @@ class LiveViewController(Following, Filming):
         Args:
             path: The file's path in the cluster.
         """
-        self._track_location(lambda: file_mark(path, self._source.locate_file_sync(path)))
+        self._track_location(lambda: self._source.locate_file_sync(path), partial(file_mark, path))
 
     def show_nothing(self) -> None:
         """Remove the marker of a key or file from the live view's token ring, and close a followed write or rumour."""
@@ -681,11 +682,22 @@ class LiveViewController(Following, Filming):
             self._locator = None
             self._set_mark({"name": text, "error": str(error)})
 
-    def _track_location(self, ask: Callable[[], dict[str, Any]]) -> None:
+    def _track_location(self, ask: Callable[[], Location], mark_of: Callable[[Location], Mark]) -> None:
+        # The view of a protocol loads no store.
+        from gostore.sim.cluster import SimCluster
+        from gostore.viz.live.simulated_locations import relocate
+
         self._check_open()
-        mark = ask()
-        self._locator = ask
-        self._set_mark(mark)
+        source: object = self._source
+        found = ask()
+
+        def locate() -> Mark:
+            nonlocal found
+            found = source.run(relocate(source, found)) if isinstance(source, SimCluster) else ask()
+            return mark_of(found)
+
+        self._locator = locate
+        self._set_mark(mark_of(found))
 
     def _set_mark(self, mark: dict[str, Any] | None) -> None:
         with self._drawing:

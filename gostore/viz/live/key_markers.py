@@ -14,6 +14,7 @@ NAME_SIZE_MAX: Final = 40
 """Maximum number of characters of a key or path that the marker's caption shows."""
 
 Mark = dict[str, Any]
+Location = Mapping[str, Any]
 
 
 def key_mark(key: str, found: Mapping[str, Any]) -> Mark:
