@@ -11,11 +11,11 @@ from __future__ import annotations
 import ast
 import functools
 import itertools
-import os
 import sys
 import types
 from collections.abc import Collection, Mapping
 from importlib.util import decode_source
+from pathlib import Path
 from typing import Any, Final
 
 from gostore.usercode.capture.source_lookup import cells, texts_of_file
@@ -67,7 +67,7 @@ def assigned_by_program() -> set[str]:
 def _assigned_by_module(module: types.ModuleType, file: str) -> frozenset[str]:
     """Return what the module's file assigns. A large program has too many files to read them for each cluster."""
     try:
-        status = os.stat(file)
+        status = Path(file).stat()
     except OSError:
         return _assigned_in_file(file)
     version = (status.st_mtime_ns, status.st_size)
