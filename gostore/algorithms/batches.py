@@ -41,7 +41,11 @@ def commands_in(command: Command) -> tuple[Command, ...]:
 def batch_of(entries: Iterable[T], characters_max: float = BATCH_CHARACTERS_MAX) -> tuple[T, ...]:
     """Return as many of the first ``entries`` as fit into one message. The last may cross ``characters_max``."""
     batch = tuple(islice(entries, BATCH_ENTRIES_MAX))
-    if len(batch) <= 1 or printed_length(batch[:-1]) < characters_max:  # the usual case, in one step
+    if len(batch) <= 1:
+        return batch
+    # Small entries are measured in one step. For large ones, that would print many more than a message takes.
+    may_fit = printed_length(batch[0]) * len(batch) < characters_max
+    if may_fit and printed_length(batch[:-1]) < characters_max:
         return batch
     characters = 0.0
     for count, entry in enumerate(batch[:-1], 1):
