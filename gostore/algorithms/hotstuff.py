@@ -257,6 +257,21 @@ class HotStuff(Blockchain):
                     return certificate == GENESIS_QC or self.is_signed_by_quorum(signatures, "vote", view, block_id)
         return False
 
+    def _report_ill_formed(self, sender: str, message: object) -> None:
+        match message:
+            case BlockProposal(ViewBlock(justify=certificate)) | NextView(_, certificate):
+                if self._has_too_few_votes(certificate):  # this attack has tested a rule: that of the quorum
+                    return
+        super()._report_ill_formed(sender, message)
+
+    def _has_too_few_votes(self, certificate: object) -> bool:
+        """Return whether a part of a message is a certificate with valid signatures, but not those of a quorum."""
+        match certificate:
+            case QuorumCertificate(view, block_id, signatures) if is_number(view) and is_text(block_id):
+                if are_signatures(signatures, len(self.leaders)):
+                    return 0 < len(self.signers_of(signatures, "vote", view, block_id)) < self.quorum_size()
+        return False
+
     # The leader
 
     def may_propose(self) -> bool:
