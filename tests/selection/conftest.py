@@ -16,7 +16,8 @@ class Repository:
     def __init__(self, root):
         self.root = root
         self.git("init", "--quiet", "--initial-branch=main")
-        self.write({".gitignore": "__pycache__\nbuild\n.*_cache\n", "pytest.ini": "[pytest]\nmarkers = slow\n"})
+        self.write({".gitignore": "__pycache__\nbuild\n.*_cache\n"})
+        self.write({"pytest.ini": "[pytest]\nmarkers =\n  slow\n  sweep\n"})
 
     def git(self, *arguments):
         author = ["-c", "user.name=Tester", "-c", "user.email=tester@example.org", "-c", "commit.gpgsign=false"]

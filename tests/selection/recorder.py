@@ -110,7 +110,10 @@ class Recorder:
         return report
 
     def pytest_itemcollected(self, item):
-        self.collected[item.nodeid.partition("::")[0]].append(record.stable_name(item.nodeid))
+        tests = self.collected[item.nodeid.partition("::")[0]]
+        # No run would renew the entry of a test that has become a sweep, and CI counts changes from the oldest entry.
+        if not item.get_closest_marker("sweep"):
+            tests.append(record.stable_name(item.nodeid))
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, config, items):

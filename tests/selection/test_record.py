@@ -74,6 +74,9 @@ def test_copy(): exec(compile(open(FILE).read() + "Node().on_start()", "<policy 
 def test_killed_child_without_variables():
     subprocess.run([sys.executable, "-c", LOAD + "sample['in_child'](); os.kill(os.getpid(), 9)"], env={})
 
+@pytest.mark.sweep
+def test_seeds(): pass
+
 def test_failing(): assert os.path.exists("repaired")
 
 @pytest.mark.parametrize("case", [1, 2])
@@ -91,10 +94,11 @@ def test_a_recording_sees_all_code_of_a_test_and_resumes(repository, tmp_path, w
     journals = repository.root / "build/record"
 
     def run(known):
-        options = ["-p", "tests.selection.recorder", f"--journals={journals}", workers]
+        options = ["-p", "tests.selection.recorder", f"--journals={journals}", "-m", "not sweep", workers]
         return repository.pytest(*options, python=python).stdout, with_journals(known, journals, repository.root)
 
-    output, known = run(record_of({"tests/test_sample.py::test_deleted": (1, []), "tests/gone.py::test": (1, [])}))
+    outdated = ["tests/test_sample.py::test_deleted", "tests/test_sample.py::test_seeds", "tests/gone.py::test"]
+    output, known = run(record_of({test: (1, []) for test in outdated}))
     assert "1 failed, 8 passed" in output
     executed = {
         test.partition("::test_")[2]: {
