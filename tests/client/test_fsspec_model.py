@@ -158,7 +158,7 @@ def tree_of(fs: GoStoreFileSystem, root: str) -> Tree:
     return {path: fs.cat_file(path) if info["type"] == "file" else None for path, info in found.items()}
 
 
-@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 15))])
+@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(3, 15))])
 def test_random_operations_agree_with_the_model(fs: GoStoreFileSystem, seed: int) -> None:
     rng, root = random.Random(seed), f"/model{seed}"
     fs.mkdir(root)

@@ -255,7 +255,7 @@ def has_one_copy(nodes):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(1, 4))])
 @pytest.mark.parametrize("relabelling", RELABELLINGS)
 def test_labels_and_formats_change_no_verdict_and_no_time(tmp_path, relabelling, seed):
     rng = random.Random(seed)

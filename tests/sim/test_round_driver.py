@@ -89,7 +89,7 @@ def test_the_journal_frees_the_messages_of_earlier_rounds():
 
 
 @pytest.mark.parametrize(("cls", "is_recorded"), [(Mixed, False), (Mixed, True), (Eager, False)])
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 5))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(1, 5))])
 def test_the_fast_path_changes_nothing(cls, is_recorded, seed):
     is_fast, fast = run(cls, seed, is_recorded=is_recorded)
     is_also_fast, general = run(cls, seed, is_recorded=is_recorded, trace_sink=len)

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-case_counts = pytest.mark.parametrize("cases", [300, pytest.param(5_000, marks=pytest.mark.slow)])
-"""Runs a differential test on the first 300 seeds, and as a slow test on the first 5,000."""
+case_counts = pytest.mark.parametrize("cases", [300, pytest.param(5_000, marks=pytest.mark.sweep)])
+"""Runs a differential test on the first 300 seeds, and as a sweep on the first 5,000."""
 
 FATES = ("ok", "ok", "ok", "ok", "ok", "late", "never", "fail")
 """What happens to an operation. The client of a `late` or `never` one does not learn whether it took effect."""

@@ -17,7 +17,7 @@ from tests.support.weak_consistency import DEFINITIONS, Semantics, history_of, r
 MODELS = ("register", "key_value", "set", "log", "counter")
 
 
-@pytest.mark.parametrize("cases", [250, pytest.param(1_500, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("cases", [250, pytest.param(1_500, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("consistency", DEFINITIONS)
 def test_the_verdict_agrees_with_the_definition(consistency, cases):
     def outcomes(rng):

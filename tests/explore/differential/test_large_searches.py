@@ -16,8 +16,8 @@ from tests.explore.differential.large_searches import epochs_scenario, never_red
 from tests.support.seeds import of_this_commit
 
 
-def slow(count):
-    return [pytest.param(seed, marks=pytest.mark.slow) for seed in of_this_commit(count)]
+def further_seeds(count):
+    return [pytest.param(seed, marks=pytest.mark.sweep) for seed in of_this_commit(count)]
 
 
 @pytest.fixture
@@ -39,7 +39,7 @@ def counts(monkeypatch):
     return counts
 
 
-@pytest.mark.parametrize("first", [0, *slow(3)])
+@pytest.mark.parametrize("first", [0, *further_seeds(3)])
 def test_reduced_searches_agree_with_the_reference_explorer(monkeypatch, first):
     reduce_early(monkeypatch)
     for seed in range(first, first + 21):
@@ -72,7 +72,7 @@ def compare_with_unreduced(monkeypatch, seed, *, merges) -> str:
     return "merged" if "count as one" in reduced.summary else "compared"
 
 
-@pytest.mark.parametrize("first", [0, *slow(3)])
+@pytest.mark.parametrize("first", [0, *further_seeds(3)])
 @pytest.mark.parametrize("merges", [False, True])
 def test_reduced_searches_reach_the_states_of_unreduced_ones(monkeypatch, counts, first, merges):
     outcomes = Counter(compare_with_unreduced(monkeypatch, seed, merges=merges) for seed in range(first, first + 12))

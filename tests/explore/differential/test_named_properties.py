@@ -17,7 +17,7 @@ from tests.support.weak_consistency import DEFINITIONS, Op, Semantics
 NODES = ("n1", "n2", "n3")
 STATES_MAX = 100_000
 
-case_counts = pytest.mark.parametrize("cases", [12, pytest.param(100, marks=pytest.mark.slow)])
+case_counts = pytest.mark.parametrize("cases", [12, pytest.param(100, marks=pytest.mark.sweep)])
 
 
 class LoggingExplorer(ReferenceExplorer):

@@ -60,7 +60,7 @@ def reduced_searches(monkeypatch):
     return searches
 
 
-@pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in of_this_commit(4))])
+@pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in of_this_commit(4))])
 def test_dropping_dead_messages_hides_no_deadlock(reduced_searches, first):
     for seed in range(first, first + 56):
         table = generate(seed)

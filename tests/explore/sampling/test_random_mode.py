@@ -74,7 +74,7 @@ TWO_LEADERS_STEPS = 17
 """Two elections of five steps, a crash, and two further timeouts whose terms may each be passed on twice."""
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 6))])
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(2, 6))])
 @pytest.mark.parametrize(
     ("spec", "steps"), [(STALE_READ, MISSES + 3), (TWO_LEADERS, TWO_LEADERS_STEPS)], ids=["stale", "leaders"]
 )

@@ -216,7 +216,7 @@ def test_the_verdict_states_the_time_that_its_bounds_cover():
     assert (result.outcome, result.checked.bounds["time_s"]) == ("holds", 4)
 
 
-@pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in of_this_commit(6))])
+@pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in of_this_commit(6))])
 def test_rewritten_programs_never_hide_a_violation(first):
     assert "violated" in [timed_programs.compare(seed) for seed in range(first, first + 6)]
 

@@ -184,14 +184,13 @@ def soak(logs: Logs, seed: int, policy: str, profile: str, seconds: float = 15.0
     return watchers
 
 
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(1, 4))])
 @pytest.mark.parametrize(
-    ("policy", "profile", "seed"),
+    ("policy", "profile"),
     [
-        pytest.param(
-            policy, profile, seed, marks=[] if (policy, profile, seed) == ("raft", "crash", 0) else pytest.mark.slow
-        )
-        for policy, profile in (("raft", "swarm"), ("raft", "crash"), ("primary_backup", "promised"))
-        for seed in range(4)
+        ("raft", "crash"),
+        pytest.param("raft", "swarm", marks=pytest.mark.slow),
+        pytest.param("primary_backup", "promised", marks=pytest.mark.slow),
     ],
 )
 def test_what_is_delivered_is_what_the_logs_say(

@@ -55,7 +55,7 @@ def interfere(view, rng):
     view.receive(rng.choice(controls))
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 5))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(1, 5))])
 @pytest.mark.parametrize("latency", [None, 0.05])
 @pytest.mark.parametrize("channels", ["lossy", "fifo", "synchronous"])
 def test_an_earlier_step_looks_as_it_did(channels, latency, seed):
