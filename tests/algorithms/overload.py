@@ -108,7 +108,7 @@ def median_latency_ms(protocol, **load):
 def measure_idle(name):
     """Print the median latency of one client and that of a steady load, and return whether they are close."""
     protocol = getattr(gs.algorithms, name)
-    rate, warmup_s, seconds = (100, 3, 7) if issubclass(protocol, SignedReplica) else (900, 2, 2.5)
+    rate, warmup_s, seconds = (100, 3, 7) if issubclass(protocol, SignedReplica) else (900, 3, 3.5)
     count = 25
     if name == "Nakamoto":  # its blocks come at random times, so a median needs many of them
         count, seconds = 100, 300
