@@ -152,8 +152,12 @@ def test_a_library_that_replaces_its_dead_worker_is_not_refused(install):
 def test_the_verdict_on_a_failure_that_does_not_repeat_says_where_the_runs_differ(is_sent, expected):
     runs = itertools.count()
 
+    async def serve(reader, writer):
+        await reader.read()
+        writer.close()
+
     async def server():
-        await asyncio.start_server(lambda reader, writer: None, "0.0.0.0", 7000)
+        await asyncio.start_server(serve, "0.0.0.0", 7000)
 
     async def workload(cluster):
         number = next(runs)
