@@ -16,7 +16,7 @@ from typing import Any, Final
 from gostore import printed_length
 from gostore.algorithms.batches import BATCH_CHARACTERS_MAX
 
-PARTS_MAX: Final = 256
+PARTS_PER_ROUND_MAX: Final = 256
 """The most parts into which one round divides a container. A single item may cause all of its size."""
 
 
@@ -77,7 +77,7 @@ def return_to_class(machine: object, names: Iterable[str]) -> None:
 def _count_of_parts(items: int, characters: float) -> int:
     """Return into how many parts a container is divided. Each round of halving would measure all of it again."""
     count = 2
-    while count < PARTS_MAX and count * BATCH_CHARACTERS_MAX < characters:
+    while count < PARTS_PER_ROUND_MAX and count * BATCH_CHARACTERS_MAX < characters:
         count *= 2
     return min(count, items)
 
