@@ -22,6 +22,14 @@ from tests.algorithms.manual import goal_field
 
 SEEDS = int(os.environ.get("GOSTORE_SEEDS", "3"))
 PLANTED_BUG_SEEDS = 100
+CATCHING_SEEDS = {
+    ("ABD", "SkipsWriteBack"): 19,
+    ("EPaxos", "EPaxosForgetsOpenInstances"): 2,
+    ("Spanner", "ReadsBeforeSafeTime"): 25,
+    ("ViewstampedReplication", "TakesLongestLog"): 17,
+}
+"""For the planted bugs that few runs show, a seed that has caught each. It is tried first, which only saves time."""
+
 SEARCH_LIMIT_S = 600
 """Far more than a search needs, so that a busy machine does not change its outcome."""
 
@@ -91,7 +99,17 @@ def test_an_entry_keeps_its_guarantee_under_its_fault_model_with_more_seeds(entr
 def test_the_same_runs_catch_a_planted_bug(entry, variant):
     # A run that ends without a solution is inconclusive, and has caught a bug of liveness.
     # A node of such a variant may take its own lack of progress for a slow network, and warn of that.
-    assert not all(trial.simulate(entry, seed, variant) for seed in range(PLANTED_BUG_SEEDS))
+    first = CATCHING_SEEDS.get((entry.name, variant.__name__))
+    seeds = sorted(range(PLANTED_BUG_SEEDS), key=lambda seed: seed != first)
+    assert not all(trial.simulate(entry, seed, variant) for seed in seeds)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "variant"), CATCHING_SEEDS)
+def test_an_entry_passes_the_run_that_has_caught_its_planted_bug(name, variant):
+    [entry] = [entry for entry in ENTRIES if entry.name == name]
+    assert variant in [planted.__name__ for planted in entry.planted_bugs]
+    assert trial.simulate(entry, CATCHING_SEEDS[name, variant])
 
 
 @pytest.mark.slow
