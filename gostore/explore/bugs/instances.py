@@ -23,7 +23,9 @@ FINAL_CRASHES_SHARE: Final = 0.25
 """The share of instances of a crash-recovery class in which crashed nodes stay down, so that the fault lasts."""
 
 TAMPERING_EVERY: Final = 3
-"""In one of so many instances, the Byzantine nodes alter and replay messages."""
+"""In one of so many instances, the Byzantine nodes alter and replay messages.
+
+The number must be odd: each search of a batch takes every second instance, and may look for one that tampers."""
 
 RETRYING_EVERY: Final = 3
 """In one of so many instances, the clients may retry, if the problem promises that a request takes effect once."""

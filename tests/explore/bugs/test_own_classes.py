@@ -73,6 +73,22 @@ def test_the_runs_depend_on_the_seed_and_on_nothing_else():
         assert one == same != other
 
 
+def test_the_seed_chooses_the_instances():
+    def requests(seed):
+        return [Instances(OneCopy, seed).drawn(0, number).ask for number in range(4)]
+
+    assert requests(1) == requests(1) != requests(2)
+
+
+def test_the_seed_chooses_the_schedules_of_the_same_instance(monkeypatch):
+    instances = Instances(gs.algorithms.ABD, 0)
+    small, drawn = instances.small(), instances.drawn(0, 0)
+    monkeypatch.setattr(Instances, "drawn", lambda *arguments: drawn)
+    monkeypatch.setattr(Instances, "small", lambda self: small)
+    one, same, other = (find(gs.algorithms.ABD, 12, seed=seed).states for seed in (1, 1, 2))
+    assert one == same != other
+
+
 @gs.solves("register", has_keys=True)
 class IgnoresKeys(OneCopy):
     pass
