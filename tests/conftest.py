@@ -54,6 +54,21 @@ def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> 
         pytest.fail(f"the test left {loop!r} registered as the running event loop")
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call() -> Generator[None, None, None]:
+    """Restore the signal handlers after a test that has run a command such as ``gostore up`` in this process.
+
+    A closed uvloop keeps its handlers, which would swallow Ctrl-C and the interrupts of later tests.
+    """
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            if signal.getsignal(number) is not handler:
+                signal.signal(number, handler)
+
+
 def pytest_report_header() -> str:
     return f"seeds of this commit: {', '.join(map(str, seeds.of_this_commit()))}"
 
