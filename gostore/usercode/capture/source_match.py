@@ -22,6 +22,7 @@ from typing import Any, Final
 from weakref import WeakKeyDictionary
 from zipimport import zipimporter
 
+from gostore.usercode.capture.cached_bytecode import recompiled
 from gostore.usercode.free_names import bound_in, codes_in, named_by, names_in, names_read, statements
 from gostore.usercode.literals import NOTHING, is_plain, same_value
 from gostore.usercode.module_origin import GIVEN, home_of, is_replaced_on_node
@@ -334,7 +335,7 @@ def made_by(function: types.FunctionType, code: types.CodeType) -> bool:
         # An import hook, such as pytest's, has rewritten the code. Only the line number and arguments can be compared.
         count = code.co_argcount + code.co_kwonlyargcount
         return (live.co_firstlineno, live.co_varnames[:count]) == (code.co_firstlineno, code.co_varnames[:count])
-    return _same_code(live, code)
+    return _same_code(live, code) or _same_code(recompiled(function), code)
 
 
 def _same_code(one: object, other: object) -> bool:
