@@ -61,8 +61,9 @@ lab:
 
 QUICK := $(shell cat tests/quick_tests.txt)
 
+# ALSO names further test files.
 test: setup-test
-	$(NBVAL) -m 'not slow' $(QUICK)
+	$(NBVAL) -m 'not slow' $(ALSO) $(QUICK)
 
 # TESTS narrows the next three targets to some folders or files, and ARGS goes to pytest.
 TESTS ?= tests $(wildcard notebooks/*.ipynb labs/*/*.ipynb)
