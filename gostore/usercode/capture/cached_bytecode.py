@@ -20,23 +20,31 @@ _MODULES_MAX: Final = 100
 
 
 def recompiled(function: FunctionType) -> CodeType | None:
-    """Return this interpreter's code for ``function``, if the function came from the cache of an unchanged file."""
+    """Return this interpreter's code for ``function``, if the function came from a cache that is newer than its file.
+
+    Python compares only whole seconds and the size, so it accepts the cache after a quick edit. The exact modification
+    time reveals that edit, and the time of the last status change reveals a copy that has kept its old date. Windows
+    lacks the latter, so it misses a copy with the same size and second as the file that it replaces.
+    """
     spec = function.__globals__.get("__spec__")
     if spec is None or type(spec.loader) is not SourceFileLoader or not spec.cached:
         return None
     try:
-        written_ns = Path(spec.cached).stat().st_mtime_ns
-        # Python compares only whole seconds and the size, so it would accept the cache after a quick edit.
-        if Path(spec.origin).stat().st_mtime_ns >= written_ns:
+        source = Path(spec.origin).stat()
+        cache = Path(spec.cached).stat()
+        if source.st_mtime_ns >= cache.st_mtime_ns or source.st_ctime_ns >= cache.st_ctime_ns:
             return None
-        return _counterparts(spec.name, spec.origin, written_ns).get(function.__code__)
+        return _counterparts(spec.name, spec.origin, cache.st_mtime_ns).get(function.__code__)
     except (OSError, EOFError, ImportError, SyntaxError, ValueError):  # A file is missing or invalid.
         return None
 
 
 @functools.lru_cache(maxsize=_MODULES_MAX)
 def _counterparts(module: str, file: str, _written_ns: int) -> dict[CodeType, CodeType]:
-    """Map each code object in the cache of a module to the one that this interpreter compiles in its place."""
+    """Map each code object in the cache of a module to the one that this interpreter compiles in its place.
+
+    ``_written_ns`` only keeps the result for an earlier cache from being reused.
+    """
     loader = SourceFileLoader(module, file)
     code = loader.get_code(module)
     assert code is not None, "a source file has code"

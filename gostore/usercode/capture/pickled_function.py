@@ -27,6 +27,7 @@ from typing import Any, ClassVar
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.system.extras import how_to_install
+from gostore.usercode.capture.cached_bytecode import recompiled
 from gostore.usercode.capture.clock_readings import find_clock_reading
 from gostore.usercode.capture.dependencies import TYPE_ALIAS, base_with_arguments, is_local
 from gostore.usercode.capture.module_collection import with_modules
@@ -248,6 +249,8 @@ def _new_pickler(stream: io.BytesIO) -> Any:
             if not isinstance(reduced, tuple) or len(reduced) == 2:  # `type(None)`
                 return reduced
             make, args, *rest = reduced
+            if isinstance(value, types.FunctionType) and (code := recompiled(value)) not in (None, value.__code__):
+                args = (code, *args[1:])  # the other process compares it with the source, and cannot read the cache
             if isinstance(value, types.FunctionType) and value.__closure__:  # closures may share a cell
                 shared = (
                     cells.setdefault(id(cell), new) for cell, new in zip(value.__closure__, args[-1], strict=True)

@@ -255,7 +255,8 @@ def assignments_to(name: str, thing: Any) -> Iterator[tuple[ast.expr, str]]:
 
 def how_to_reload(module: str) -> str:
     """Return the end of an error message, which says that the module's file has changed and how to reload it."""
-    again = "run it again" if module == "__main__" else f"reload it: importlib.reload({module})"
+    reload = f"reload it: importlib.reload({module}). If that does not help, first delete the __pycache__ beside it"
+    again = "run it again" if module == "__main__" else reload
     return f"has changed since your program loaded it; {again}"
 
 
