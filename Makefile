@@ -34,7 +34,7 @@ help:
 	@echo 'make record    run tests and note the functions that they execute, for make check (TESTS=tests/sim; all take hours; resumes)'
 	@echo 'make test-all  that, the linter, the type check and all other tests but the slow ones'
 	@echo 'make slow      the slow tests: every planted bug, real nodes killed under load, the other notebooks'
-	@echo 'make sweeps    the long sweeps over seeds, which no other target runs (TESTS=tests/sim; all take almost an hour of one core)'
+	@echo 'make sweeps    the long sweeps over seeds, which no other target runs (TESTS=tests/sim; all take about two CPU hours)'
 	@echo 'make front-end ESLint, the type check and the unit tests of the JavaScript modules (needs npm)'
 	@echo 'make docs      the documentation as a website, in build/site'
 	@echo 'make pictures  draw the pictures of the manual and the labs again (needs Chromium and an idle machine; ONLY=PATH)'
@@ -173,9 +173,10 @@ slow: setup-dev setup-npm
 	$(NBVAL) $(SAMPLED) $(LATER)
 	$(PYTEST) $(RECORDED) $(SAMPLED) -n $(WORKERS) --dist loadfile --no-loadscope-reorder -m slow tests
 
+# On a slow or busy machine, the longest sweeps exceed the usual timeout of a test.
 sweeps: TESTS = tests
 sweeps: setup-dev
-	$(PYTEST) $(RECORDED) $(SAMPLED) -n $(WORKERS) --dist loadfile -m sweep $(ARGS) $(TESTS)
+	$(PYTEST) $(RECORDED) $(SAMPLED) -n $(WORKERS) --dist loadfile --timeout=1800 -m sweep $(ARGS) $(TESTS)
 
 # `make test-all` runs two of the labs' notebooks, which have the same cells; `make slow` the others, the published experiments,
 # and the notebooks that take longest.
