@@ -22,12 +22,13 @@ import time
 import warnings
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from multiprocessing.connection import Connection
 from pathlib import Path
-from types import SimpleNamespace
+from random import Random
 from unittest import mock
 
-from entry_mutants import EntryMutant, sample_of, source_of
+from entry_mutants import SAMPLE_SIZE, EntryMutant, sample_of, source_of
 
 import gostore as gs
 from gostore.core.errors import PolicyError
@@ -84,10 +85,21 @@ def loaded(entry: type, source: str) -> Iterator[type]:
         yield getattr(importlib.import_module(name), entry.__name__)
 
 
+@dataclass(frozen=True)
+class _NoViolation:
+    """The fields of a result that ``gs.find_bugs`` reads, or extends with its caveats."""
+
+    outcome: str = "inconclusive"
+    violation: str = ""
+    stopped: str = ""
+    summary: str = ""
+    _display: str = ""
+
+
 @contextlib.contextmanager
 def without_exhaustive_search() -> Iterator[None]:
     """Let ``gs.find_bugs`` go straight to its random runs."""
-    nothing = SimpleNamespace(outcome="inconclusive", violation=None, stopped="")
+    nothing = _NoViolation()
     with (
         mock.patch.object(bug_search.BugSearch, "_search_exhaustively", return_value=nothing),
         mock.patch.object(bug_search, "clean_verdict", return_value=nothing),
@@ -161,9 +173,11 @@ class Measurement:
     def key_of(self, entry: type, source: str, stage: str) -> str:
         return hashlib.sha256(f"{entry.__name__} {SEED} {self.runs} {stage} {source}".encode()).hexdigest()
 
-    def outcomes(self, entry: type) -> dict[EntryMutant, str]:
-        """Return the outcome of each mutant of an entry's sample. A later stage gets those that are not yet caught."""
-        outcomes = dict.fromkeys(sample_of(entry, self.sample), "missed")
+    def outcomes(self, entry: type, count: int = SAMPLE_SIZE) -> dict[EntryMutant, str]:
+        """Return the outcomes of ``count`` mutants of an entry's sample. A later stage gets those not yet caught."""
+        mutants = sample_of(entry, self.sample)
+        Random(entry.__name__).shuffle(mutants)
+        outcomes = dict.fromkeys(sorted(mutants[:count]), "missed")
         for stage in self.stages:
             survivors = [mutant for mutant, outcome in outcomes.items() if outcome not in CAUGHT]
             found = self._outcomes_in(stage, entry, survivors)
@@ -213,7 +227,10 @@ def main() -> None:
     parser.add_argument("--again", action="store_true", help="after a change of GoStore, search only the survivors")
     parser.add_argument("--random-only", action="store_true", help="skip the exhaustive search, for a lower bound")
     parser.add_argument("--sample", type=int, default=0, help="another sample, with which to improve a problem")
+    parser.add_argument("--mutants", type=int, default=SAMPLE_SIZE, help="only so many of each entry, for an estimate")
     options = parser.parse_args()
+    if not 1 <= options.mutants <= SAMPLE_SIZE:
+        parser.error(f"--mutants must be between 1 and {SAMPLE_SIZE}")
     entries = library_entries()
     if unknown := set(options.names) - {*FAMILIES, *(entry.__name__ for entry in entries)}:
         parser.error(f"{min(unknown)} is neither an entry of gs.algorithms nor a family")
@@ -222,7 +239,7 @@ def main() -> None:
     measurement = Measurement(options.runs, stages, options.sample, keeps_catches=options.again)
     by_family = defaultdict(list)
     for entry in chosen:
-        outcomes = measurement.outcomes(entry)
+        outcomes = measurement.outcomes(entry, options.mutants)
         by_family[family_of(entry)] += outcomes.values()
         by_family["all"] += outcomes.values()
         print(describe(entry.__name__, list(outcomes.values())), flush=True)
@@ -235,6 +252,8 @@ def main() -> None:
     for family in measured:
         target = f"; target {targets[family]} %" if targets[family] else ""
         print(f"{describe(family, by_family[family])}{target}{' (only some entries)' * (family in incomplete)}")
+    if options.mutants < SAMPLE_SIZE:  # An estimate is too coarse to decide whether a target is met.
+        return
     if weak := [one for one in measured if one not in incomplete and percent_caught(by_family[one]) < targets[one]]:
         raise SystemExit(f"below the target: {', '.join(weak)}")
 

@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
+from gostore.explore.bugs.search import BugSearch
+from gostore.protocol.notices import add_caveats
 from tests.support.extras import import_or_skip
 
 import_or_skip("cosmic_ray", extra="mutation")
@@ -43,6 +45,23 @@ def test_the_exhaustive_stage_gets_a_mutant_whose_random_runs_were_out_of_time(
     monkeypatch.setattr(module, "search_in_fork", lambda entry, source, runs, stage, cpu_s_max: by_stage[stage])
     measurement = module.Measurement(1, list(by_stage), 0, keeps_catches=False)
     assert set(measurement.outcomes(gs.algorithms.BestEffortBroadcast).values()) == {expected}
+
+
+def test_a_larger_estimate_searches_only_the_further_mutants(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    module = import_module("entries")
+    monkeypatch.setattr(module, "STATE", tmp_path / "entries.jsonl")
+    monkeypatch.setattr(module, "search", lambda *_: "missed")
+    monkeypatch.setattr(module, "search_in_fork", lambda *_: "violation")
+    measurement = module.Measurement(1, [module.RANDOM], 0, keeps_catches=False)
+    for count in (4, 9):
+        assert len(measurement.outcomes(gs.algorithms.Echo, count)) == count
+        assert len(module.STATE.read_text().splitlines()) == count
+
+
+def test_a_search_that_ends_with_a_caveat_is_a_miss(monkeypatch: pytest.MonkeyPatch) -> None:
+    module = import_module("entries")
+    monkeypatch.setattr(BugSearch, "_sample", lambda *_: add_caveats({"topic": "A caveat."}))
+    assert module.search(gs.algorithms.Echo, module.source_of(gs.algorithms.Echo), runs=1) == "missed"
 
 
 @pytest.mark.slow
