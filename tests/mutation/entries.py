@@ -252,7 +252,8 @@ def main() -> None:
     for family in measured:
         target = f"; target {targets[family]} %" if targets[family] else ""
         print(f"{describe(family, by_family[family])}{target}{' (only some entries)' * (family in incomplete)}")
-    if options.mutants < SAMPLE_SIZE:  # An estimate is too coarse to decide whether a target is met.
+    if options.mutants < SAMPLE_SIZE:
+        print("The targets were not checked, because an estimate is too coarse for that.")
         return
     if weak := [one for one in measured if one not in incomplete and percent_caught(by_family[one]) < targets[one]]:
         raise SystemExit(f"below the target: {', '.join(weak)}")

@@ -7,6 +7,7 @@ compilers differ. After an upgrade of Python, an unchanged module may therefore 
 from __future__ import annotations
 
 import functools
+import sys
 from collections import defaultdict
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
@@ -14,6 +15,8 @@ from types import CodeType, FunctionType
 from typing import Final
 
 from gostore.usercode.free_names import codes_in
+
+WINDOWS: Final[bool] = sys.platform == "win32"  # Pure code imports this module, and may not import system.platforms.
 
 _MODULES_MAX: Final = 100
 """The number of modules whose comparison is cached."""
@@ -24,10 +27,10 @@ def recompiled(function: FunctionType) -> CodeType | None:
 
     Python compares only whole seconds and the size, so it accepts the cache after a quick edit. The exact modification
     time reveals that edit, and the time of the last status change reveals a copy that has kept its old date. Windows
-    lacks the latter, so it misses a copy with the same size and second as the file that it replaces.
+    lacks the latter, so no cache is trusted there.
     """
     spec = function.__globals__.get("__spec__")
-    if spec is None or type(spec.loader) is not SourceFileLoader or not spec.cached:
+    if WINDOWS or spec is None or type(spec.loader) is not SourceFileLoader or not spec.cached:
         return None
     try:
         source = Path(spec.origin).stat()

@@ -10,6 +10,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import PolicyError
+from gostore.usercode.capture import cached_bytecode
 
 SOURCE = """
 class Doubler:
@@ -44,7 +45,7 @@ def module(tmp_path, monkeypatch):
     py_compile.compile(file, spec.cached, optimize=1, invalidation_mode=py_compile.PycInvalidationMode.TIMESTAMP)
     for _ in range(1_000_000):  # The file system's clock advances only every few milliseconds.
         date(spec.cached, WRITTEN_NS + SECOND_NS // 4)
-        if Path(spec.cached).stat().st_ctime_ns > file.stat().st_ctime_ns:
+        if sys.platform == "win32" or Path(spec.cached).stat().st_ctime_ns > file.stat().st_ctime_ns:
             break
     module = importlib.util.module_from_spec(spec)
     monkeypatch.setitem(sys.modules, "doubler", module)
@@ -52,6 +53,16 @@ def module(tmp_path, monkeypatch):
     return module
 
 
+needs_change_time = pytest.mark.skipif(sys.platform == "win32", reason="Windows refuses another compiler's cache")
+
+
+def test_a_system_without_the_time_of_a_change_refuses_the_cache(module, monkeypatch):
+    monkeypatch.setattr(cached_bytecode, "WINDOWS", True)
+    with pytest.raises(PolicyError, match="delete the __pycache__"):
+        gs.simulate(module.Doubler, 1)
+
+
+@needs_change_time
 def test_an_unchanged_file_is_accepted(module):
     with gs.simulate(module.Doubler, 1) as cluster:
         assert cluster.ask_sync("n1", "double", 4) == 8
@@ -68,7 +79,6 @@ def test_an_edit_of_the_same_size_in_the_same_second_is_refused(module, tmp_path
         gs.simulate(module.Doubler, 1)
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="Windows keeps no time of the last status change")
 def test_a_copy_that_keeps_its_date_is_refused_and_the_remedy_works(module, tmp_path, monkeypatch):
     file = tmp_path / "doubler.py"
     file.write_text(SOURCE.replace("2 *", "5 *"))
@@ -81,6 +91,7 @@ def test_a_copy_that_keeps_its_date_is_refused_and_the_remedy_works(module, tmp_
         assert cluster.ask_sync("n1", "double", 4) == 20
 
 
+@needs_change_time
 @pytest.mark.processes
 def test_a_class_from_a_function_reaches_the_workers_of_a_sweep(module):
     cls = module.make_class()
