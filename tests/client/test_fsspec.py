@@ -19,6 +19,7 @@ from fsspec.tests import abstract
 
 from gostore.client.fsspec import GoStoreFileSystem
 from gostore.testbed import Testbed
+from tests.support.dask_clusters import local_cluster
 
 pytestmark = pytest.mark.processes
 
@@ -204,9 +205,7 @@ def test_dask_workers_in_other_processes(cluster: Testbed, tmp_path: Path) -> No
     fs = cluster.fs.to_fsspec()
     fs.pipe({f"/dask/{number}": f"{number}".encode() for number in range(4)})
     with (
-        distributed.LocalCluster(
-            n_workers=1, threads_per_worker=2, processes=True, dashboard_address=None, local_directory=str(tmp_path)
-        ) as workers,
+        local_cluster(1, threads_per_worker=2, local_directory=str(tmp_path)) as workers,
         distributed.Client(workers) as client,
     ):
         done = client.gather([client.submit(_double, fs, f"/dask/{number}", pure=False) for number in range(4)])

@@ -19,6 +19,7 @@ from gostore.core.errors import BadRequest, ConfigError, PolicyError, Unavailabl
 from gostore.launch.workers import dask_client, software
 from gostore.launch.workers.dask_client import DaskClient, Worker
 from gostore.launch.workers.pool import WorkerPool
+from tests.support.dask_clusters import in_process_cluster
 
 from .conftest import wait_gone
 
@@ -53,17 +54,9 @@ class Unstartable(Notes):
         raise ValueError("planted")
 
 
-def local_cluster(count: int):
-    """Return a dask cluster whose workers are in this process, which is much cheaper than separate ones."""
-    return distributed.LocalCluster(
-        n_workers=count, threads_per_worker=1, processes=False, protocol="tcp", host="127.0.0.1",
-        dashboard_address="127.0.0.1:0", scheduler_kwargs={"dashboard": False}, silence_logs=50,
-    )  # fmt: skip
-
-
 @pytest.fixture(scope="module")
 def client():
-    with local_cluster(2) as cluster, distributed.Client(cluster, set_as_default=False) as connected:
+    with in_process_cluster(2) as cluster, distributed.Client(cluster, set_as_default=False) as connected:
         yield connected
 
 
@@ -120,7 +113,7 @@ def test_arguments_that_cannot_work_are_refused_by_the_call(client, arguments, s
 
 
 def test_a_cluster_without_workers_and_a_closed_client_are_refused():
-    with local_cluster(0) as cluster:
+    with in_process_cluster(0) as cluster:
         with distributed.Client(cluster, set_as_default=False) as empty, pytest.raises(Unavailable, match="no workers"):
             gs.launch(Notes, 2, on=empty)
         with pytest.raises(ConfigError, match="closed"):
@@ -222,7 +215,7 @@ class TestRunningNodes:
             pytest.skip("only Linux forks its nodes")
         monkeypatch.setenv("GOSTORE_START_METHOD", method)
         with (
-            local_cluster(2) as workers,
+            in_process_cluster(2) as workers,
             distributed.Client(workers, set_as_default=False) as client,
             gs.launch(Notes, 4, on=client, channels="fifo", workers={"n1": 0, "n3": 0}, timeout_s=WAIT_S) as cluster,
         ):

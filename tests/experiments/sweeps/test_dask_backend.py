@@ -9,13 +9,12 @@ import pytest
 
 import gostore as gs
 from gostore.experiments.sweeps import dask_backend, run
+from tests.support.dask_clusters import in_process_cluster, local_cluster
 
 dask = pytest.importorskip("dask")
 distributed = pytest.importorskip("distributed")
 
 pytestmark = pytest.mark.slow
-
-OPTIONS = {"threads_per_worker": 1, "host": "127.0.0.1", "dashboard_address": None, "silence_logs": 50}
 
 
 def sweep_with_fault(client, fault, monkeypatch, folder):
@@ -50,7 +49,7 @@ def sweep_with_fault(client, fault, monkeypatch, folder):
 def test_no_row_is_lost_when_all_workers_die(monkeypatch, tmp_path):
     with (
         dask.config.set({"distributed.scheduler.allowed-failures": 0}),  # as after several deaths
-        distributed.LocalCluster(n_workers=1, **OPTIONS) as cluster,
+        local_cluster(1) as cluster,
         distributed.Client(cluster) as client,
     ):
         (pid,) = client.run(os.getpid).values()
@@ -63,8 +62,9 @@ def test_no_row_is_lost_when_all_workers_die(monkeypatch, tmp_path):
 def test_batches_that_cannot_finish_become_rows_with_an_error(fault, says, monkeypatch, tmp_path):
     monkeypatch.setattr(dask_backend, "POLL_S", 0.05)
     with (
-        distributed.LocalCluster(n_workers=1, processes=False, protocol="tcp", **OPTIONS) as cluster,
-        distributed.Client(cluster) as client,
+        in_process_cluster(1) as cluster,
+        # A default client that is closed inside its `with` would remain the scheduler of later tests.
+        distributed.Client(cluster, set_as_default=False) as client,
     ):
 
         def cancel():

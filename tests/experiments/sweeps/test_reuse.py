@@ -26,6 +26,7 @@ from gostore.experiments.sweeps.results_file import VERSION
 from gostore.experiments.sweeps.reuse import Reuse
 from gostore.experiments.sweeps.worker import to_json_row
 from gostore.usercode.capture.value_identity import PortableIdentity, ValueIdentity
+from tests.support.dask_clusters import local_cluster
 
 IMPORTS = """
 import abc, argparse, array, collections, contextlib, dataclasses, enum, functools, math, operator, os, pathlib, random
@@ -293,7 +294,7 @@ def test_dask_takes_the_same_values_and_checks_its_own_files():
     import distributed
 
     function, values = cell(DESCRIBE + " + open('data').read()")["f"], LITERALS + OBJECTS
-    with distributed.Client(n_workers=1, threads_per_worker=1, dashboard_address=None) as client:
+    with local_cluster(1) as cluster, distributed.Client(cluster) as client:
         for text, reused in (("a", 0), ("a", len(values)), ("b", 0)):
             Path("data").write_text(text)
             table = resume(function, x=values, client=client)

@@ -26,6 +26,7 @@ from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import run
 from gostore.experiments.sweeps.fingerprint import source_of
 from gostore.usercode.capture.fingerprint import CodeFingerprint
+from tests.support.dask_clusters import local_cluster
 
 
 def reads(seed, nodes, loss=0.0):
@@ -96,7 +97,7 @@ def test_one_process_or_more_give_the_same_rows():
 def test_a_dask_cluster_gives_the_same_rows():
     distributed = pytest.importorskip("distributed")
     with (
-        distributed.LocalCluster(n_workers=2, threads_per_worker=1, dashboard_address=None) as cluster,
+        local_cluster(2) as cluster,
         distributed.Client(cluster) as client,
     ):
         there = gs.sweep(reads, nodes=[3, 5, 9], seeds=20, client=client)

@@ -5,6 +5,7 @@ import os
 import pytest
 
 import gostore as gs
+from tests.support.dask_clusters import local_cluster
 
 
 class Lottery:
@@ -51,6 +52,5 @@ def test_local_processes_return_tokens_that_replay():
 @pytest.mark.slow
 def test_a_dask_cluster_returns_tokens_that_replay():
     distributed = pytest.importorskip("distributed")
-    options = {"n_workers": 2, "threads_per_worker": 1, "host": "127.0.0.1", "dashboard_address": None}
-    with distributed.LocalCluster(**options) as cluster, distributed.Client(cluster) as client:
+    with local_cluster(2) as cluster, distributed.Client(cluster) as client:
         check_table(gs.sweep(hunt, nodes=[2, 3], seeds=4, client=client))
