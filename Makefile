@@ -15,11 +15,13 @@ SAMPLED = -p tests.selection.rotation --one-in=$(EVERY) --turn=$(or $(TURN),0)
 TIMED = -p tests.selection.time_limit $(if $(MINUTES),--minutes=$(MINUTES))
 RECORDED = $(TIMED) -p tests.selection.ledger $(if $(LEDGER),--ledger=$(LEDGER))
 # Where CI keeps no ledger, the first failure ends the run, because a stop at the time limit would hide it.
-FAIL_FAST = $(if $(LEDGER),--exitfirst)
+# The plugin keeps that stop itself from failing a test.
+FAIL_FAST = $(if $(LEDGER),--exitfirst -p tests.selection.time_limit)
 # The plugin for notebooks takes seconds to load, so only NBVAL has it.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -p no:nbval
+KERNEL_SOCKETS := -p tests.support.kernel_sockets
 WITH_NOTEBOOKS := -n $(WORKERS) --dist loadfile --no-loadscope-reorder --nbval --nbval-current-env --nbval-cell-timeout 500 \
-  -p tests.support.kernel_sockets
+  $(KERNEL_SOCKETS)
 NBVAL = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest $(WITH_NOTEBOOKS) $(RECORDED)
 
 SETUPS := setup-core setup-test setup-dev setup-docs setup-mutation
@@ -120,7 +122,7 @@ platform-types: setup-dev
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 
 # Other systems: see docs/start/platforms.md. .ci/wine installs what is missing, or says what to install.
-PORTABLE = -m pytest -p no:cacheprovider $(FAIL_FAST) $(SAMPLED) @tests/platforms/portable_tests.txt
+PORTABLE = -m pytest -p no:cacheprovider $(FAIL_FAST) $(SAMPLED) $(KERNEL_SOCKETS) @tests/platforms/portable_tests.txt
 SMOKE := -m pytest -p no:cacheprovider -p no:nbval $(FAIL_FAST) -m smoke $(filter-out %/test_across_systems.py,$(wildcard tests/platforms/test_*.py))
 ACROSS := $(PYTEST) $(FAIL_FAST) tests/platforms/test_across_systems.py
 MACOS := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.platforms.macos
@@ -143,7 +145,7 @@ macos-smoke: setup-dev
 
 spawn: EVERY := $(or $(SAMPLE),$(EVERY))
 spawn: setup-dev
-	GOSTORE_START=spawn $(PYTEST) $(FAIL_FAST) $(SAMPLED) -n $(WORKERS) --dist loadfile \
+	GOSTORE_START=spawn $(PYTEST) $(FAIL_FAST) $(SAMPLED) $(KERNEL_SOCKETS) -n $(WORKERS) --dist loadfile \
 	  -m 'processes and not slow and not browser' --ignore=tests/platforms tests
 
 docs: setup-docs $(if $(shell command -v npm),tab)

@@ -255,4 +255,6 @@ def _write_svg(target: Path, width: int, height: int, description: str, parts: I
     )
     paper = f'<rect {ink("paper")} width="{width}" height="{height}"/>'
     lines = [head, f"<style>{dark_style_sheet('gst')}</style>", paper, *parts, "</svg>\n"]
-    target.write_text("\n".join(lines), encoding="utf-8", newline="\n")
+    content = "\n".join(lines).encode()
+    if not target.exists() or target.read_bytes() != content:  # In CI, a test may be reading the unchanged file.
+        target.write_bytes(content)

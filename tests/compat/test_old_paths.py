@@ -190,13 +190,14 @@ def test_nothing_in_the_repository_uses_an_old_module_path():
     present = GENERATOR["present_names"]()
     old_path = re.compile(rf"\b({'|'.join(re.escape(old) for old in OLD_MODULES if old not in present)})\b")
     released = ("tests/compat/", "tests/formats/", "tests/usercode/released/", "gostore/compat/table.py")
+    ignored = (*released, "docs/copies/")  # `make docs` may replace the copies while this test runs.
     files = [*ROOT.glob("*.md"), *ROOT.glob("*.toml")]
     for folder in ("gostore", "tests", "docs", "labs", "notebooks"):
         files += [file for file in (ROOT / folder).rglob("*") if file.suffix in (".py", ".md", ".ipynb", ".toml")]
     uses = [
         (file.name, match[0])
         for file in files
-        if not file.relative_to(ROOT).as_posix().startswith(released) and ".ipynb_checkpoints" not in file.parts
+        if not file.relative_to(ROOT).as_posix().startswith(ignored) and ".ipynb_checkpoints" not in file.parts
         for match in old_path.finditer(file.read_text(encoding="utf-8"))
     ]
     assert uses == []

@@ -15,11 +15,13 @@ import gostore as gs
 from gostore.core.errors import ConfigError, PolicyError, RequestFailed, Timeout, Unavailable
 from gostore.programs import process
 
-NODE = [sys.executable, "-S", "-E", str(Path(__file__).parent / "nodes" / "node.py")]
+# Python ignores an unknown -X option. This one distinguishes this process's nodes from those of parallel tests.
+OWNER = f"owner={os.getpid()}"
+NODE = [sys.executable, "-S", "-E", "-X", OWNER, str(Path(__file__).parent / "nodes" / "node.py")]
 
 
 def alive(text: str) -> list[str]:
-    """Processes with this text in their command."""
+    """Return the commands with this text among the running nodes of this process's tests."""
     found = []
     for name in os.listdir("/proc"):
         if name.isdigit():
@@ -27,7 +29,7 @@ def alive(text: str) -> list[str]:
                 command = Path("/proc", name, "cmdline").read_bytes().replace(b"\0", b" ").decode()
             except OSError:
                 continue
-            if text in command:
+            if text in command and OWNER in command.split():
                 found.append(command)
     return found
 

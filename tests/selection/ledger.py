@@ -34,9 +34,14 @@ def pytest_configure(config):
 
 
 def read_ledger(file):
-    """Map each recorded test to its latest outcome."""
+    """Map each recorded test to its latest outcome. A stop, such as one in the teardown, replaces no failure."""
     lines = file.read_text("utf-8").splitlines() if file.exists() else []
-    return {test: outcome for outcome, _, test in (line.partition(" ") for line in lines)}
+    outcomes = {}
+    for line in lines:
+        outcome, _, test = line.partition(" ")
+        if outcome != "stopped" or outcomes.get(test) != "failed":
+            outcomes[test] = outcome
+    return outcomes
 
 
 def fail_unexpected_skip(report):

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.selection.ledger import read_ledger
 from tests.selection.records import record_of
 
 SOURCE = "gostore/core/sums.py"
@@ -94,6 +95,22 @@ def pytest_runtest_protocol(item, nextitem):
     project.write({"conftest.py": moved_deadline})
     project.replace(FILE, "test_dear(): pass", "test_dear(): threading.Event().wait()")
     assert text in check(project, f"--changed={SOURCE}", "--minutes=10", status=status)[1]
+
+
+@pytest.mark.parametrize(
+    ("deadline", "status", "outcomes"),
+    [("1", pytest.ExitCode.INTERRUPTED, ["stopped"]), ("inf", 1, ["failed", "passed"]), ("", 1, ["failed", "passed"])],
+)
+def test_a_failure_counts_only_before_ci_interrupts_the_stage(repository, monkeypatch, deadline, status, outcomes):
+    repository.write({FILE: "def test_first(): assert False\ndef test_second(): pass\n"})
+    monkeypatch.setenv("CI_DEADLINE", deadline)
+    assert repository.pytest("-p", "tests.selection.ledger", "--ledger=ledger").returncode == status
+    assert list(read_ledger(repository.root / "ledger").values()) == outcomes
+
+
+def test_a_stop_during_the_teardown_does_not_hide_a_failure(tmp_path):
+    (tmp_path / "ledger").write_text("failed a\nstopped a\nfailed b\npassed b\npassed c\nstopped c\n")
+    assert read_ledger(tmp_path / "ledger") == {"a": "failed", "b": "passed", "c": "stopped"}
 
 
 @pytest.mark.parametrize(("option", "text"), [("--since=nowhere", "no commit"), ("--changed=no.py", "needs a file")])

@@ -102,6 +102,19 @@ def test_the_time_limit_stops_a_stage_and_fails_only_a_required_one(run_ci, stag
     assert "tab:sample was left out" in output
 
 
+@pytest.mark.parametrize(
+    ("stage", "ends_at", "status", "outcome"),
+    [("website", 0, 1, "FAILED after"), ("website", 9000, 0, "was stopped"), ("static", 9000, 1, "FAILED: it was")],
+)
+def test_a_stage_that_gives_up_at_the_deadline_counts_as_stopped(run_ci, repository, stage, ends_at, status, outcome):
+    make = f"#!/bin/sh\ncase $1 in docs | lint) echo {ends_at} >build/now; exit 2 ;; esac\n"
+    repository.write({"build/now": "0", "build/bin/date": "#!/bin/sh\ncat build/now\n", "build/bin/make": make})
+    (repository.root / "build/bin/date").chmod(0o755)
+    actual, output = run_ci("--minutes", "9000", stage)
+    assert actual == status, output
+    assert re.search(rf"^{stage}:\w+ {outcome}", output, re.M)
+
+
 @pytest.mark.parametrize("arguments", ["nothing", "tab:some", "--minutes 0", "--minutes", "--all --shard 9/8"])
 def test_a_wrong_argument_is_refused(run_ci, arguments):
     status, output = run_ci(*arguments.split())

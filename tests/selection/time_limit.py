@@ -1,9 +1,13 @@
-"""A pytest plugin that ends a run after ``--minutes``, without failing it.
+"""A pytest plugin that ends a run after ``--minutes`` or at CI's deadline, without failing a correct test.
 
 No test starts after the limit. A test that still runs ``GRACE_S`` later is stopped, and counts as left out. It fails
 instead if the record shows that it should have finished long ago, because it then hangs.
+
+A run without ``--minutes`` gets SIGINT from ``.ci/run`` at the time ``CI_DEADLINE``. The code under test may handle
+that signal, or lose its child processes to it. A test that fails from then on therefore counts as left out too.
 """
 
+import os
 import time
 
 import pytest
@@ -25,10 +29,34 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     if config.option.minutes is not None:
         config.pluginmanager.register(TimeLimit(config), "time limit")
+    elif deadline := os.environ.get("CI_DEADLINE"):
+        config.pluginmanager.register(Interruption(float(deadline)), "interruption")
 
 
 def was_stopped(report):
     return report.skipped and STOPPED in str(report.longrepr)
+
+
+def mark_as_stopped(report, item):
+    report.outcome = "skipped"
+    report.longrepr = (str(item.path), 0, STOPPED)
+
+
+class Interruption:
+    """Ends the run as interrupted after the deadline, even if the signal has not reached pytest."""
+
+    def __init__(self, deadline):
+        self.now = time.time  # Tests replace the module's function.
+        self.deadline = deadline
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(self, item):
+        report = yield
+        if self.now() >= self.deadline:
+            item.session.shouldstop = STOPPED
+            if report.failed:
+                mark_as_stopped(report, item)
+        return report
 
 
 class TimeLimit:
@@ -68,8 +96,7 @@ class TimeLimit:
     def pytest_runtest_makereport(self, item):
         report = yield
         if report.failed and self.now() >= self.deadline + GRACE_S and not self._hangs(item):
-            report.outcome = "skipped"
-            report.longrepr = (str(item.path), 0, STOPPED)
+            mark_as_stopped(report, item)
         return report
 
     def pytest_runtest_logreport(self, report):

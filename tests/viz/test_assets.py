@@ -1,13 +1,11 @@
 """Linking the front end's modules, and running a notebook with a view under nbval."""
 
-import subprocess
-import sys
-
 import nbformat
 import pytest
 
 from docs.pictures.notebooks import store_outputs
 from gostore.viz.assets import link_modules
+from tests.support.kernel_sockets import run_nbval
 
 
 @pytest.mark.parametrize("line", ["export default 1;", 'import * as b from "./b.js";', 'import { a } from "./a.js";'])
@@ -30,6 +28,5 @@ def test_nbval_passes_a_view_and_still_compares_other_outputs(tmp_path):
     ]
     nbformat.write(nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, cells))), tmp_path / "a.ipynb")
     store_outputs(tmp_path / "a.ipynb")
-    command = [sys.executable, "-m", "pytest", "-q", "--nbval", "--nbval-current-env", "a.ipynb"]
-    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    result = run_nbval(tmp_path / "a.ipynb")
     assert result.stdout.startswith("....FF."), result.stdout

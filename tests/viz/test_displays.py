@@ -1,8 +1,6 @@
 """Every object that displays itself in a notebook passes nbval, and keeps its user's text away from MathJax."""
 
 import ast
-import subprocess
-import sys
 from pathlib import Path
 
 import nbformat
@@ -11,6 +9,7 @@ import pytest
 import gostore as gs
 from docs.pictures.notebooks import store_outputs
 from gostore.core.notebook_markup import without_formulas
+from tests.support.kernel_sockets import run_nbval
 
 SETUP = """
 import networkx as nx
@@ -140,6 +139,5 @@ def test_a_notebook_with_every_display_passes_plain_nbval(tmp_path):
     erased = {"text/html": "", "text/plain": "<IPython.core.display.HTML object>"}
     book.cells[-2].outputs.append(nbformat.v4.new_output("display_data", erased))
     nbformat.write(book, path)
-    command = [sys.executable, "-m", "pytest", "-q", "--nbval", "--nbval-current-env", path.name]
-    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    result = run_nbval(path)
     assert result.returncode == 0, result.stdout[-6_000:]
