@@ -97,6 +97,14 @@ class SearchLimits:
         self.end_s = self._regular_end_s + OVERTIME * self._limit_s
         return self._regular_end_s + SHRINKING_OVERTIME * self._limit_s
 
+    def count_overtime_from_now(self) -> None:
+        """Give a confirmation that begins now the time of one at the search's end, or the time left if that is more."""
+        if self._latest_s == math.inf:
+            return
+        regular_end_s = self.end_s if self._regular_end_s is None else self._regular_end_s
+        time_left_s = max(regular_end_s - time.monotonic(), 0.0)
+        self._latest_s = max(regular_end_s, self._latest_s - time_left_s)
+
     def end_overtime(self) -> None:
         """Undo :meth:`begin_overtime`, because the search goes on."""
         if self._regular_end_s is not None:

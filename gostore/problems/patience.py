@@ -35,6 +35,11 @@ class Disturbances(NamedTuple):
         return cls(len(view.requests), crashes, len(view.names) - len(view.running) - len(view.byzantine))
 
 
+def can_have_deadline(spec: Specification) -> bool:
+    """Return whether ``spec`` has a goal, is not steered, and has time in place of rounds."""
+    return bool(spec.goals) and not (spec.channels == SYNCHRONOUS or spec.prune or spec.partition)
+
+
 def timely_instance(protocol: Any, size: Size, rng: Random, *, has_lasting_faults: bool) -> Specification | None:
     """Return a random test of only the goals, with a fast network, no losses and punctual timers.
 
@@ -43,7 +48,7 @@ def timely_instance(protocol: Any, size: Size, rng: Random, *, has_lasting_fault
     """
     problem = declared_problem(protocol)
     spec = adapt_instance(problem, rng, random_instance(problem, protocol, size, rng), size)
-    if not spec.goals or spec.channels == SYNCHRONOUS or spec.prune or spec.partition:
+    if not can_have_deadline(spec):
         return None
     spec = spec.without("always", "sometimes", "check", *problem.check_options()).replace(
         channels=without_losses(spec).channels,

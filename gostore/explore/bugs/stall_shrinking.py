@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from gostore.explore.findings import Findings, Violation
 from gostore.explore.limits import SearchLimits
+from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.step import StepKind
 from gostore.explore.sampling import model_checks
@@ -28,6 +29,7 @@ from gostore.explore.sampling.sampler import Found
 from gostore.explore.sampling.session import RandomSession, sampling_budget
 from gostore.explore.sampling.shrinking import shrink
 from gostore.explore.search_config import Setup, setup_for
+from gostore.problems.patience import can_have_deadline
 
 SHRINKING_STEPS: Final = 6_000
 """The number of steps for all attempts to remove moves."""
@@ -78,14 +80,19 @@ def confirm_with_fewer_requests(sampler: FaultSampler, stall: Healing) -> Violat
     config = setup_for(spec.replace(ask=ask or None))
     config.parts.work = sampler.config.parts.work  # The limits watch this meter.
     repetition = partial(_Repetition, stem._replace(moves=moves))
+    limits = sampler.limits.with_allowance(sys.maxsize)
+    if can_have_deadline(spec):
+        # The timely runs need time too. They show a frequent stall much sooner than the model confirms a long cycle.
+        limits.count_overtime_from_now()
 
     def attempt() -> list[Findings]:
-        session = RandomSession(
-            config, sampling_budget(spec), 0, sampler.limits.with_allowance(sys.maxsize), repetition
-        )
+        session = RandomSession(config, sampling_budget(spec), 0, limits.with_allowance(sys.maxsize), repetition)
         return session.run(lambda session: True)
 
-    return config.settled(attempt)[-1].violation
+    findings = config.settled(attempt)[-1]
+    unconfirmed = (entry for entry in findings.approximations if entry.cause is Cause.NOT_REPRODUCED)
+    sampler.config.observed.approximations.extend(unconfirmed)
+    return findings.violation
 
 
 def _short_stem(sampler: FaultSampler, stall: Healing) -> _Stem | None:

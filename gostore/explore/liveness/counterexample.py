@@ -19,12 +19,13 @@ from gostore.explore.search.subsumption_search import Failure
 
 
 def build_counterexample(
-    cycles: CycleSearch, stem: Sequence[Step], root: FairState, name: str, steps_max: int = STEPS_MAX
+    cycles: CycleSearch, stem: Sequence[Step], root: FairState, name: str, steps_max: int | None = STEPS_MAX
 ) -> tuple[Rules, Failure]:
     """Return the counterexample in which faults stop in ``root``, with the rules that execute it.
 
     ``cycles`` has found that the predicate ``name`` can stay false from there. The steps ``stem`` lead to ``root``,
     but may leave further messages in flight, and need not mark duplicates. Shortening them takes up to ``steps_max``.
+    With 0, only the initial state is tried instead of ``root``. With None, even that search for a cycle is left out.
     """
     model = cycles.model
     if model.rules.timing is not None:
@@ -44,7 +45,8 @@ def build_counterexample(
 
         cycles.shallow = True
         cycles.visit = lambda: None
-        stem = shorten(rules, stem, lambda state: cycles.counterexample(root_in(state)) is not None, steps_max)
+        if steps_max is not None:
+            stem = shorten(rules, stem, lambda state: cycles.counterexample(root_in(state)) is not None, steps_max)
         stem = without_loops(rules, stem)  # A long stem uses up ``steps_max`` in a few attempts.
         root = root_in(_states_along(rules, stem)[-1])
     if not is_reliable:

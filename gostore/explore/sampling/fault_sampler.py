@@ -60,7 +60,7 @@ SPOT_CHECK_SHARE: Final = 0.1
 """The model's time for executions that seem to make no progress, and for others, relative to that of the executions."""
 
 SHORTENING_WORK: Final = 60_000
-"""The model's work, in live steps, for shortening a stall. Each attempt is a search for cycles of its own."""
+"""The model's work, in live steps, for finding and shortening a stall. Each attempt is a further search for cycles."""
 
 CLIENT_STATES_MAX: Final = 100_000
 """The number of states of the clients and their monitor after which the live executions forget those."""
@@ -373,14 +373,24 @@ class FaultSampler(Sampler):
         return None
 
     def _short_violation(self, goal: Predicate, moments: Sequence[Moment]) -> Found | None:
-        """Return a shortened violation of ``goal`` from the first of ``moments`` with one, unless that takes long."""
+        """Return a violation of ``goal`` from the first of ``moments`` with one, unless finding it takes long.
 
-        def first_found() -> Found | None:
-            questions = (partial(model_checks.missed_goal, self, moment, goal) for moment in moments)
-            return next(filter(None, map(self._in_model, questions)), None)
+        If only shortening it takes too much work, the violation is returned as it was found.
+        """
 
-        self._shortening = ModelShare(0, lambda: 0, self.model_work, granted=SHORTENING_WORK)
-        return self._shortening.ask(first_found)
+        def is_violating(moment: Moment) -> bool:
+            return self._in_model(partial(model_checks.misses_goal, self, moment, goal))
+
+        before = self.model_work()
+        self._shortening = share = ModelShare(0, lambda: 0, self.model_work, granted=SHORTENING_WORK)
+        if (moment := share.ask(lambda: next(filter(is_violating, moments), None))) is None:
+            return None
+        violation = partial(model_checks.missed_goal, self, moment, goal)
+        shortened = None
+        # An attempt to shorten it can take as much work as finding it did.
+        if 2 * (self.model_work() - before) < SHORTENING_WORK:
+            shortened = share.ask(lambda: self._in_model(partial(violation, model_checks.SHORTENING_STEPS)))
+        return shortened or self._in_model(partial(violation, steps_max=None))
 
     def _long_stall(self, healing: Healing) -> Found | None:
         """Go on with ``healing`` for much longer if it misses a goal. Return the stall that the model then finds."""

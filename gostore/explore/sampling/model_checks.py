@@ -98,10 +98,12 @@ def misses_goal(sampler: Sampler, moment: Moment, goal: Predicate) -> bool:
     return _stem_to_cycle(sampler, moment, goal) is not None
 
 
-def missed_goal(sampler: Sampler, moment: Moment, goal: Predicate, steps_max: int = SHORTENING_STEPS) -> Found | None:
+def missed_goal(
+    sampler: Sampler, moment: Moment, goal: Predicate, steps_max: int | None = SHORTENING_STEPS
+) -> Found | None:
     """Return a counterexample to ``goal`` in which faults stop at ``moment`` or earlier, if there is one.
 
-    Shortening it takes up to ``steps_max`` steps.
+    Shortening it takes up to ``steps_max`` steps; see :func:`build_counterexample`.
     """
     if sampler.rules.timing is not None:
         return _timed_stall(sampler, moment, goal)
