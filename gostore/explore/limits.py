@@ -98,7 +98,11 @@ class SearchLimits:
         return self._regular_end_s + SHRINKING_OVERTIME * self._limit_s
 
     def count_overtime_from_now(self) -> None:
-        """Give a confirmation that begins now the time of one at the search's end, or the time left if that is more."""
+        """Keep a confirmation that begins early from running past the end of the search.
+
+        If the search ends at 30 s and ``latest_s`` is 40 s, the overtime is 10 s. A confirmation then ends 10 s from
+        now, but neither before 30 s nor after 40 s.
+        """
         if self._latest_s == math.inf:
             return
         regular_end_s = self.end_s if self._regular_end_s is None else self._regular_end_s
