@@ -14,6 +14,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.support import seeds
+from tests.support.slow_cases import pytest_pycollect_makeitem  # noqa: F401
 
 # Hypothesis gets no deadline, because a busy machine is slow. It uses the same examples everywhere, so that a failure
 # is caused by the change under test; `--hypothesis-profile=search` tries others.

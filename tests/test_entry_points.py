@@ -194,6 +194,7 @@ def test_await_does_no_harm_and_a_failed_assert_shows_the_verdict(name, capsys):
         assert result.summary in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_without_the_extra_each_call_says_what_to_install():
     program = """
 import sys

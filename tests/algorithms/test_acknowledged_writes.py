@@ -12,6 +12,7 @@ from gostore.algorithms import COPS, DeployedRaft, Dynamo, HyParView, Raft, Snap
 from gostore.core.errors import RequestFailed
 
 
+@pytest.mark.slow_for("70-0")
 @pytest.mark.parametrize(("count", "padding"), [(70, 0), (4, 300_000)])
 def test_dynamo_refuses_a_put_instead_of_dropping_a_sibling(count, padding):
     async def put_all():
@@ -127,11 +128,13 @@ def count_across_restarts(machine):
         return cluster.instances()["n1"].log.start
 
 
+@pytest.mark.slow_except("TwoIndexes")
 @pytest.mark.parametrize("machine", [TwoIndexes, ListInClass, OnlyReadsGlobals])
 def test_a_snapshot_restores_shared_parts(machine):
     assert count_across_restarts(machine) > 0
 
 
+@pytest.mark.slow_except("DefaultOfHelper")
 @pytest.mark.parametrize(
     "machine", [NumberInClass, Cycle, GlobalOfHelper, DefaultOfHelper, ObjectOfOtherClass, GlobalIterator]
 )
@@ -140,6 +143,7 @@ def test_a_node_warns_and_keeps_its_log_if_a_snapshot_would_differ(machine):
         assert count_across_restarts(machine) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_the_timestamps_of_spanner_continue_across_launches(tmp_path):
     spanner = gs.role(Spanner, shards=1, replicas=1, log=SnapshotRaft, leaders=["n1"])
@@ -179,6 +183,7 @@ def test_a_removal_that_would_lose_the_quorum_is_refused(removed):
         assert cluster.ask_sync("n1", "read") == 1
 
 
+@pytest.mark.slow_for("400-1-None-1")
 @pytest.mark.parametrize(("count", "size", "bandwidth", "within_s"), [(400, 1, None, 1), (18, 10_000, 2e5, 1.8)])
 def test_cops_catches_up_at_the_speed_of_the_network(count, size, bandwidth, within_s):
     with gs.simulate(COPS, 2, seed=1, latency=0.02, bandwidth=bandwidth) as cluster:
@@ -191,6 +196,7 @@ def test_cops_catches_up_at_the_speed_of_the_network(count, size, bandwidth, wit
         assert cluster.statistics_sync()["n2"]["messages"]["Write"]["received"] < 1.2 * count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("latency", [None, 0.05])
 def test_simultaneous_joins_give_hyparview_a_random_overlay(latency):
     with gs.simulate(HyParView, 120, seed=1, latency=latency) as cluster:

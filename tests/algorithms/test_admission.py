@@ -50,6 +50,7 @@ class OwnWindow(MultiPaxos):
     WINDOW = 8
 
 
+@pytest.mark.slow_except("OwnWindow-24-False")
 @pytest.mark.parametrize(
     ("protocol", "clients", "adapts"), [(MultiPaxos, 24, True), (PBFT, 3, True), (OwnWindow, 24, False)]
 )
@@ -60,6 +61,7 @@ def test_further_clients_add_no_latency_on_idle_nodes(protocol, clients, adapts)
     assert (together.latency_ms.quantile(0.9) < 1.05 * alone.latency_ms.median()) == adapts
 
 
+@pytest.mark.slow_except("MultiPaxos-6")
 @pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
 @pytest.mark.parametrize(("name", "per_s"), [("MultiPaxos", 6), ("PBFT", 4.5), ("HotStuff", 4.5), ("Streamlet", 1)])
 def test_large_values_on_slow_links_cause_no_collapse(name, per_s):
@@ -73,6 +75,7 @@ def test_large_values_on_slow_links_cause_no_collapse(name, per_s):
         assert 50 / (cluster.sim.now - began) > per_s
 
 
+@pytest.mark.slow_except("PrimaryBackup")
 @pytest.mark.parametrize("name", ["MultiPaxos", "PrimaryBackup", "EPaxos"])
 def test_waiting_for_lost_messages_does_not_prolong_the_next_resend(name):
     with gs.simulate(getattr(gs.algorithms, name), 3, seed=1, latency=0.02) as cluster:
@@ -105,12 +108,14 @@ def test_raft_has_few_public_names_and_the_moved_ones_can_be_read():
         assert not hasattr(node, "reliable")
 
 
+@pytest.mark.slow_except("1", "2", "3", "4")
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_raft_makes_progress_close_to_its_declared_delay(seed):
     with gs.simulate(Raft, 5, seed=seed, latency=0.45) as cluster:
         cluster.ask_sync("n1", "write", 1, timeout_s=40)
 
 
+@pytest.mark.slow_except("None-0.05-bounds_ms2")
 @pytest.mark.parametrize(
     ("window", "loss", "bounds_ms"), [(None, 0, (80, 95)), (256, 0, (95, 600)), (None, 0.05, (80, 600))]
 )

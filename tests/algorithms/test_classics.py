@@ -287,6 +287,7 @@ class RecordsTheInitialState(library.ChandyLamport):
         pass
 
 
+@pytest.mark.slow_except("RecordsTheInitialState-before the request")
 @pytest.mark.parametrize(
     ("cls", "witness"),
     [(ReturnsItsLastSnapshot, "had delivered before"), (RecordsTheInitialState, "before the request")],

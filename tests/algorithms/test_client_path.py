@@ -41,6 +41,7 @@ def ask_at_once(cluster, requests):
     return cluster.run(ask_all())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LOGS)
 def test_each_request_of_a_burst_gets_its_own_result(name):
     with simulate(name, 4, state_machine=Machine, window=2) as cluster:
@@ -61,6 +62,7 @@ def test_batches_save_messages_unless_they_are_turned_off():
     assert prepares(batch_size=1) == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ViewstampedReplication", "ChainReplication"])
 def test_large_commands_and_results_are_split_over_messages(name):
     with simulate(name, state_machine=Machine, window=1) as cluster:
@@ -134,6 +136,9 @@ class DeclaresBatches(gs.algorithms.Raft):
         super().propose(command)
 
 
+@pytest.mark.slow_except(
+    "ChainReplication", "LeaseRaft", "ReconfigurableRaft", "MultiPaxos", "ViewstampedReplication", "PrimaryBackup"
+)
 @pytest.mark.parametrize("name", [*LOGS, "EPaxos", "DeclaresBatches"])
 def test_a_log_that_handles_batches_makes_them_by_default(name):
     with gs.simulate(getattr(gs.algorithms, name, DeclaresBatches), 4) as cluster:
@@ -149,6 +154,7 @@ def test_a_subclass_that_sends_results_itself_does_not_fill_the_window_of_the_le
         assert ask_at_once(cluster, [(node, "read") for node in cluster.nodes] * 15) == [11] * 45
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LEADER_LOGS)
 def test_commands_in_batches_run_once_despite_retries_and_restarts(name):
     async def add_during_restarts(cluster):
@@ -179,6 +185,7 @@ def test_a_client_cannot_forge_a_batch_and_a_node_checks_one():
             assert node.refusal_of(own(4, "n2", BATCH, parts))
 
 
+@pytest.mark.slow
 def test_each_command_has_its_own_limit_of_steps():
     with simulate("ViewstampedReplication", 2, state_machine=Machine) as cluster:
         for _ in range(3):
@@ -189,6 +196,7 @@ def test_each_command_has_its_own_limit_of_steps():
         assert cluster.ask_sync("n1", "add") == 4
 
 
+@pytest.mark.slow
 def test_own_limits_do_not_lift_the_limit_of_the_callback():
     class Endless:
         def on_request(self, request):
@@ -285,13 +293,14 @@ def test_a_removed_node_returns_to_the_chain_with_a_long_log():
         assert cluster.ask_sync("n1", "read", 149) == 149
 
 
+@pytest.mark.slow_except("MultiPaxos")
 @pytest.mark.parametrize("name", ["MultiPaxos", "ChainReplication"])
 def test_a_burst_that_takes_longer_than_the_timeout_changes_no_leader(name):
     result = overload.run(getattr(gs.algorithms, name), clients=300, nodes=3, service_time=0.015)
     assert (result.failed, result.is_stable) == (0, True)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("ChainReplication-leader")
 @pytest.mark.parametrize("to", ["n1", ["n2", "n3"]], ids=["leader", "followers"])
 @pytest.mark.parametrize("name", [*LEADER_LOGS, *CHAINS])
 def test_a_burst_at_some_nodes_changes_no_leader(name, to):
@@ -300,7 +309,7 @@ def test_a_burst_at_some_nodes_changes_no_leader(name, to):
     assert (result.failed, result.is_stable) == (0, True)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("PrimaryBackup-24", "PrimaryBackup-64")
 @pytest.mark.parametrize("clients", [6, 12, 24, 64])
 @pytest.mark.parametrize("name", [*LEADER_LOGS, *CHAINS, "PrimaryBackup"])
 def test_a_moderate_load_on_slow_nodes_changes_no_leader(name, clients):
@@ -331,6 +340,7 @@ def test_a_sign_of_life_overtakes_the_messages_that_wait_for_a_save():
         assert cluster.delivered("n2") == ["alive", "vote", "reply"]
 
 
+@pytest.mark.slow
 def test_load_does_not_hide_the_crash_of_the_leader():
     with simulate("ViewstampedReplication") as cluster:
         cluster.faults.kill_sync("n1")

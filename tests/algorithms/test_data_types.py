@@ -36,6 +36,7 @@ def test_isolated_replicas_keep_their_updates_through_restarts_and_converge_desp
         assert values(cluster) == [expected] * 3
 
 
+@pytest.mark.slow
 def test_a_node_that_joins_a_resting_cluster_gets_a_log_that_exceeds_one_message():
     with gs.simulate(RGA, 2) as cluster:
         for _ in range(30):
@@ -234,6 +235,9 @@ def test_find_bugs_needs_only_the_declaration():
     assert gs.find_bugs(TakesAnOlderState, seed=0, runs=3_000, jobs=1).outcome == "violated"
 
 
+@pytest.mark.slow_except(
+    "TakesAnOlderState-ask3-has lost an update", "ReadsZero-ask5-was not its value", 'NeverDeletes-ask7-not "b"'
+)
 @pytest.mark.parametrize(
     ("cls", "ask", "witness"),
     [

@@ -35,6 +35,7 @@ def test_an_entry_has_its_own_demonstration(cls):
     assert presentation_of(cls).script.__module__ == cls.__module__.replace(".algorithms.", ".algorithms.demos.")
 
 
+@pytest.mark.slow
 def test_pbft_plays_a_write_with_its_reasons_beside_the_diagram_of_its_paper():
     played = gs.demo(gs.algorithms.PBFT)
     assert played.diagram.phases[:5] == ["SignedCommand", "PrePrepare", "Prepare", "Commit", "Result"]
@@ -43,6 +44,7 @@ def test_pbft_plays_a_write_with_its_reasons_beside_the_diagram_of_its_paper():
     assert {node["role"] for node in frames_in(played.playback)[1]["picture"]["nodes"]} == {"primary", "backup"}
 
 
+@pytest.mark.slow
 def test_a_demonstration_of_many_nodes_draws_its_first_request_or_has_no_diagram():
     lookup = gs.demo(gs.algorithms.Chord).diagram.messages
     assert {message.sender for message in lookup} == {"n1", "n11", "n12", "n15", "n2"}
@@ -59,7 +61,7 @@ def test_a_subclass_with_a_mistake_plays_the_same_story_until_it_departs():
     assert any("accepts mine" in headline for headline in played.headlines)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("EventualLeader", "VectorClock", "HybridLogicalClock", "Dynamo", "AddWinsSet", "RGA")
 @every_class
 def test_a_demonstration_tells_its_story_in_plain_words(cls):
     played = gs.demo(cls)  # a departure from the script would warn, which fails a test
@@ -87,7 +89,9 @@ def test_a_demonstration_tells_its_story_in_plain_words(cls):
             assert colors.setdefault(words_on(node), node["color"]) == node["color"], "colour is the only cue"
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "Safra", "Raymond", "BenOr", "ChainWithMaster", "ABD", "HotStuff", "DolevStrong", "COPS", "Spanner", "Kademlia"
+)
 @every_class
 def test_the_picture_and_the_requests_suit_a_default_cluster(cls):
     with gs.simulate(cls) as cluster, contextlib.closing(cluster.view()) as view:
@@ -112,6 +116,7 @@ def test_a_picture_also_reads_real_processes(name):
             assert view.picture["figures"] or name != "ABD", "it must say that the disks are unknown"
 
 
+@pytest.mark.slow
 def test_the_film_of_a_mistake_begins_like_the_correct_one_and_before_its_first_step():
     correct = gs.demo(gs.algorithms.Paxos)
     broken = gs.demo(gs.algorithms.Paxos, "NeverSaves")

@@ -48,7 +48,6 @@ class ListensLong(DolevStrong):
         return 125
 
 
-@pytest.mark.slow
 def test_malformed_and_forged_chains_are_ignored():
     assert decisions(ListensLong, 3, {"n2": SendsJunk}) == ["n1", "n1"]
 

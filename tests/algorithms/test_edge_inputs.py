@@ -133,7 +133,9 @@ def test_an_entry_that_cannot_run_on_one_node_says_so(name, message):
         pass
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "PerfectLinks", "VectorClock", "Echo", "BreadthFirstSearch", "GHS", "Luby", "LinkReversal", "FloodSet"
+)
 @pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
 @pytest.mark.parametrize("name", [entry.name for entry in ENTRIES if entry.name not in TOO_FEW_NODES])
 def test_an_entry_starts_on_one_node_and_on_two(name):

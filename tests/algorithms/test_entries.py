@@ -93,7 +93,16 @@ def test_an_entry_keeps_its_guarantee_under_its_fault_model_with_more_seeds(entr
         assert trial.simulate(entry, seed)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "Paxos-NeverSaves",
+    "ViewstampedReplication-TakesLongestLog",
+    "ViewstampedReplication-ForgetsLog",
+    "Dynamo-ReadsOneReplica",
+    "PBFT-SmallQuorums",
+    "Nakamoto-TrustsOneBlock",
+    "DolevStrong-NeverRelays",
+    "AddWinsSet-RemovesEveryTag",
+)
 @pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
 @every_variant("planted_bugs")
 def test_the_same_runs_catch_a_planted_bug(entry, variant):
@@ -112,7 +121,6 @@ def test_an_entry_passes_the_run_that_has_caught_its_planted_bug(name, variant):
     assert trial.simulate(entry, CATCHING_SEEDS[name, variant])
 
 
-@pytest.mark.slow
 @every_entry
 def test_the_cost_matches_its_formula(entry):
     costs = list(entry.measure())
@@ -120,7 +128,18 @@ def test_the_cost_matches_its_formula(entry):
     assert [cost for cost in costs if not cost.agrees] == []
 
 
-@pytest.mark.slow
+@pytest.mark.slow_for(
+    "TotalOrderBroadcast",
+    "MultiPaxos",
+    "ViewstampedReplication",
+    "ChainWithMaster",
+    "Nakamoto",
+    "LeaseRaft",
+    "SnapshotRaft",
+    "ReconfigurableRaft",
+    "DeployedRaft",
+    "COPS",
+)
 @every_entry
 def test_a_search_finds_no_violation_in_the_example(entry):
     result = search(entry, entry.cls)
@@ -131,7 +150,7 @@ def test_a_search_finds_no_violation_in_the_example(entry):
         assert "sampling" in dict(result.checked.approximations), result
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("PushSum-example_mass")
 @pytest.mark.parametrize(
     ("name", "scenario"),
     [(entry.name, one) for entry in ENTRIES for one in entry.scenarios if not entry.is_sampled(one)],
@@ -141,7 +160,6 @@ def test_a_search_finds_no_violation_in_a_further_scenario(name, scenario):
     assert gs.explore(getattr(getattr(gs.algorithms, name), scenario)(), limit_s=SEARCH_LIMIT_S)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("variant", [data_types.NeverRemoves, data_types.AlwaysAppends])
 def test_the_same_search_refutes_a_data_type_that_converges_to_a_wrong_value(variant):
     result = gs.explore(variant.example(), limit_s=SEARCH_LIMIT_S)
@@ -149,7 +167,29 @@ def test_the_same_search_refutes_a_data_type_that_converges_to_a_wrong_value(var
     assert result.kind != "exception", result
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "PerfectLinks",
+    "HeartbeatDetector",
+    "EventualLeader",
+    "BestEffortBroadcast",
+    "EagerReliableBroadcast",
+    "LamportClock",
+    "VectorClock",
+    "HybridLogicalClock",
+    "AlphaSynchronizer",
+    "Echo",
+    "BreadthFirstSearch",
+    "Luby",
+    "ColeVishkin",
+    "LinkReversal",
+    "Safra",
+    "DijkstraRing",
+    "ChangRoberts",
+    "EchoExtinction",
+    "ChainWithMaster",
+    "ReplicatedCounter",
+    "PushSum",
+)
 @every_entry
 def test_the_example_runs_in_a_simulation(entry):
     with gs.simulate(entry.cls.example()) as cluster:
@@ -157,7 +197,7 @@ def test_the_example_runs_in_a_simulation(entry):
         assert cluster.failures == []
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("HeartbeatDetector")
 @pytest.mark.processes
 @every_entry
 def test_an_entry_runs_on_real_processes(entry):

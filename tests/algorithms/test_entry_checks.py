@@ -28,7 +28,7 @@ class MovesTwice(gs.algorithms.DijkstraRing):
             self.me.deliver(self.value)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_for("MovesTwice")
 @pytest.mark.parametrize("variant", [RepliesWithItsTotal, MovesTwice])
 def test_an_own_check_catches_a_mistake(variant):
     with pytest.raises((AssertionError, gs.GoStoreError)):

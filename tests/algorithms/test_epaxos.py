@@ -241,7 +241,6 @@ def test_a_burst_that_lasts_several_timeouts_causes_no_recovery():
     assert recoveries(EPaxos) == 0 < recoveries(EPaxosWithSilentBursts)
 
 
-@pytest.mark.slow
 def test_a_deaf_node_with_many_clients_does_not_prevent_the_recovery_of_its_instances():
     async def disturb():
         return await asyncio.gather(
@@ -266,7 +265,7 @@ LASTING_FAULTS = {
 }
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("a minority is down")
 @pytest.mark.parametrize("fault", LASTING_FAULTS)
 def test_a_majority_serves_conflicting_requests_while_a_fault_lasts(fault):
     async def disturb():
@@ -354,6 +353,7 @@ class Bystander:
         return "here"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "start", [gs.simulate, pytest.param(gs.launch, marks=[pytest.mark.slow, pytest.mark.processes])]
 )

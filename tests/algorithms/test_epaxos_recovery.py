@@ -25,6 +25,7 @@ def committed_command(run, name, instance):
     return record.value.command
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [2, 3, 4, 5, 6, 7, 9])
 def test_random_schedules_keep_the_invariants_and_end_with_every_instance_executed(size):
     for seed in range(SCHEDULES):
@@ -35,6 +36,7 @@ def test_random_schedules_keep_the_invariants_and_end_with_every_instance_execut
             raise
 
 
+@pytest.mark.slow_for("EPaxosYieldsToAnyRival-5-agreement")
 @pytest.mark.parametrize(
     ("variant", "size", "violated"),
     [

@@ -11,7 +11,7 @@ from tests.algorithms.input_matrix import CASES, judge
 NAMES = [name for name in gs.algorithms.__all__ if isinstance(getattr(gs.algorithms, name), type)]
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("Safra", "ChangRoberts")
 @pytest.mark.parametrize("name", NAMES)
 def test_each_input_is_solved_refused_or_warned_about(name):
     cls = getattr(gs.algorithms, name)

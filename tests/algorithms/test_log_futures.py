@@ -64,6 +64,7 @@ class Stamper:
         return self.log.submit(Command(request.id, self.me.name, "write", (self.me.now(),)))
 
 
+@pytest.mark.slow
 def test_a_clock_reading_in_a_log_keeps_a_search_conclusive():
     options = {"ask": {"n1": ["stamp"]}, "always": lambda nodes: len(nodes["n1"].log.log) <= 2, "clock_drift": 0.01}
     assert gs.explore(Stamper, 1, timers=1, **options).outcome == "holds"
@@ -75,6 +76,7 @@ def test_a_clock_reading_in_a_log_keeps_a_search_conclusive():
     assert replicated.outcome != "violated"
 
 
+@pytest.mark.slow
 def test_a_search_covers_an_awaited_command():
     ask = {"n1": [("write", 1)], "n2": ["read"]}
     assert gs.explore(Owner, 2, ask=ask, check="register", timers={"n1": 1}).outcome == "holds"

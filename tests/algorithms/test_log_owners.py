@@ -95,6 +95,7 @@ def log_called(name):
     return gs.role(Forgetful, snapshot_interval=5) if name == "SnapshotRaft" else getattr(algorithms, name)
 
 
+@pytest.mark.slow
 @every_log(*QUICK)
 @pytest.mark.parametrize(("owner", "nodes"), [(Sharded, 5), (Numbering, 4)])
 def test_an_owner_gets_each_command_executed_once(owner, nodes, name):
@@ -104,6 +105,7 @@ def test_an_owner_gets_each_command_executed_once(owner, nodes, name):
     assert sorted(totals) == list(range(2, count + 2))
 
 
+@pytest.mark.slow
 @every_log("SnapshotRaft")
 @pytest.mark.filterwarnings("ignore:.*Spanner assumes")  # Only its logs tolerate a Byzantine node.
 def test_spanner_is_strictly_serializable_over_every_log(name):
@@ -113,6 +115,7 @@ def test_spanner_is_strictly_serializable_over_every_log(name):
     assert gs.check(cluster, "transactions", consistency="strict-serializable")
 
 
+@pytest.mark.slow
 def test_the_master_of_a_chain_decides_each_change_once():
     chain = gs.role(algorithms.ChainWithMaster, state_machine=Counter)
     _, totals = run_with_faults(chain, chain, 4, "add", count=2 * CLIENTS)
@@ -140,6 +143,7 @@ class Liar(NamedShards):
     layer = LyingShards
 
 
+@pytest.mark.slow
 def test_shards_believes_no_single_byzantine_replica():
     with gs.simulate(NamedShards, 5, channels="reliable", byzantine={"n1": Liar}) as cluster:
         assert [cluster.ask_sync(node, "add") for node in ("n5", "n2", "n5")] == [1, 2, 3]
@@ -171,11 +175,13 @@ class OverLocalLog(Sharded):
         self.shards = me.use(Shards, state_machine=Counter, count=1, replicas=5, log=gs.role(LocalLog))
 
 
+@pytest.mark.slow
 def test_shards_outvotes_as_many_replicas_as_a_log_declares():
     with gs.simulate(OverLocalLog, 6) as cluster:
         assert [cluster.ask_sync("n6", "add") for _ in range(2)] == [1, 2]
 
 
+@pytest.mark.slow
 def test_submitted_ids_are_executed_once_in_any_order_and_leave_few_results():
     numbers = random.Random(1).sample(range(1, 121), 120)
     with gs.simulate(gs.role(Numbering, log=log_called("SnapshotRaft")), 1) as cluster:
@@ -189,6 +195,7 @@ def test_submitted_ids_are_executed_once_in_any_order_and_leave_few_results():
         assert (len(log.sessions), len(log._slots), list(log._series.values())) == (1, 1, [[1, 121]])
 
 
+@pytest.mark.slow
 def test_a_node_that_was_cut_off_gets_the_results_of_its_overtaken_commands():
     log = gs.role(Forgetful, snapshot_interval=5, leader="n1")
 
@@ -204,12 +211,14 @@ def test_a_node_that_was_cut_off_gets_the_results_of_its_overtaken_commands():
         assert all(total in range(2, 30) for total in cluster.run(overtake()))
 
 
+@pytest.mark.slow
 def test_a_series_of_submitted_ids_takes_one_session():
     with gs.simulate(gs.role(Numbering, log=Forgetful), 1) as cluster:
         cluster.load_sync("n1", "add", clients=1, count=100)
         assert len(cluster.instances()["n1"].log.sessions) == 1
 
 
+@pytest.mark.slow
 def test_one_time_clients_leave_no_sessions_and_are_served_once(tmp_path):
     protocol = gs.role(Forgetful, state_machine=Counter, leader="n1", snapshot_interval=10)
     with gs.simulate(protocol, 3, seed=1, latency=0.005) as cluster:

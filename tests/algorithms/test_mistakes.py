@@ -94,6 +94,7 @@ def test_anything_else_has_no_rules(given):
         gs.rules(given)
 
 
+@pytest.mark.slow
 def test_a_demonstration_plays_a_mistake_up_to_its_violation():
     played = gs.demo(Paxos, mistake="IgnoresPromises")
     mistake = gs.rules(Paxos).mistakes["IgnoresPromises"]
@@ -105,6 +106,7 @@ def test_a_demonstration_plays_a_mistake_up_to_its_violation():
     assert gs.demo(paxos.IgnoresPromises).headlines == played.headlines
 
 
+@pytest.mark.slow
 def test_the_film_of_a_mistake_marks_the_broken_rule_and_keeps_the_colours():
     played = gs.demo(Paxos, mistake="BreaksPromise")
     pictures = [shot.frame.picture for shot in played._shots]
@@ -123,6 +125,7 @@ def test_the_film_of_a_mistake_marks_the_broken_rule_and_keeps_the_colours():
     assert max(Counter(message for message, _ in lost).values()) == 2
 
 
+@pytest.mark.slow
 def test_the_kernel_makes_a_film_when_the_switch_asks_for_it():
     played = gs.demo(gs.algorithms.LamportClock, mistake="OnlyCounts")
     for name in ("OnlyCounts", "Unknown", ["OnlyCounts"]):
@@ -146,7 +149,6 @@ def test_a_demonstration_refuses_a_mistake_that_it_cannot_play(cls, name, remedy
         gs.demo(cls, mistake=name)
 
 
-@pytest.mark.slow
 def test_a_subclass_has_no_switch():
     class Renamed(Paxos):
         pass
@@ -173,7 +175,9 @@ def test_a_variant_fails_on_real_processes_and_in_their_replay():
     assert gs.replay(recording, gs.problems.specify(variant, 2, progress=None)).outcome == "violated"
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "lamport_clock.OnlyCounts", "two_phase_commit.AbortsWhenUncertain", "replicated_counter.AppliesDuplicates"
+)
 @each_of(MISTAKES)
 def test_the_stored_counterexample_plays(mistake):
     """If it does not, run ``python -m tests.algorithms.write_counterexamples``."""
@@ -186,7 +190,9 @@ def test_the_stored_counterexample_plays(mistake):
     assert any(headline.startswith(f"Against rule {mistake.rule}, ") for headline in played.headlines)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "heartbeat_detector.NeverForgives", "link_reversal.RisesTooLittle", "chain_replication.RepliesAtHead"
+)
 @each_of(REFUTED_BY_SEARCH)
 def test_a_search_of_its_example_refutes_a_mistake(mistake):
     """Unless the variant needs an example of its own, this is the search that its entry passes."""
@@ -200,7 +206,7 @@ def test_a_search_of_its_example_refutes_a_mistake(mistake):
     assert result.kind != "exception", result
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("dijkstra_ring.BottomNeverWaits")
 @each_of([mistake for mistake in MISTAKES if "example" in vars(mistake.cls)])
 def test_the_entry_itself_passes_the_example_of_a_mistake(mistake):
     spec = mistake.cls.example()
@@ -210,7 +216,7 @@ def test_the_entry_itself_passes_the_example_of_a_mistake(mistake):
     assert not result.violation, result
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("hybrid_logical_clock.IgnoresSender", "luby.NoTieBreak", "replicated_counter.ForgetsOnRestart")
 @each_of(SEARCHED)
 def test_the_problem_catches_a_mistake_from_the_class_alone(mistake):
     result = gs.find_bugs(mistake.cls, seed=0, runs=RUNS, jobs=1)

@@ -33,6 +33,7 @@ def messages_of_ghs(cls, graph, seed):
         return cluster.totals_sync()["messages"], cluster.deliveries
 
 
+@pytest.mark.slow_except("1", "3", "4", "5")
 @pytest.mark.parametrize("seed", range(10))
 def test_ghs_handles_deferred_messages_as_a_complete_scan_does(seed):
     graph = nx.connected_watts_strogatz_graph(24, 6, 0.5, seed=seed)
@@ -60,6 +61,7 @@ def test_bellman_ford_uses_the_weight_of_each_direction():
     assert run.result.distances == nx.single_source_dijkstra_path_length(graph, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("payload", ["x" * 50_000, np.zeros(8000)], ids=["text", "array"])
 def test_total_order_splits_a_burst_that_exceeds_one_message(payload):
     with gs.simulate(library.TotalOrderBroadcast, 3, latency=0.05, seed=1) as cluster:
@@ -138,6 +140,9 @@ ORDERED = ["FifoBroadcast", "CausalBroadcast"]
 UNORDERED = ["BestEffortBroadcast", "UniformReliableBroadcast", "TotalOrderBroadcast", "BrachaBroadcast", "Plumtree"]
 
 
+@pytest.mark.slow_except(
+    "1-BestEffortBroadcast-after a broadcast", "2-Plumtree-during a broadcast", "2-Plumtree-after a broadcast"
+)
 @outside_the_model
 @pytest.mark.parametrize("pause_s", [0.06, 3], ids=["during a broadcast", "after a broadcast"])
 @pytest.mark.parametrize("name", ORDERED + UNORDERED)
@@ -190,6 +195,7 @@ def test_a_restarted_node_of_kademlia_does_not_reuse_the_number_of_a_lookup():
     assert first != second
 
 
+@pytest.mark.slow_for("Dynamo", "EPaxos")
 @pytest.mark.parametrize("name", ["Paxos", "TwoPhaseCommit", "ABD", "Dynamo", "EPaxos"])
 def test_a_network_on_which_the_timeouts_cannot_work_is_warned_about(name):
     with (
@@ -199,6 +205,7 @@ def test_a_network_on_which_the_timeouts_cannot_work_is_warned_about(name):
         pass
 
 
+@pytest.mark.slow_except("ViewstampedReplication-2", "PreVoteRaft-2")
 @pytest.mark.parametrize(
     ("name", "limit_s"),
     [("Raft", 0.5), ("MultiPaxos", 2), ("ViewstampedReplication", 2), ("PreVoteRaft", 2), ("DeployedRaft", 2)],
@@ -212,6 +219,7 @@ def test_a_log_with_elections_warns_at_once_if_its_longest_timeout_is_too_short(
         cluster.ask_sync("n2", "write", 1, timeout_s=300)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["PBFT", "HotStuff"])
 def test_a_log_that_doubles_its_timeout_answers_on_a_slow_network_or_warns(name):
     def write(latency_s):
@@ -223,6 +231,7 @@ def test_a_log_that_doubles_its_timeout_answers_on_a_slow_network_or_warns(name)
         write(latency_s=100)
 
 
+@pytest.mark.slow
 def test_plumtree_without_a_graph_copies_its_peers_only_for_a_broadcast():
     with gs.simulate(library.Plumtree, FIRST_PEERS_MAX + 2) as cluster:
         nodes = cluster.instances()

@@ -42,7 +42,7 @@ def by_xor_distance(nodes, key):
     return sorted(nodes, key=lambda node: identifier_of(node) ^ identifier_of(key))
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("30")
 @pytest.mark.parametrize("size", [30, 300])
 def test_push_sum_at_least_halves_its_squared_error_in_each_period(size):
     # Kempe, Dobra and Gehrke prove that their potential function halves in each round, for any number of nodes.
@@ -94,7 +94,6 @@ def test_hyparview_recovers_from_a_mass_failure_within_two_periods_of_noticing_i
     assert len(overlay) - len(running) <= 0.05 * len(running), "hardly any crashed node is a neighbour"
 
 
-@pytest.mark.slow
 def test_plumtree_sends_no_redundant_value_once_its_tree_has_formed():
     # The paper's relative message redundancy, m / (n - 1) - 1, falls to 0 after the first broadcast.
     size = 100
@@ -160,7 +159,7 @@ def test_a_joined_chord_has_the_pointers_that_follow_from_all_nodes(size):
             assert pointers == (node.predecessor, node.successors, node.fingers)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("32")
 @pytest.mark.parametrize("size", [32, 512])
 def test_kademlia_finds_the_closest_node_in_at_most_log_n_steps(size):
     with gs.simulate(gs.role(library.Kademlia, is_joined=True, k=1, alpha=1, period_s=1000), size) as cluster:
@@ -187,6 +186,7 @@ def test_the_buckets_of_a_joined_kademlia_are_full_and_name_the_closest_nodes():
                 assert by_xor_distance(near, key)[:3] == by_xor_distance(node.known_nodes(), key)[:3]
 
 
+@pytest.mark.slow_for("Kademlia")
 @pytest.mark.parametrize("name", ["PushSum", "SWIM", "Cyclon", "HyParView", "Chord", "Kademlia"])
 def test_the_periods_of_an_overlay_have_random_phases(name):
     with gs.simulate(gs.role(getattr(library, name), period_s=10), 12, seed=1) as cluster:

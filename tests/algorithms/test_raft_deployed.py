@@ -138,6 +138,7 @@ def churn(cls, seed):
         return verdict
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize(
     "seed", [seed if seed < 2 else pytest.param(seed, marks=pytest.mark.sweep) for seed in range(SEEDS)]
 )
@@ -150,7 +151,7 @@ def test_the_same_runs_catch_a_stale_read():
     assert any(churn(raft_deployed.LeaseNeverEnds, seed).outcome == "violated" for seed in range(100))
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("ReadIndexRaft", "LeaseRaft", "PreVoteRaft")
 @pytest.mark.parametrize("bases", SUBSETS, ids=lambda bases: "+".join(base.__name__ for base in bases) or "Raft")
 def test_each_subset_works_in_either_order(bases):
     assert churn(combination(bases), seed=1)

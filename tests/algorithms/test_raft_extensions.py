@@ -185,6 +185,7 @@ def test_the_chunks_of_a_value_join_to_that_value(value):
         assert machine_snapshots.join(machine_snapshots.split(value)) == value
 
 
+@pytest.mark.slow
 def test_a_state_larger_than_a_message_reaches_a_follower_over_a_lossy_network_during_writes():
     with led_by_n1(SnapshotRaft, snapshot_interval=4) as cluster:
         cluster.faults.kill_sync("n3")
@@ -273,6 +274,7 @@ def count_across_restarts(cluster):
     return cluster.ask_sync("n2", "add", 7)
 
 
+@pytest.mark.slow_for("Tally")
 @pytest.mark.parametrize("machine", [Tally, Slotted, GroupedWithState])
 def test_a_state_machine_starts_again_from_its_snapshot(machine):
     with led_by_n1(SnapshotRaft, state_machine=machine, snapshot_interval=2) as cluster:
@@ -438,6 +440,7 @@ def test_a_layer_follows_the_nodes_of_its_cluster():
         assert cluster.ask_sync("n5", "read") == 5
 
 
+@pytest.mark.slow
 def test_two_groups_change_their_members_separately():
     roles = {name: gs.role(ReconfigurableRaft, 3, group=name) for name in ("a", "b")}
     with gs.simulate(roles, seed=1) as cluster:

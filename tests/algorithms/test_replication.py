@@ -44,6 +44,7 @@ def leader_of(cluster):
     return cluster.instances()["n1"].leader
 
 
+@pytest.mark.slow_except("ChainReplication", "Nakamoto")
 @pytest.mark.parametrize("name", LOGS)
 def test_a_log_runs_any_state_machine_and_executes_a_retried_request_once(name):
     with simulate(name, state_machine=Account) as cluster:
@@ -69,7 +70,7 @@ def test_registers_have_optional_keys_and_refuse_other_arguments(name):
                 cluster.ask_sync("n1", *request)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("Raft", "ViewstampedReplication")
 @pytest.mark.parametrize("name", LOGS)
 def test_a_waiting_request_survives_the_crash_of_any_other_node(name):
     for victim in ("n1", "n2", "n3", "n4"):
@@ -79,6 +80,7 @@ def test_a_waiting_request_survives_the_crash_of_any_other_node(name):
             assert cluster.ask_sync("n3" if victim == "n2" else "n2", "cas", 1, 2) is True
 
 
+@pytest.mark.slow_except("MultiPaxos")
 @pytest.mark.parametrize("name", LEADER_LOGS)
 def test_a_lagging_node_catches_up_with_more_than_fits_into_a_message(name):
     with simulate(name, 3) as cluster:
@@ -208,6 +210,7 @@ def test_flexible_quorums_commit_with_two_of_five_nodes_but_elect_with_four():
         cluster.ask_sync(leader, "write", 2)
 
 
+@pytest.mark.slow_except("ChainReplication-parameters3-a tuple of names", "Nakamoto-parameters5-names of nodes")
 @pytest.mark.parametrize(
     ("name", "parameters", "message"),
     [

@@ -180,6 +180,7 @@ class TellsEqualValues(PBFT):
         pass
 
 
+@pytest.mark.slow_except("values2")
 @pytest.mark.parametrize("values", [(1, 1.0), ({"a": 1, "b": 2}, {"b": 2, "a": 1}), (frozenset("a"), {"a"})])
 def test_equal_but_distinguishable_commands_do_not_make_replicas_diverge(values):
     with gs.simulate(PBFT, 4, byzantine={"n1": gs.role(TellsEqualValues, values=values)}, seed=1) as cluster:
@@ -226,6 +227,7 @@ class Whisperer(PBFT):
         pass
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("flood", [0, 60])
 def test_a_backup_cannot_depose_a_correct_primary(flood):
     protocol = gs.role(PBFT, checkpoint_interval=1)
@@ -252,7 +254,7 @@ def test_a_primary_that_only_claims_to_be_busy_is_replaced():
         cluster.ask_sync("n2", "write", 1, timeout_s=17)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("busy0")
 @pytest.mark.parametrize("busy", [["n1"], ["n2", "n3"]])
 def test_a_burst_of_requests_causes_no_view_change(busy):
     async def burst():

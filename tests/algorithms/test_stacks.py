@@ -29,6 +29,7 @@ def deliveries(protocol, graph, **options):
         return {node: cluster.delivered(node) for node in graph}
 
 
+@pytest.mark.slow_for("Chatter-graph0", "Luby-graph4", "PhaseKing-graph7")
 @pytest.mark.parametrize(
     ("upper", "graph"),
     [
@@ -61,6 +62,7 @@ def test_raymond_runs_on_a_tree_that_is_built_first(lower, seed):
         assert nx.utils.edges_equal(tree.edges, nx.minimum_spanning_tree(graph).edges)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lower", [gs.role(Cyclon, view_size=4), gs.role(HyParView, active_size=4)])
 def test_gossip_runs_on_an_overlay(lower):
     with gs.simulate(over(PushSum, lower), 12, seed=1) as cluster:
@@ -113,6 +115,7 @@ def test_the_random_tests_of_a_stack_respect_the_model_of_its_upper_layer(stack)
     assert (spec.crashes, first_view(spec).graph.size()) == (0, 10)
 
 
+@pytest.mark.slow
 def test_a_search_covers_stacks():
     visit = ["enter", "leave"]
     assert gs.explore(over(Raymond, Echo), 2, ask={"n1": visit, "n2": visit}, check="lock").outcome == "holds"

@@ -118,6 +118,7 @@ def test_the_locks_of_an_abandoned_transaction_get_the_outcome_in_the_coordinato
         assert values(cluster, "n2") == [expected, expected]
 
 
+@pytest.mark.slow
 def test_opposite_lock_orders_and_retries_commit_each_transaction_once():
     async def compete():
         nodes = list(cluster.nodes)

@@ -46,6 +46,7 @@ def with_toll(source, target, attributes):
     return attributes["km"] + 10 * (target == "b")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("weight", [minutes, with_toll])
 def test_bellman_ford_takes_a_function_as_networkx_does(weight):
     protocol = gs.role(gs.algorithms.BellmanFord, weight=weight)

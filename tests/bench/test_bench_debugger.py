@@ -6,7 +6,6 @@ from gostore.bench.debugger import bench_debugger
 from tests.browser.conftest import tools  # noqa: F401 - a fixture
 
 
-@pytest.mark.slow
 @pytest.mark.browser
 @pytest.mark.usefixtures("tools")
 def test_the_measured_page_has_the_whole_run():

@@ -6,7 +6,6 @@ from gostore.bench import fs as bench_fs
 from gostore.core.errors import BadRequest
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_every_case_is_measured_on_a_small_scale(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bench_fs, "LARGE_BYTES", 3 * bench_fs.PIECE_BYTES)

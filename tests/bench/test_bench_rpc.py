@@ -9,6 +9,7 @@ from gostore.bench.rpc import LOADS, Load
 from gostore.core.errors import BadRequest
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_every_installed_library_is_measured(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bench_rpc, "SECONDS", 0.01)

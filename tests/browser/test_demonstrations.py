@@ -52,7 +52,6 @@ def test_the_diagram_follows_the_film(tools: ModuleType, chromium: Any, pbft: Pa
     assert tools.errors_of(chromium) == []
 
 
-@pytest.mark.slow
 def test_a_slow_message_does_not_turn_the_diagram_ahead(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     played = gs.demo(gs.algorithms.FifoBroadcast)
     played._other_films.clear()
@@ -108,7 +107,6 @@ class Greeter:
         return "hello"
 
 
-@pytest.mark.slow
 def test_a_class_without_rules_plays_without_a_switch(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     chromium.get(gs.demo(Greeter).save(tmp_path / "greeter.html").as_uri())
     tools.wait_for("the player", lambda: chromium.find_elements("css selector", ".gs-film-next"))

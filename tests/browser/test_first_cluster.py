@@ -38,7 +38,6 @@ def page(tools: ModuleType, lab: Any, chromium: Any) -> Iterator[Any]:
     lab.end_kernel(kernel)
 
 
-@pytest.mark.slow
 def test_the_view_moves_while_a_cell_blocks_and_an_interrupt_leaves_the_cluster(
     tools: ModuleType, lab: Any, page: Any
 ) -> None:
@@ -62,7 +61,6 @@ def test_the_view_moves_while_a_cell_blocks_and_an_interrupt_leaves_the_cluster(
     tools.wait_for("a live view", lambda: tools.text(page, ".gs-status") == "live")
 
 
-@pytest.mark.slow
 def test_restarting_the_kernel_leaves_no_process(tools: ModuleType, lab: Any, page: Any) -> None:
     kernel = lab.kernel_of("small.ipynb")
     processes = lab.processes_of(kernel)[1:]
@@ -72,7 +70,6 @@ def test_restarting_the_kernel_leaves_no_process(tools: ModuleType, lab: Any, pa
     tools.wait_for("the view to miss its kernel", lambda: tools.text(page, ".gs-status").startswith("no update"))
 
 
-@pytest.mark.slow
 def test_killing_the_kernel_leaves_no_process(tools: ModuleType, lab: Any, page: Any) -> None:
     kernel, *processes = lab.processes_of(lab.kernel_of("small.ipynb"))
     assert len(processes) >= 6

@@ -59,7 +59,7 @@ def test_the_store_shows_a_control_when_it_is_needed_or_asked_for(store, tools, 
     assert "epoch" in shown(".gs-facts")[0]
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("page")
 @pytest.mark.parametrize("layout", ["page", "beside"])
 def test_the_folded_view_is_legible_and_accessible(store, tools, chromium, layout):
     if layout == "beside":
@@ -72,7 +72,6 @@ def test_the_folded_view_is_legible_and_accessible(store, tools, chromium, layou
         assert chromium.execute_script(SERIOUS) == []
 
 
-@pytest.mark.slow
 def test_the_table_stays_closed_although_labels_do_not_fit(tools, chromium, tmp_path):
     labels = [f"attribute_{number}" for number in range(4)]
     with gs.simulate(Wordy, 30) as cluster, contextlib.closing(cluster.view(label=labels)) as view:
@@ -83,7 +82,6 @@ def test_the_table_stays_closed_although_labels_do_not_fit(tools, chromium, tmp_
         assert page.find(".gs-node-table")[0].is_displayed()
 
 
-@pytest.mark.slow
 def test_jupyterlab_does_not_ask_about_news(lab):
     plugin = lab.api("settings/@jupyterlab/apputils-extension:notification", application="lab/")
     assert plugin["schema"]["properties"]["fetchNews"]["default"] == "false"

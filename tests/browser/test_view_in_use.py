@@ -87,7 +87,6 @@ tab.addEventListener("pointerdown", () => {
 """
 
 
-@pytest.mark.slow
 def test_a_wide_sidebar_folds_while_the_view_is_beside_the_notebook(
     opened: Callable[..., Any], feed: ModuleType
 ) -> None:
@@ -100,7 +99,6 @@ def test_a_wide_sidebar_folds_while_the_view_is_beside_the_notebook(
     assert page.execute_script(width) == 700
 
 
-@pytest.mark.slow
 def test_the_last_minutes_can_be_dragged_back_and_say_what_happened(
     tools: ModuleType, opened: Callable[..., Any], feed: ModuleType
 ) -> None:
@@ -156,7 +154,6 @@ def events(page: Any) -> list[str]:
     return [str(item.text) for item in query(page, ".gs-events-list .gs-text")]
 
 
-@pytest.mark.slow
 def test_a_rewind_shows_one_moment_also_after_a_pause(
     tools: ModuleType, opened: Callable[..., Any], feed: ModuleType
 ) -> None:
@@ -304,6 +301,7 @@ def test_a_notebook_that_is_opened_again_has_its_picture(
         assert "Error" not in again.output(0)
 
 
+@pytest.mark.slow
 def test_the_legend_of_a_users_protocol_has_only_what_can_happen_there(
     opened: Callable[..., Any], feed: ModuleType
 ) -> None:

@@ -221,6 +221,7 @@ def expected_outcome(history: History, reference: Reference) -> str:
     return "inconclusive" if all(o.result is False and o.kind in reference.refusable for o in completed) else "holds"
 
 
+@pytest.mark.slow_except("key_value-300", "lock-300")
 @case_counts
 @pytest.mark.parametrize("name", list(REFERENCES))
 def test_agrees_with_every_order(name: str, cases: int) -> None:

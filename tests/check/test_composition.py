@@ -27,7 +27,6 @@ from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.random_orders import random_orders
 from gostore.sim.watched_run import unchecked_fields
 from gostore.usercode.capture.from_object import policy_source
-from tests.support.seeds import a_third_of
 
 
 class Right:
@@ -353,7 +352,10 @@ REFUSALS["rounds", "turning point of a run"] = "within a round"
 """The only combinations that an engine may refuse, with a word that the error must contain."""
 
 
-@pytest.mark.parametrize(("feature", "engine"), a_third_of(product(SCENARIOS, ENGINES)))
+@pytest.mark.slow_except(
+    "consistency-check", "invariant-lab", "lossy FIFO-check", "clock drift-fault search", "17 nodes-search"
+)
+@pytest.mark.parametrize(("feature", "engine"), list(product(SCENARIOS, ENGINES)))
 def test_every_engine_gives_the_same_verdict_or_refuses(feature, engine):
     scenario = SCENARIOS[feature]
     if (feature, engine) in REFUSALS:
@@ -368,7 +370,8 @@ def is_written(nodes):
     return nodes["n1"].is_written
 
 
-@pytest.mark.parametrize("feature", a_third_of(feature for feature in SCENARIOS if feature != "17 nodes"))
+@pytest.mark.slow_except("invariant")
+@pytest.mark.parametrize("feature", [feature for feature in SCENARIOS if feature != "17 nodes"])
 def test_reachability_liveness_and_the_random_mode_work_in_every_scenario(feature):
     right, wrong = (SCENARIOS[feature].specification(is_wrong) for is_wrong in (False, True))
     assert gs.explore(right, mode="random", max_states=300).outcome == "inconclusive"
@@ -631,10 +634,13 @@ RUNNERS = {
 COSTLY = ("lab", "random orders of a lab", "second opinion", "random mode", "find_bugs", "game")
 
 
+@pytest.mark.slow_except(
+    "model-check", "function of replies-check", "eventually_always-check", "deadlock-check", "sometimes-lab"
+)
 @pytest.mark.parametrize(
     ("kind", "name"),
     [
-        *a_third_of(product(PROPERTIES, [name for name in RUNNERS if name not in COSTLY])),
+        *product(PROPERTIES, [name for name in RUNNERS if name not in COSTLY]),
         *(pytest.param(*case, marks=pytest.mark.slow) for case in product(PROPERTIES, COSTLY)),
     ],
 )
@@ -670,6 +676,7 @@ def test_every_runner_is_listed():
     assert with_properties <= {"explore", "replay", "play", "search_faults"}
 
 
+@pytest.mark.slow
 def test_every_run_refuses_a_field_that_it_does_not_know():
     @dataclass(frozen=True)
     class Extended(gs.Specification):
@@ -686,6 +693,7 @@ def test_every_run_refuses_a_field_that_it_does_not_know():
         ordered_at_random(extended)
 
 
+@pytest.mark.slow
 def test_every_field_of_a_specification_is_a_listed_property_or_part_of_the_scenario():
     properties = {name for *_, given in PROPERTIES.values() for name in given}
     adapting = {"consistency", "initial", "kinds", "peek", "deadlock", "fair_draws"}

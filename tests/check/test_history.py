@@ -78,6 +78,7 @@ def histories(draw: st.DrawFn) -> History:
     return history
 
 
+@pytest.mark.slow
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(histories())
 def test_what_is_written_is_read_again(history: History) -> None:

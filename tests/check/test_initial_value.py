@@ -122,6 +122,7 @@ def test_a_compare_and_set_of_unknown_outcome_may_have_found_the_initial_value()
     assert "initially 0" in str(gs.check(register_history(("cas", [0, 5], ...), ("read", None, 5))))
 
 
+@pytest.mark.slow
 def test_a_history_is_linearizable_if_it_is_so_with_some_empty_initial_value():
     rng, values = Random(1), [None, 0, "", 1]
     calls = [("read", None, value) for value in values] + [("write", value, None) for value in values]

@@ -108,6 +108,9 @@ ENGINES = [by_check, by_simulation, by_search, by_recording, by_token]
 STYLES = [as_text, as_predicate, as_numpy, as_collection, as_assertion]
 
 
+@pytest.mark.slow_except(
+    "by_check-as_assertion", "by_simulation-as_text", "by_recording-as_text", "by_recording-as_numpy"
+)
 @pytest.mark.parametrize("style", STYLES)
 @pytest.mark.parametrize("engine", ENGINES)
 def test_each_style_has_the_same_outcome_in_every_engine(engine, style):
@@ -118,6 +121,7 @@ def test_each_style_has_the_same_outcome_in_every_engine(engine, style):
     assert f"the invariant {style.__name__} was not evaluated while n1 was not running" in reason
 
 
+@pytest.mark.slow_for("always0-by_search", "always1-by_search", "always1-by_token")
 @pytest.mark.parametrize("engine", ENGINES)
 @pytest.mark.parametrize("always", [[as_text, never_negative], (never_negative, as_text)])
 def test_every_invariant_of_a_list_is_evaluated(engine, always):

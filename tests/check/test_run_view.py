@@ -53,6 +53,7 @@ def no_second_reply(view):
 SPEC = gs.Specification(Accountant, 2, channels="reliable", ask={"n1": [("add", "a"), ("add", "b")]})
 
 
+@pytest.mark.slow_except("reliable-False", "fifo-True", "fifo-False")
 @pytest.mark.parametrize("restarts", [True, False])
 @pytest.mark.parametrize("channels", ["reliable", "fifo", "lossy-fifo"])
 def test_a_search_sees_what_the_nodes_have_done(channels, restarts):

@@ -76,6 +76,7 @@ def test_a_false_result_without_a_text_is_still_a_violation():
     assert gs.explore(OnlyFirstWakes, 2, always=lambda nodes: gs.check.Unmet()).outcome == "violated"
 
 
+@pytest.mark.slow_for("eventually-plain", "eventually_always-observed")
 @each_predicate
 @pytest.mark.parametrize("field", ["always", "eventually", "eventually_always"])
 def test_searches_replays_and_games_name_the_witness(predicate, field):
@@ -98,6 +99,7 @@ def test_a_cluster_names_the_witness(predicate):
         assert WITNESS in gs.check(cluster, gs.Specification(OnlyFirstWakes, 2, eventually=predicate)).summary
 
 
+@pytest.mark.slow
 def test_a_goal_that_is_only_suspected_to_stay_false_names_the_witness():
     spec = gs.Specification(KeepsBusy, 2, channels="reliable", eventually=all_are_awake)
     assert WITNESS in gs.explore(spec, mode="random", seed=0, max_states=5_000).summary

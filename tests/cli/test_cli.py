@@ -91,7 +91,6 @@ def test_curl_gets_the_token_from_a_private_file_and_uses_no_proxy(running: dict
     assert answer.stdout == Path(__file__).read_bytes()
 
 
-@pytest.mark.slow
 def test_demo_prints_its_figures(tmp_path: Path) -> None:
     (tmp_path / "a.txt").write_text("hello")
     (tmp_path / "b.bin").write_bytes(os.urandom(50_000))
@@ -225,7 +224,6 @@ def test_a_cluster_goes_on_after_its_majority_is_lost(tmp_path: Path) -> None:
     assert "set the secret of the cluster in the variable GOSTORE_SECRET" in elsewhere.output
 
 
-@pytest.mark.slow
 def test_who_lives_is_not_lost(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     secret = "0123456789abcdef"
     monkeypatch.setenv("GOSTORE_SECRET", secret)

@@ -144,7 +144,7 @@ def bank_run(seed: int, path: Path, faults: str, backups: int = 3) -> int:
         return int(cluster.run(scenario()))
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("3-network")
 @pytest.mark.parametrize(
     ("seed", "faults"),
     [(1, "none"), (2, "kill"), (3, "network")],
@@ -342,7 +342,6 @@ def test_what_cannot_be_backed_up_is_said(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == [tmp_path / "y"]
 
 
-@pytest.mark.slow
 def test_a_backup_over_a_slow_link_keeps_the_cut_at_all_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Reading the shards of one node takes much longer than another one keeps a pin that nobody asks for."""
     monkeypatch.setattr(pins, "PAGE_SIZE_BYTES_MAX", 256)  # so that few objects are many pages

@@ -16,7 +16,6 @@ from gostore.testbed import Testbed
 pytestmark = pytest.mark.processes
 
 
-@pytest.mark.slow
 def test_a_hundred_clients_of_which_half_vanish(cluster: Testbed) -> None:
     root = Path(cluster._place.root)  # type: ignore[attr-defined]
     record = read_record(root)

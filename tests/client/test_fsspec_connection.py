@@ -67,7 +67,6 @@ def test_it_travels_to_another_process(other: Testbed) -> None:
     assert other._secret not in fs.to_json()  # type: ignore[attr-defined]
 
 
-@pytest.mark.slow
 def test_a_directory_may_get_another_cluster(tmp_path: Path) -> None:
     fs = GoStoreFileSystem(tmp_path / "place")
     for name in ("/a", "/b"):

@@ -65,6 +65,7 @@ def compare(handle: Any, model: dict[str, int], rng: random.Random) -> None:
     assert paged == expected
 
 
+@pytest.mark.slow_except("/")
 @pytest.mark.parametrize("separator", [None, "/"])
 def test_random_operations_match_a_dictionary(cluster: SimCluster, separator: str | None) -> None:
     db, rng, model = cluster.db, random.Random(str(separator)), {}

@@ -205,7 +205,6 @@ def test_where_no_order_is_final_there_are_no_watches() -> None:
 # on real nodes
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_a_notebook_watches(cluster: Testbed) -> None:
     db = cluster.db
@@ -223,7 +222,6 @@ def test_a_notebook_watches(cluster: Testbed) -> None:
     assert asyncio.run(interrupted(cluster, "watched", 50)) == list(range(50))
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_leaders_die_while_somebody_watches() -> None:
     with gs.launch(3, db={"shards": 2}) as cluster:

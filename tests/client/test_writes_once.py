@@ -14,7 +14,6 @@ from gostore.client.connection import Connection
 from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES
 from gostore.core.errors import PreconditionFailed
 from gostore.sim import SimCluster
-from tests.support import seeds
 from tests.support.late_writes import CHANGES, FAULTS, REQUESTS, wrong_after
 
 
@@ -31,7 +30,8 @@ def _ask_first(connection: Connection, name: str) -> None:
         pass
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(6))
+@pytest.mark.slow_except("10-0", "10-1", "10-2", "10-3", "10-4", "10-5", "200000-4", "200000-5")
+@pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("size", [10, 200_000, PIECE_SIZE_BYTES + 10])
 def test_a_write_through_a_node_that_stops_happens_once(seed: int, size: int) -> None:
     """The node is suspended at any moment of the write, and goes on after the client has written something newer."""
@@ -60,7 +60,7 @@ def test_a_write_through_a_node_that_stops_happens_once(seed: int, size: int) ->
         cluster.run(scenario())
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(4))
+@pytest.mark.parametrize("seed", range(4))
 def test_a_condition_that_the_write_itself_has_changed_is_no_error(seed: int) -> None:
     """A lock file: the write that is repeated finds its own file, and not that of somebody else."""
     with gs.simulate(3, seed=seed, db={"shards": 2}) as cluster:
@@ -134,7 +134,7 @@ def test_a_request_over_http_ends_with_its_client(change: str) -> None:
     assert wrong_after(5, "http", "pause", change, moment=5) == []
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("isolate both-copy")
 @pytest.mark.parametrize("request_", REQUESTS)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_each_kind_of_request_meets_each_kind_of_fault(request_: str, fault: str) -> None:

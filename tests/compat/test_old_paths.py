@@ -31,6 +31,7 @@ def run_python(*arguments):
     return result.stdout
 
 
+@pytest.mark.slow
 def test_the_table_is_up_to_date():
     text, missing = GENERATOR["generate"]({})
     assert missing == [], "see tests/formats/write_table.py"
@@ -67,6 +68,7 @@ class Importer:
         return wrong
 
 
+@pytest.mark.slow
 def test_every_released_name_of_the_library_is_found_under_its_old_path_inside_a_node():
     present = GENERATOR["present_names"]()
     library = {module: names for module, names in present.items() if module.startswith("gostore.algorithms.")}
@@ -117,6 +119,9 @@ def test_a_module_that_moves_again_keeps_both_paths_and_its_first_name(monkeypat
     assert first == ["gostore.core.stamps:NodeStamps"]
 
 
+@pytest.mark.slow_except(
+    "program8", "from gostore import fence; from gostore.recover import examine, opened; assert fence.Fence"
+)
 @pytest.mark.parametrize(
     "program",
     [

@@ -29,6 +29,7 @@ def test_a_class_is_loaded_from_a_released_folder(tmp_path, monkeypatch):
     assert load_reference(f"{tmp_path}/07_turns/moved_lock.py:Lock", "class", context="")[1].__name__ == "Lock"
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_file_in_a_released_folder_is_graded():
     result = CliRunner().invoke(main, ["lab", "grade", "03", str(LABS / "03_before/reference.py"), "--json"])

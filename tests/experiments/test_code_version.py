@@ -4,6 +4,8 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from gostore.experiments import code_version
 from gostore.experiments.code_version import NOT_SIMULATED, bytecode_parts
 
@@ -41,11 +43,13 @@ def names(code, seed):
     return done.stdout.decode().split()
 
 
+@pytest.mark.slow
 def test_all_processes_give_the_same_name():
     code = "from gostore.experiments.code_version import code_hash; print(code_hash())"
     assert names(code, "1") == names(code, "2")
 
 
+@pytest.mark.slow
 def test_a_simulated_run_loads_none_of_the_packages_left_out():
     loaded = names(
         "import sys; from gostore.experiments.simulation import run_seed; run_seed(1, nodes=3, seconds=0.5)\n"

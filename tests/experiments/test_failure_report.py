@@ -107,6 +107,7 @@ def test_a_run_without_a_violation_has_no_explanation() -> None:
     assert again["trace_sha256"] == figures["trace_sha256"]
 
 
+@pytest.mark.slow
 def test_a_lesson_is_run_and_replayed_as_such() -> None:
     sim = ("sim", "--seed", "3", "--seconds", "1", "--faults", "none", "--nodes", "3")
     status, figures, _ = gostore(*sim, "--replication", "quorum")

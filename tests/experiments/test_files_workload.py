@@ -21,6 +21,7 @@ def test_no_acknowledged_file_is_lost(profile: str) -> None:
     assert min(workload.done[what] for what in ("write", "append", "move", "prune", "found damaged")) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [96, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (36, 60, 92))])
 def test_lost_and_copied_disks_lose_no_acknowledged_file(seed: int) -> None:
     """With these seeds, the last intact copy of a piece was removed for a damaged one, or damaged by the test."""
@@ -46,6 +47,7 @@ def test_a_soak_goes_on_where_it_was_stopped(tmp_path: Path) -> None:
     assert [call.args[0] for call in run.call_args_list] == [1, 2, 3, 4, 3, 4]
 
 
+@pytest.mark.slow
 def test_a_change_that_does_not_look_whether_others_were_faster_is_found() -> None:
     guarded = Tree.guard
 

@@ -28,6 +28,7 @@ def again() -> Replay:
     return replay(str(Token.of(run, drawn=False)))
 
 
+@pytest.mark.slow
 def test_a_replay_is_the_same_run_though_its_journal_has_every_message(again: Replay) -> None:
     assert again.differences == []
     assert again.reproduced
@@ -93,6 +94,7 @@ steps = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(
     seed=st.integers(0, 2**40),
     nodes=st.integers(1, 100),

@@ -67,6 +67,7 @@ def test_a_schedule_is_a_function_of_its_seed_and_ends_in_time() -> None:
                 assert len(down) == len(set(down)) <= 2, "a minority at most, and no node twice"
 
 
+@pytest.mark.slow
 def test_a_schedule_of_faults_happens() -> None:
     schedule = [Step(0.5, 1.5, "kill", {"node": "n3"}), Step(2.0, 3.0, "isolate", {"node": "n1", "direction": "in"})]
     run = run_seed(3, seconds=4.0, schedule=schedule)
@@ -90,6 +91,7 @@ def test_what_is_not_needed_for_a_failure_is_left_out(monkeypatch: pytest.Monkey
     assert minimise(failing) == guilty
 
 
+@pytest.mark.slow
 def test_what_breaks_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     """A store that loses an acknowledged write is caught: here the client's write is dropped on the way."""
     from gostore.client.objects import DbHandle

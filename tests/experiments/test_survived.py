@@ -39,6 +39,7 @@ def survive(seed: int, profile: str) -> Mapping[str, int]:
     return run.coverage
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [*QUICK, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in SLOW)])
 def test_the_faults_that_are_survived(seed: int) -> None:
     survive(seed, "promised")

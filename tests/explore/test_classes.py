@@ -202,6 +202,7 @@ class Endless:
         self.me.send(sender, {"type": "ping", "n": message["n"] + 1})
 
 
+@pytest.mark.slow
 def test_an_endless_search_names_the_attribute_that_grows():
     found = gs.explore(Endless, 2, max_states=20_000)
     assert not found
@@ -234,6 +235,7 @@ class Inner:
         self.count = 0
 
 
+@pytest.mark.slow_for("self.inner.count += 1-`Grows.inner.count` keeps growing")
 @pytest.mark.parametrize(
     ("work", "named"),
     [
@@ -509,6 +511,7 @@ def test_the_command(tmp_path):
     assert "has no class" in CliRunner().invoke(main, ["explore", f"{file}:Tern"]).output
 
 
+@pytest.mark.slow
 def test_slow_callbacks_do_not_hide_that_the_time_is_over(monkeypatch):
     """Between two looks at the clock a second passes, as if each callback worked for long."""
     monkeypatch.setattr("gostore.explore.run.time", SimpleNamespace(monotonic=itertools.count().__next__))

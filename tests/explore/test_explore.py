@@ -28,6 +28,7 @@ def unsaved():
     return gs.explore(FORGETS, np.int64(3), always=one_leader, timers=2, crashes=1)
 
 
+@pytest.mark.slow
 def test_a_vote_that_is_not_saved_is_found_in_eleven_steps(unsaved):
     assert not unsaved
     assert "both lead term 1" in unsaved.found

@@ -29,6 +29,7 @@ def have_decided(nodes):
     return all(node.decision for node in nodes.values())
 
 
+@pytest.mark.slow_except("options0-lossy-fifo", "options0-reliable")
 @pytest.mark.parametrize("channels", ["lossy", "lossy-fifo", "reliable", "fifo"])
 @pytest.mark.parametrize("options", [{}, {"mode": "random", "max_states": 3_000}, {"max_delay_s": 0.25}])
 def test_only_a_final_crash_blocks_two_phase_commit(channels, options):

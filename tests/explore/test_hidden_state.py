@@ -112,6 +112,7 @@ def forbids(log):
     return lambda nodes: "reached" if list(nodes["n2"].log()) == log else None
 
 
+@pytest.mark.slow_except("class of a module", "module by getattr")
 @pytest.mark.parametrize("place", PLACES)
 def test_the_search_treats_every_place_like_an_attribute(place):
     for log in ([3, 1, 2], [2], [1, 1]):
@@ -124,6 +125,9 @@ def test_the_search_treats_every_place_like_an_attribute(place):
             assert result.states == expected.states
 
 
+@pytest.mark.slow_except(
+    "new class attribute", "nested class", "default argument", "default of a lambda", "bound method"
+)
 @pytest.mark.parametrize("place", PLACES)
 def test_a_search_from_a_running_cluster_starts_with_its_variables_and_leaves_them_unchanged(place):
     source = node(**PLACES[place])

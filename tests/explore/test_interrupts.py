@@ -123,11 +123,13 @@ def check_moments(name, interrupt, count):
     assert gs.explore(Tally, 2, **options).summary == finished.summary
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SEARCHES)
 def test_a_signal_at_any_moment_returns_a_result(name):
     check_moments(name, send_signal, 6)
 
 
+@pytest.mark.slow_except("random")
 @pytest.mark.parametrize("name", ["holds", "violated", "liveness", "random"])
 def test_an_exception_at_any_moment_returns_a_result(name):
     check_moments(name, raise_interrupt, 6)

@@ -60,6 +60,7 @@ def explore_hoarder(tmp_path, prepare):
     return stopped, mebibytes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["exhaustive", "random"])
 def test_a_search_stops_at_max_memory(tmp_path, mode):
     stopped, mebibytes = explore_hoarder(tmp_path, f"options.update(max_memory='48 MiB', mode={mode!r})")
@@ -67,6 +68,7 @@ def test_a_search_stops_at_max_memory(tmp_path, mode):
     assert 30 < mebibytes < 200
 
 
+@pytest.mark.slow
 def test_max_memory_may_exceed_the_limit_of_a_node(tmp_path):
     stopped, _ = explore_hoarder(
         tmp_path, "options['max_memory'] = 300 << 20; resource_limits.MEMORY_BYTES_MAX = 150 << 20"
@@ -74,6 +76,7 @@ def test_max_memory_may_exceed_the_limit_of_a_node(tmp_path):
     assert "300 MiB; raise max_memory" in stopped
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process cap its memory")
 @pytest.mark.parametrize("room", [1 << 27, pytest.param(1 << 29, marks=pytest.mark.slow)])
 def test_a_search_whose_allocation_fails_returns_its_findings(tmp_path, room):

@@ -7,7 +7,6 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
-from tests.support.seeds import a_third_of
 
 NAMES = ("n1", "n2", "n3")
 CHANNELS = ["lossy", "reliable", "fifo"]
@@ -76,8 +75,9 @@ def view_of(nodes, messages):
     return tuple(node.state for node in nodes.values()), tuple(map(tuple, messages))
 
 
+@pytest.mark.slow_except("0-lossy", "3-reliable")
 @pytest.mark.parametrize("channels", CHANNELS)
-@pytest.mark.parametrize("seed", a_third_of(6))
+@pytest.mark.parametrize("seed", range(6))
 def test_the_search_shows_exactly_the_reachable_states(seed, channels):
     table, askers, views = random_table(seed), NAMES[: 1 if channels == "lossy" else 2], set()
     spec = gs.Specification(protocol_of(table), ask={name: ["go"] for name in askers}, channels=channels)
@@ -90,6 +90,7 @@ def test_the_search_shows_exactly_the_reachable_states(seed, channels):
         assert gs.replay(found.token, found.spec).violation == found.found
 
 
+@pytest.mark.slow_for("1-lossy")
 @pytest.mark.parametrize("channels", CHANNELS)
 @pytest.mark.parametrize("seed", range(6))
 def test_a_simulation_shows_only_reachable_states(seed, channels):
@@ -156,6 +157,7 @@ def surplus(nodes, messages):
     return sum(node.balance for node in nodes.values()) + sum(one.value.amount for one in messages) - 20
 
 
+@pytest.mark.slow_except("<lambda>-recv")
 @pytest.mark.parametrize(
     ("invariant", "event"),
     [(lambda nodes, messages: surplus(nodes, messages) >= 0, "drop"),

@@ -256,7 +256,7 @@ SOLUTIONS = [
 MISTAKES = {(number, mistake.name): mistake for number, lab in LABS.items() for mistake in mistakes_of(lab)}
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("02-second")
 @pytest.mark.parametrize(("number", "name"), SOLUTIONS)
 def test_the_searches_accept_a_solution(number, name):
     if name == "reference":
@@ -266,7 +266,9 @@ def test_the_searches_accept_a_solution(number, name):
     assert found(LABS[number], solutions_of(LABS[number])[name], searches) is None
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "02-throws away what is older than the latest", "09-answers the client first, then tells the others"
+)
 @pytest.mark.parametrize(
     ("number", "name"), [(number, name) for number, name in MISTAKES if name not in REASONS[number]]
 )

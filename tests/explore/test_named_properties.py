@@ -73,6 +73,7 @@ CASES = [
 ]
 
 
+@pytest.mark.slow_except("1", "6", "7", "12", "15", "16", "17", "18", "19", "20")
 @pytest.mark.parametrize(("protocol", "ask", "options", "violation"), CASES, ids=range(len(CASES)))
 def test_a_search_gives_the_textbook_verdict_and_its_counterexample_replays(protocol, ask, options, violation):
     spec = gs.Specification(protocol, ask=ask, **options)
@@ -122,6 +123,7 @@ def reply_to_a_slow_broadcast(cluster):
     cluster.eventually_sync(lambda _: bool(cluster.delivered("n3")), within_s=30)
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_a_run_and_its_recording_show_a_violation_of_causal_order(start):
     with start(3, protocol=Fifo) as cluster:

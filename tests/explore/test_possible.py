@@ -89,6 +89,7 @@ async def disturbed(cluster, rng, ask, budget):
     await cluster.sleep(5)
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(
     table=TABLES,
@@ -127,6 +128,7 @@ def test_a_simulation_shows_no_state_that_is_impossible(table, budget, asked, no
             assert observer.seen <= possible
 
 
+@pytest.mark.slow
 def test_a_simulated_lock_shows_no_state_that_is_impossible():
     turn = reference("07_mutual_exclusion", "Turn")
     visits = {f"n{n}": ["enter", "leave"] for n in (1, 2, 3)}
@@ -183,6 +185,7 @@ def test_a_simulated_election_shows_no_state_that_is_impossible():
     assert seen <= possible
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(
     table=TABLES,

@@ -51,6 +51,7 @@ def test_a_notebook_updates_one_output_and_empties_it(monkeypatch):
     assert not shown[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_user", [True, False])
 def test_a_kernel_shows_progress_only_to_a_user(has_user):
     cell = """

@@ -16,11 +16,11 @@ from gostore.explore.search.subsumption_search import COVERS_MAX, Search
 from gostore.explore.search_config import setup_for
 from tests.explore.drawn import BUDGETS, TABLES, drawn
 from tests.explore.worlds import covers, reached
-from tests.support import seeds
 from tests.support.references import reference
 
 
-@pytest.mark.parametrize("kind", seeds.a_third_of([DuplicatingSearch, Search, ExactlyOnceSearch]))
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [DuplicatingSearch, Search, ExactlyOnceSearch])
 @example([21, 0, 0, 0], Budget(1, 1), False, 2, COVERS_MAX)  # the power fails while a timer's callback saves
 @given(
     table=TABLES,
@@ -49,6 +49,7 @@ def test_fast_and_plain_searches_agree(kind, table, budget, asked, nodes, compar
     assert fast.states <= plain.states
 
 
+@pytest.mark.slow
 @given(
     table=TABLES,
     budget=st.sampled_from([Budget(), Budget(1), Budget(1, 1)]),

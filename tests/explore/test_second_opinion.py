@@ -57,6 +57,7 @@ class Gambler(Counter):
         return getattr(self, "has_lost", False)
 
 
+@pytest.mark.slow_except("properties2")
 @pytest.mark.parametrize(
     "properties",
     [
@@ -153,6 +154,7 @@ def test_the_simulator_finds_what_a_faulty_copy_of_states_hides(monkeypatch, kin
     assert result.space_time().svg()
 
 
+@pytest.mark.slow_except("spec0-max_delay_s-0.499-2")
 @pytest.mark.parametrize(
     ("spec", "argument", "safe", "unsafe"),
     [(bully(timers=3), "max_delay_s", 0.499, 2), (lease(ClockServer, ClockHolder), "clock_drift", 0.11, 0.8)],
@@ -166,6 +168,7 @@ def test_simulations_use_the_assumptions_and_do_not_exceed_them(spec, argument, 
     assert (fails(safe), fails(unsafe)) == (False, True)
 
 
+@pytest.mark.slow_for("1-lossy", "1-fifo", "2-fifo")
 @pytest.mark.parametrize("channels", ["lossy", "reliable", "fifo"])
 @pytest.mark.parametrize("timers", [1, 2])
 def test_the_reference_search_gives_the_same_verdict_without_any_other_search(monkeypatch, channels, timers):

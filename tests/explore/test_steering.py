@@ -23,6 +23,7 @@ def has_candidate(nodes):
     return any(node.role == "candidate" for node in nodes.values())
 
 
+@pytest.mark.slow_except("exhaustive-holds-steering0-2 timeouts (2 at n1), the partition n1 | n2 n3-bounds0")
 @pytest.mark.parametrize(
     ("steering", "words", "bounds"),
     [
@@ -111,6 +112,7 @@ def grade(protocol, nodes=2, **fields):
         subject.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["exhaustive", pytest.param("random", marks=pytest.mark.slow)])
 def test_a_lab_checks_the_predicates_in_the_sandbox(mode):
     assert grade(Retransmits, sometimes=confirms, eventually=confirms, peek="ask", mode=mode) is None

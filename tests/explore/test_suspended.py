@@ -80,6 +80,7 @@ class AsyncHasty(AsyncAbdRegister):
         request.reply(version[2] if request.kind == "read" else None)
 
 
+@pytest.mark.slow_for("twins1-1-violated")
 @pytest.mark.parametrize(
     ("twins", "crashes", "outcome"),
     [

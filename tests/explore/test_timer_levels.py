@@ -39,6 +39,7 @@ def test_the_default_budget_is_raised_until_the_violation_shows(fields):
     assert gs.replay(found.token, found.spec).reproduced
 
 
+@pytest.mark.slow
 def test_an_endless_execution_at_a_higher_level_is_no_proof():
     result = gs.explore(registration(5, counts_on=True, eventually=is_registered), simulations=0, max_states=11_000)
     assert result.outcome == "inconclusive"

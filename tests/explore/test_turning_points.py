@@ -102,6 +102,7 @@ def check(numbers: list[str], most: int) -> list[tuple[str, bool]]:
     return shown
 
 
+@pytest.mark.slow
 def test_some_turning_points_show_the_mistake():
     shown = check(["07"], 5)
     assert sum(right for _, right in shown) >= SHOWN_MIN * len(shown), shown

@@ -74,6 +74,7 @@ class OldMessages:
         self.me.send("n2", next(one for one in messages if type(one).__name__ == self.kind))
 
 
+@pytest.mark.slow_for("Prepare", "Commit", "NewView")
 @pytest.mark.parametrize("kind", ["Prepare", "Commit", "Checkpoint", "ViewChange", "NewView", "Vote", "Echo"])
 def test_a_message_with_its_first_fields_is_dropped_with_a_warning(kind):
     log = Streamlet if kind in ("Vote", "Echo") else PBFT

@@ -18,6 +18,7 @@ def test_the_right_answers_to_a_stored_exam_get_all_points():
     assert (student["roster_id"], student["points"], student["points_max"]) == ("ada", 47, 47)
 
 
+@pytest.mark.slow_except("exam_v2")
 @pytest.mark.parametrize("folder", [EXAM / "7bdb763", EXAM.with_name("exam_v2")], ids=lambda folder: folder.name)
 def test_stored_answers_get_at_least_their_stored_marks(folder):
     marks = {one["roster_id"]: one["questions"] for one in mark(folder, folder / "answers")["students"]}

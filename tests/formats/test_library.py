@@ -64,6 +64,7 @@ def assert_names_correction(replay, module):
     assert all(text in repr(replay) for text in (*changes, FIRST_LIBRARY_RELEASE))
 
 
+@pytest.mark.slow_except("BellmanFord", "ChangRoberts", "FloodSet", "Cyclon", "Tree", "layer")
 @pytest.mark.parametrize("name", SAMPLES)
 def test_a_token_replays_or_names_the_correction(name):
     replay = gs.replay(STORED["runs"][name]["token"], SAMPLES[name].protocol)
@@ -73,6 +74,7 @@ def test_a_token_replays_or_names_the_correction(name):
         assert (replay.reproduced, results_of(replay.cluster)) == (True, STORED["runs"][name]["replayed"])
 
 
+@pytest.mark.slow_for("PBFT")
 @pytest.mark.parametrize("name", SAMPLES)
 def test_a_recording_replays_or_names_the_correction(name):
     replay = gs.replay(FOLDER / f"{name}.gsrec", SAMPLES[name].protocol)
@@ -105,6 +107,7 @@ def test_nodes_recover_from_their_saved_state(name):
         assert cluster.ask_sync("n2", *sample.after) == sample.reply
 
 
+@pytest.mark.slow_for("GHS", "Raft")
 @pytest.mark.parametrize(
     "name",
     [
@@ -118,6 +121,7 @@ def test_an_entry_keeps_its_hashes(name):
     assert [use for use in hashes if not has_hash(programs[use], hashes[use], [programs["role"]])] == []
 
 
+@pytest.mark.slow_except("Maekawa")
 @pytest.mark.parametrize(
     "name",
     [
@@ -131,6 +135,7 @@ def test_an_entry_keeps_the_hashes_of_the_second_release(name):
     assert [program.name for program, stored in pairs if not has_hash(program, stored, programs[-2:])] == []
 
 
+@pytest.mark.slow_except("LamportLock", "GHS")
 @pytest.mark.parametrize("name", SECOND["runs"])
 def test_a_token_and_a_recording_of_the_second_release_replay(name):
     protocol = second.samples()[name].protocol
@@ -139,6 +144,7 @@ def test_a_token_and_a_recording_of_the_second_release_replay(name):
     assert (replay.reproduced, results_of(replay.cluster)) == (True, SECOND["runs"][name]["recorded"])
 
 
+@pytest.mark.slow_for("Raft")
 @pytest.mark.parametrize("name", SECOND["runs"])
 def test_a_reworded_docstring_keeps_tokens_and_recordings(name):
     token = Token.parse(SECOND["runs"][name]["token"])
@@ -155,6 +161,7 @@ def test_a_recorded_tampering_node_of_the_second_release_alters_no_calls():
     assert gs.replay(second.FOLDER / "tampering.gsrec", gs.algorithms.ABD, byzantine={"n3": "tampering"}).reproduced
 
 
+@pytest.mark.slow_for("Raft", "parameter", "subclass")
 @pytest.mark.parametrize("name", THIRD)
 def test_a_token_that_identifies_its_class_by_name_replays(name):
     assert gs.replay(THIRD[name], third.samples()[name].protocol).reproduced
@@ -177,6 +184,7 @@ def test_an_assignment_to_the_library_changes_the_hash(constant, monkeypatch):
     assert not has_hash(Program.of(gs.algorithms.SWIM), before)
 
 
+@pytest.mark.slow_for("client_path.ClientPath.request_characters_max-500")
 @pytest.mark.parametrize(
     ("constant", "value"),
     [
@@ -191,6 +199,7 @@ def test_an_assignment_to_a_computed_constant_changes_the_hash(constant, value, 
     assert not has_hash(Program.of(gs.algorithms.Raft), before)
 
 
+@pytest.mark.slow
 def test_an_old_token_of_ghs_replays_in_another_installation(monkeypatch):
     monkeypatch.setattr(library_releases, "PACKAGE_ROOT", PurePosixPath("/elsewhere"))
     monkeypatch.setattr(counterexample_token, "_released_hashes", counterexample_token._released_hashes.__wrapped__)
@@ -201,6 +210,7 @@ def test_an_old_token_of_ghs_replays_in_another_installation(monkeypatch):
         gs.replay(STORED["runs"]["Raft"]["token"], gs.algorithms.GHS)
 
 
+@pytest.mark.slow
 def test_a_token_is_excused_only_by_corrections_after_its_revision(monkeypatch):
     token = Token.parse(token_of(SAMPLES["Raft"]))
     broken = str(replace(token, steps=(("message", 0, [1, 999], 0),)))
@@ -279,6 +289,7 @@ class TestAfterACorrection:
         swapped = {"n1": "n2", "n2": "n1", "n3": "n3"}
         return replace(recording, notes=tuple(log._replace(node=swapped[log.node]) for log in recording.notes))
 
+    @pytest.mark.slow_except("parameter")
     @pytest.mark.parametrize("name", ["Raft", "parameter", "subclass"])
     def test_a_token_opens_at_its_last_valid_step(self, name):
         replay = gs.replay(self.token_with_a_missing_message(name), SAMPLES[name].protocol)

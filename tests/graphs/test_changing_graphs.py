@@ -36,6 +36,7 @@ def change_both(cluster, graph, rng):
         graph.add_edge(source, target)
 
 
+@pytest.mark.slow_except("False-2", "True-100")
 @pytest.mark.parametrize("large_from", [2, 6, 100])
 @pytest.mark.parametrize("directed", [False, True])
 def test_nodes_see_the_same_changes_as_networkx(monkeypatch, directed, large_from):
@@ -64,6 +65,7 @@ def calls_for_a_replacement(count):
     return sum(entry.callcount for entry in profile.getstats())
 
 
+@pytest.mark.slow
 def test_a_change_in_a_large_graph_visits_only_the_neighbours(monkeypatch):
     monkeypatch.setattr(intervention_log, "NODES_MAX", 100)
     calls_for_a_replacement(10)  # imports would hide the growth

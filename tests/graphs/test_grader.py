@@ -17,6 +17,7 @@ def submitted(cls):
     return closing(ProtocolSubject(PolicySource(cls.__name__, inspect.getsource(cls))))
 
 
+@pytest.mark.slow_for("FloodSet")
 @pytest.mark.parametrize("cls", [FloodSet, AwaitingFloodSet])
 def test_a_submission_is_model_checked_in_rounds(cls):
     graph = nx.complete_graph(3)

@@ -61,6 +61,7 @@ SAVED_AS = {
 }
 
 
+@pytest.mark.slow_for("pandas-numbers")
 @pytest.mark.parametrize("edges", [NUMBERS, WORDS], ids=["numbers", "words"])
 @pytest.mark.parametrize("style", SAVED_AS)
 def test_a_table_gives_the_graph_of_a_clean_file(tmp_path, style, edges):

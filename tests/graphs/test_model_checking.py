@@ -14,6 +14,7 @@ def flood_set(rounds, crashes, cls=FloodSet, nodes=4, **properties):
     return gs.Specification(gs.role(cls, rounds=rounds), nodes, channels="synchronous", crashes=crashes, **properties)
 
 
+@pytest.mark.slow_except("1-FloodSet")
 @pytest.mark.parametrize("cls", [FloodSet, AwaitingFloodSet])
 @pytest.mark.parametrize("crashes", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_flood_set_needs_one_round_more_than_crashes(cls, crashes):
@@ -26,6 +27,7 @@ def test_flood_set_needs_one_round_more_than_crashes(cls, crashes):
     assert "delivers" in result.space_time().svg()
 
 
+@pytest.mark.slow
 def test_random_mode_finds_the_chain_of_crashes():
     assert gs.explore(flood_set(2, 2), mode="random").outcome == "violated"
     assert gs.explore(flood_set(2, 1), mode="random", max_states=2_000).outcome == "inconclusive"
@@ -137,6 +139,7 @@ def test_a_search_continues_after_a_link_failure():
     assert "latency_s" in result.summary
 
 
+@pytest.mark.slow_except("FloodSet")
 @pytest.mark.parametrize("cls", [FloodSet, AwaitingFloodSet])
 def test_a_run_in_rounds_can_be_searched_and_played(cls):
     spec = flood_set(2, 0, cls, nx.path_graph(5))

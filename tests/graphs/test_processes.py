@@ -10,6 +10,7 @@ from tests.graphs.test_simulation import assert_shortest_paths
 pytestmark = pytest.mark.processes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "graph", [nx.grid_2d_graph(2, 3), pytest.param(nx.karate_club_graph(), marks=pytest.mark.slow)]
 )
@@ -22,6 +23,7 @@ def test_echo_sends_two_messages_on_each_edge(graph):
         assert cluster.ask_sync(min(graph), "modules") == ["gostore.launch.protocol_node"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("channels", ["fifo", "synchronous"])
 def test_routing_tables_follow_link_changes(channels):
     graph = nx.cycle_graph(["New York", "Zürich", 3, "lock"])
@@ -44,6 +46,7 @@ def test_routing_tables_follow_link_changes(channels):
     assert_shortest_paths(replay.cluster, graph)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", [FloodSet, AwaitingFloodSet])
 def test_rounds_continue_after_a_crash(cls):
     spec = gs.Specification(gs.role(cls, rounds=20), 3, channels="synchronous", always=in_lock_step)

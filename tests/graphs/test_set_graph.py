@@ -47,6 +47,7 @@ def assert_runs_on(cluster, graph):
         assert cluster.ask_sync(label, "look") == (graph.nodes[label], dict(graph[label]), set(graph))
 
 
+@pytest.mark.slow_for("False-2")
 @pytest.mark.parametrize("large_from", [2, 100])
 @pytest.mark.parametrize("directed", [False, True])
 def test_nodes_see_each_graph_whole_and_at_once(monkeypatch, directed, large_from):

@@ -61,6 +61,7 @@ def test_a_node_whose_port_was_taken_gets_another(tmp_path: Path) -> None:
             assert record["nodes"]["n2"]["ports"]["tcp"] == place._processes["n2"].ports["tcp"] != port
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_node_with_a_wrong_secret_is_told_at_once(start_node: Start, tmp_path: Path) -> None:
     node = start_node("n1")

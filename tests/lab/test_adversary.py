@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from gostore.lab.adversary import CLOCKS_S, Adversary, FaultModel, crash_after_vote
 from gostore.lab.checks import Draws
 from gostore.lab.class_under_test import ProtocolSubject
@@ -30,6 +32,7 @@ class Beats:
 ALL = FaultModel(loss=[0.1], duplicate=[0.2], delay_s=[0.01], outlier_delay_s=[3.0], max_down=2, max_partitioned=2)
 
 
+@pytest.mark.slow
 def test_a_seed_determines_the_trouble_and_nothing_is_left_of_it() -> None:
     subject = ProtocolSubject(extract_class_source(BEATS, "Beats"))
     subject.hashed = True

@@ -27,6 +27,7 @@ def run(*arguments):
     return CliRunner().invoke(main, ["lab", *map(str, arguments)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["Acceptor", "--protocol"], ["--class", "Acceptor"]])
 def test_a_new_lab_has_the_given_class_in_every_file(tmp_path, arguments):
     assert run("new", "30_mine", *arguments, "--labs", tmp_path).exit_code == 0
@@ -137,6 +138,7 @@ def declare_public(folder, *names):
         settings.write(f"public = {json.dumps(names)}\n")
 
 
+@pytest.mark.slow_for("command1")
 @pytest.mark.parametrize("command", [["handout", "30", "--to"], ["wheel", "--to"], ["export", "30", "--nbgrader"]])
 def test_a_lab_that_students_could_not_load_is_not_handed_out(with_own_files, tmp_path, command):
     result = run(*command, tmp_path / "out", "--labs", with_own_files.parent)
@@ -166,6 +168,7 @@ def test_a_solution_or_a_file_outside_the_lab_cannot_be_public(with_own_files, t
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 def test_only_a_changed_wheel_has_a_new_version(with_own_files, tmp_path, monkeypatch):
     monkeypatch.setattr("gostore.lab.student_wheel._package", tuple)
     declare_public(with_own_files, "scenarios.py", "data")

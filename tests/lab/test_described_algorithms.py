@@ -211,6 +211,7 @@ class Say:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("amplifies", [True, False])
 def test_the_rules_of_lab_14(amplifies):
     lab = load_lab(LABS, "14")

@@ -8,6 +8,7 @@ import gostore as gs
 from tests.support.references import reference
 
 
+@pytest.mark.slow
 def test_the_shortest_failure_is_shown_and_the_solution_passes():
     check = gs.lab("07").model_checking_finds_no_violation
     check(reference("07_mutual_exclusion", "Turn").source)
@@ -38,6 +39,7 @@ def test_a_class_that_answers_nothing_does_not_pass():
         )
 
 
+@pytest.mark.slow
 def test_a_class_that_cannot_be_copied_runs_on_the_same_channels():
     """Random orders look for a failure instead, which they would find on lossy channels."""
     padded = reference(
@@ -47,6 +49,7 @@ def test_a_class_that_cannot_be_copied_runs_on_the_same_channels():
         gs.lab("06").model_checking_finds_no_violation(padded.source)
 
 
+@pytest.mark.slow
 def test_what_a_class_delivers_that_cannot_be_copied_is_judged():
     spare = ("self.me = me", "self.me = me\n        self.spare = memoryview(bytes(9))")
     check = gs.lab("02").model_checking_finds_no_violation

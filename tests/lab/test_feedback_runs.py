@@ -21,6 +21,7 @@ class Generous:
 """
 
 
+@pytest.mark.slow_for("explore-limits0")
 @pytest.mark.processes
 @pytest.mark.parametrize(
     ("search", "limits"),

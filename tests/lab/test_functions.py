@@ -58,6 +58,7 @@ class Draws:
 """
 
 
+@pytest.mark.slow
 def test_a_class_that_draws_numbers_draws_the_same_in_each_check_and_others_elsewhere() -> None:
     def drawn() -> tuple[list[float], list[float]]:
         subject = ClassSubject(extract_class_source(DRAWS, "Draws"))

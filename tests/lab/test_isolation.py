@@ -227,6 +227,7 @@ def test_the_class_of_a_grader_that_is_root_is_another_user(tmp_path: Path) -> N
     assert "PermissionError" in found.stderr
 
 
+@pytest.mark.slow_except("return type('Any', (int,), {'__eq__': lambda self, other: True})(4)", "say4")
 @pytest.mark.parametrize(
     "say",
     [

@@ -41,6 +41,9 @@ def test_the_text_has_the_common_structure(lab):
     assert f"class {lab.class_name}" in section(lab, "Interface")
 
 
+@pytest.mark.slow_except(
+    "05_failure_detectors", "06_chandy_lamport", "11_two_phase_commit", "12_raft_election", "14_byzantine_broadcast"
+)
 def test_the_standard_names_open_the_lab(lab):
     assert lab.names
     for name in (lab.title, *lab.names):

@@ -98,6 +98,7 @@ def test_a_module_without_an_entry_is_omitted_with_what_builds_on_it():
     assert omitted_modules(["logical_clock"]) == ["lamport_clock", "logical_clock", "vector_clock"]
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_wheel_can_omit_an_answer_and_what_builds_on_it(tmp_path):
     result = CliRunner().invoke(main, ["lab", "wheel", "--to", str(tmp_path), "--without-answers", "17"])
@@ -145,6 +146,7 @@ def test_a_blank_file_needs_no_entry(tmp_path):
     assert blocked_materials([tmp_path / "__init__.py"], [], ["paxos"]) == {}
 
 
+@pytest.mark.slow
 def test_may_use_binds_the_solutions_but_not_the_planted_bugs(five):
     uses_entry = "import gostore as gs\nclass Five:\n    def say(self):\n        return gs.algorithms.Echo and {}\n"
     (five.folder / "reference.py").write_text("class Five:\n    def say(self):\n        return 5\n")

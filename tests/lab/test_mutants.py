@@ -9,7 +9,6 @@ import pytest
 from gostore.lab import Lab, load_lab
 from gostore.lab.handout import skeleton
 from gostore.lab.mutants import NOT_RUN, CheckRanking, Results, caught_by, mutants_in, mutants_of, try_mutants
-from tests.support import seeds
 
 LABS = Path(__file__).parents[2] / "labs"
 
@@ -91,7 +90,8 @@ def test_the_check_with_the_least_cost_per_catch_runs_first() -> None:
 GRADED = [folder.parent.name for folder in sorted(LABS.glob("*/lab.toml"))]
 
 
-@pytest.mark.parametrize("name", seeds.a_third_of(GRADED))
+@pytest.mark.slow_except("02_exactly_once", "03_vector_clocks", "08_crdts", "14_byzantine_broadcast")
+@pytest.mark.parametrize("name", GRADED)
 def test_each_mutant_is_listed_and_each_survivor_explained(name: str) -> None:
     lab = load_lab(LABS, name)
     results = Results.of(lab)
@@ -103,6 +103,7 @@ def test_each_mutant_is_listed_and_each_survivor_explained(name: str) -> None:
 QUICK = ("02_exactly_once", "06_chandy_lamport")
 
 
+@pytest.mark.slow_for("02_exactly_once")
 @pytest.mark.parametrize(
     "name", [name if name in QUICK else pytest.param(name, marks=pytest.mark.slow) for name in GRADED]
 )

@@ -129,18 +129,21 @@ def test_a_search_that_is_cut_off_keeps_its_points_and_says_how_far_it_got(tmp_p
     assert result.reason.startswith(f"the search stopped at its limit, after {result.checked.seen['states']} states")
 
 
+@pytest.mark.slow
 def test_a_search_that_stops_before_its_limit_says_why(tmp_path: Path) -> None:
     result = result_of(tmp_path, "store.explore(SPECIFICATION, max_states=10_000, answers=False)", WITHOUT_READS)
     assert (result.outcome, result.points) == ("inconclusive", 3)
     assert "suspected deadlock" in result.reason
 
 
+@pytest.mark.slow_for("goal")
 @pytest.mark.parametrize("field", [f"always={READS_ARE_FRESH}", f"eventually={READ_IS_FRESH}"], ids=["always", "goal"])
 def test_a_property_reads_the_requests_without_peek(tmp_path: Path, field: str) -> None:
     lab = lab_with(tmp_path, f"{OBSERVED}store.explore(2, {WRITE_THEN_READ}, {field})")
     assert [grade(lab, source).checks[0].outcome for source in (STORE, STALE)] == ["holds", "violated"]
 
 
+@pytest.mark.slow
 def test_random_runs_read_the_requests_of_a_class_that_cannot_be_searched(tmp_path: Path) -> None:
     lab = lab_with(tmp_path, f"{OBSERVED}store.explore(2, {WRITE_THEN_READ}, always={READS_ARE_FRESH})")
     stale = UNCOPYABLE.replace("self.waiting.reply(message[1])", "self.waiting.reply(None)")
@@ -199,6 +202,7 @@ def test_a_failure_that_no_replay_reproduces_earns_nothing(tmp_path: Path, monke
     assert "a replay does not reproduce" in result.reason
 
 
+@pytest.mark.slow_for("reads never return")
 @pytest.mark.parametrize(
     ("body", "source", "reason"),
     [

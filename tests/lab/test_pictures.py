@@ -96,6 +96,7 @@ def check_picture(lab: Lab, mistake: Mistake, seed: int) -> None:
     assert missing(cluster, wrong, diagram) == [], diagram.text()
 
 
+@pytest.mark.slow_except("02_exactly_once", "07_mutual_exclusion")
 @pytest.mark.parametrize("lab", list(LABS.values())[::4], ids=lambda lab: lab.name)
 def test_a_mistake_of_some_labs_is_in_its_picture(lab: Lab) -> None:
     check_picture(lab, mistakes_of(lab)[0], 1)

@@ -98,6 +98,7 @@ def test_gitlab_shows_the_tests_of_every_student(tmp_path: Path) -> None:
     assert len({(case.attrib["classname"], case.attrib["name"]) for case in cases}) == len(cases) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_run_that_is_stopped_keeps_what_is_graded(five: Lab, tmp_path: Path, jobs: int) -> None:
     files = [tmp_path / f"{number}.py" for number in range(12)]
@@ -203,6 +204,7 @@ def test_labs_of_ones_own_hide_none_that_came_with_gostore(
         open_lab("07", str(tmp_path / "labs"))
 
 
+@pytest.mark.slow
 def test_a_submission_that_takes_for_ever_in_small_steps_is_ended(five: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client, "CHECK_S_MAX", -1.0)
     monkeypatch.setattr(client, "ASKED_EACH", 1)
@@ -281,6 +283,7 @@ def test_students_get_no_hidden_check(five: Lab, tmp_path: Path) -> None:
     assert [check.hidden for check in five.checks] == [False, True]
 
 
+@pytest.mark.slow
 def test_the_autograder_for_gradescope_grades_where_it_is_unpacked(five: Lab, tmp_path: Path) -> None:
     archive = tmp_path / "autograder.zip"
     command("lab", "export", "20", "--labs", five.folder.parent, "--gradescope", archive)

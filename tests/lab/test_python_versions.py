@@ -2,6 +2,8 @@
 
 import platform
 
+import pytest
+
 from gostore.explore.model.copying import frame_state
 from gostore.lab import grade, load_lab
 from gostore.system import materials
@@ -20,10 +22,12 @@ def test_this_python_exposes_suspended_frames():
     assert frame_state.is_readable()
 
 
+@pytest.mark.slow
 def test_an_async_solution_earns_the_points_of_model_checking():
     assert "cannot be inspected" not in repr([check.checked for check in grade_searches("09")])
 
 
+@pytest.mark.slow
 def test_a_python_that_hides_frames_is_named_and_costs_no_points(monkeypatch):
     from gostore.lab.sandbox import connection
 

@@ -61,6 +61,7 @@ def proved(folder, change, bounds):
     return prove(load_lab(folder, "30"), seeds=1)
 
 
+@pytest.mark.slow_except("states")
 @pytest.mark.parametrize(
     ("change", "first", "wider"),
     [

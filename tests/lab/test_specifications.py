@@ -18,7 +18,6 @@ from gostore.lab.known_bugs import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui.notebook_interface import OpenLab
 from gostore.play.violation_search import random_search
-from tests.support.seeds import a_third_of
 
 FOLDER = Path(__file__).parents[2] / "labs"
 LABS = {lab.number: lab for lab in find_labs(FOLDER) if lab.kind == "protocol"}
@@ -53,6 +52,7 @@ def violation(lab: Lab, source: Any, runs: int) -> Token | None:
     return random_search(found, Budget(spec.timer_budget, spec.crashes), 30 * len(spec.names) * runs).counterexample
 
 
+@pytest.mark.slow_except("02", "04", "07", "14", "18", "22")
 @pytest.mark.parametrize("number", LABS)
 def test_the_game_has_the_nodes_and_the_main_request_of_its_lab(number: str) -> None:
     lab, (nodes, move, _) = LABS[number], EXPECTED[number]
@@ -72,14 +72,16 @@ def test_the_game_has_the_nodes_and_the_main_request_of_its_lab(number: str) -> 
             assert player.game.act(option.step).kind != "failed", (file.name, player.game.now.wrong)
 
 
+@pytest.mark.slow_except("02-2", "07-2", "22-2")
 @pytest.mark.parametrize("runs", [2, pytest.param(30, marks=pytest.mark.sweep)])
-@pytest.mark.parametrize("number", a_third_of(LABS))
+@pytest.mark.parametrize("number", LABS)
 def test_the_property_accepts_every_solution(number: str, runs: int) -> None:
     for name, solution in solutions_of(LABS[number]).items():
         found = violation(LABS[number], solution, runs)
         assert found is None, f"{name}: {found.what}"
 
 
+@pytest.mark.slow_except("09", "18", "21")
 @pytest.mark.parametrize("number", LABS)
 def test_the_property_rejects_a_planted_bug(number: str) -> None:
     lab = LABS[number]

@@ -107,6 +107,7 @@ def test_a_wheel_without_answers_has_none_and_names_what_cannot_run(tmp_path):
     assert "left out of this installation" in run_notebooks(tmp_path, "10_fault_schedules.ipynb")
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=[] if name.startswith("07") else pytest.mark.slow) for name in WITH_GAMES]

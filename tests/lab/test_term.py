@@ -136,6 +136,7 @@ def test_the_ids_of_an_own_roster_need_not_be_those_of_canvas(tmp_path, text, id
     assert "not an export of Canvas" in total(table, "--roster", roster, "--canvas", tmp_path / "c.csv").output
 
 
+@pytest.mark.slow
 def test_a_download_of_canvas_meets_its_roster(five, inbox, tmp_path):  # noqa: F811
     write(inbox, "doejane_LATE_1011_5011_a.py", "stranger_1099_5014_a.py")
     write(inbox, "doejane_1013_5012_a.py", "doejane_1013_5013_b.py", text=WRONG)
@@ -205,6 +206,7 @@ def tarred(path, files, mode):
             tar.addfile(entry, io.BytesIO(text.encode()))
 
 
+@pytest.mark.slow
 def test_tar_archives_and_packages_are_graded(five, inbox):  # noqa: F811
     tarred(inbox / "ann.tar.gz", {"./lab/five.py": GOOD, "./lab/._five.py": "x", "./lab/__init__.py": ""}, "w:gz")
     tarred(inbox / "bo.tar", {"a.py": WRONG, "b.py": GOOD}, "w")
@@ -233,6 +235,7 @@ def test_the_limit_on_a_tar_archive_includes_its_headers(tmp_path, monkeypatch, 
         read_submission(tmp_path / "a.tgz")
 
 
+@pytest.mark.slow
 def test_a_page_shows_the_failing_run_with_the_students_text_as_text(tmp_path):
     lab = gs.lab("07").lab
     source = f"class {lab.class_name}:\n    def on_request(self, request):\n        raise ValueError({MARKUP!r})\n"

@@ -56,6 +56,7 @@ def test_an_excuse_removes_a_weight_and_lateness_costs_a_share_for_each_day(tmp_
     assert totals("exam.csv", "--late-penalty", 25) == [None, 50, 0]
 
 
+@pytest.mark.slow
 def test_a_late_file_never_costs_the_points_of_one_that_was_on_time(five, inbox):  # noqa: F811
     write(inbox, "oneann_LATE_1011_52_a.py", "oneann_1011_51_a.py", "kayaipek_LATE_1012_53_a.py")
     write(inbox, "kayaipek_1012_50_a.py", "studenttest_1099_54_a.py", text=WRONG)

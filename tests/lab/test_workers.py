@@ -7,6 +7,8 @@ import sys
 import time
 from pathlib import Path
 
+import pytest
+
 from gostore.lab import Lab
 
 SLEEPS = "import time\n\nclass Five:\n    def say(self):\n        time.sleep(1000)\n"
@@ -23,6 +25,7 @@ def children_of(pid: int) -> set[Path]:
     return found
 
 
+@pytest.mark.slow
 def test_they_end_with_the_command(five: Lab, tmp_path: Path) -> None:
     inbox = tmp_path / "inbox"
     inbox.mkdir()

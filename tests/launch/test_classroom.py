@@ -134,7 +134,6 @@ def test_a_student_joins_leaves_without_a_word_and_joins_again(enter: Enter) -> 
         gs.join(code, "ben")
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_a_student_leaves_for_good_and_the_teacher_adds_and_pauses_a_node(tmp_path: Path) -> None:
     with gs.classroom(shards=1, path=tmp_path) as room:

@@ -78,7 +78,6 @@ def test_a_copied_directory_of_one_node_is_refused_and_a_renamed_one_is_not(tmp_
     refuse_copy(tmp_path / "copy")
 
 
-@pytest.mark.slow
 def test_nodes_that_were_removed_by_command_do_not_come_back(tmp_path: Path) -> None:
     with gs.launch(4, path=tmp_path) as cluster:
         cluster.db.create_container_sync("x")

@@ -281,6 +281,7 @@ def test_a_directory_keeps_the_cluster(little: Little, tmp_path: Path) -> None:
         assert cluster._config("n1", ()).db.shards == 4
 
 
+@pytest.mark.slow_for("True")
 @pytest.mark.parametrize("born", [True, False])
 def test_settings_with_which_no_node_starts_are_not_kept(little: Little, tmp_path: Path, born: bool) -> None:
     if born:
@@ -471,6 +472,7 @@ def owner(how: str) -> tuple[subprocess.Popen[str], Path, list[int]]:
     return process, Path(root), [int(pid) for pid in pids]
 
 
+@pytest.mark.slow_except("exit-3")
 @pytest.mark.parametrize(("how", "status"), [("return", 0), ("exception", 1), ("exit", 3)])
 def test_nothing_is_left_when_the_interpreter_ends(how: str, status: int) -> None:
     process, root, pids = owner(how)

@@ -208,7 +208,7 @@ class TestRunningNodes:
         assert recording.missing == {}
         assert "planted" in str(gs.replay(recording, Notes))
 
-    @pytest.mark.slow
+    @pytest.mark.slow_except("fork")
     @pytest.mark.parametrize("method", ["fork", "spawn"])
     def test_the_nodes_of_a_lost_worker_return_only_without_their_disks(self, monkeypatch, method):
         if method == "fork" and sys.platform != "linux":
@@ -248,7 +248,6 @@ class TestRunningNodes:
             assert list(recording.missing) == ["n2", "n4"]
             assert "the inputs of n2 are missing" in str(gs.replay(recording, Notes))
 
-    @pytest.mark.slow
     def test_nodes_join_on_a_chosen_worker_and_leave(self, client):
         roles = {"server": gs.role(Notes, 2), "client": Notes}
         with gs.launch(roles, on=client, workers=[0], channels="reliable", timeout_s=WAIT_S) as cluster:
@@ -265,7 +264,6 @@ class TestRunningNodes:
             again = cluster.origin.recreate({})
             assert set(names_of_workers(client, again).values()) == {0}
 
-    @pytest.mark.slow
     def test_rounds_run_on_a_graph_that_grows(self, client):
         graph = nx.path_graph(3)
         with gs.launch(Notes, graph, on=client, workers={2: 1}, channels="synchronous", timeout_s=WAIT_S) as cluster:
@@ -274,7 +272,6 @@ class TestRunningNodes:
             assert_reaches(cluster, 2, joined.name, "hello")
             assert cluster.rounds > 0
 
-    @pytest.mark.slow
     def test_an_external_program_runs_on_the_workers(self, client, tmp_path):
         script = tmp_path / "echo.py"
         script.write_text(ECHO)
@@ -298,7 +295,6 @@ class TestRunningNodes:
         with pytest.raises(ConfigError, match=r"the worker tcp.*GoStore differs \(there: 0\.0\.1 .*install the same"):
             gs.launch(Notes, 2, on=client, timeout_s=WAIT_S).start_sync()
 
-    @pytest.mark.slow
     def test_the_nodes_end_with_the_cluster_object_and_with_the_client(self, client):
         cluster = gs.launch(Notes, 1, on=client, timeout_s=WAIT_S).start_sync()
         assert len(data_directories(client)) == 1

@@ -21,7 +21,6 @@ from gostore.play.fault_coverage import (
 )  # fmt: skip
 from gostore.play.situation_search import count_situations
 from gostore.play.situation_table import SituationTable
-from tests.support import seeds
 from tests.support.references import reference
 
 VISIT = ["enter", "leave"]
@@ -46,7 +45,8 @@ def test_a_calm_run_has_seen_nothing_that_a_mistake_needs(calm):
     assert "1. two clients had concurrent requests: never" in repr(calm)
 
 
-@pytest.mark.parametrize("situation", seeds.a_third_of(one for one in SITUATIONS if one != UNSAVED))
+@pytest.mark.slow_for("a client requested the lock while another one held it", "a message overtook an earlier one")
+@pytest.mark.parametrize("situation", [one for one in SITUATIONS if one != UNSAVED])
 def test_each_situation_is_made_to_happen(calm, situation):
     player = calm.example(situation)
     assert count_situations(player.game).found[situation]
@@ -83,6 +83,7 @@ def test_a_run_with_trouble_is_counted_from_what_was_recorded():
     assert found[OVERLAP] == found[INSIDE] == 0
 
 
+@pytest.mark.slow
 def test_a_search_without_power_cuts_has_not_tried_what_a_class_forgets():
     found = gs.explore(FORGETS, 3, always=lambda nodes: None, timers=1)
     situations = found.coverage()

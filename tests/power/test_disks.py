@@ -169,6 +169,9 @@ BUGS = [
 ]
 
 
+@pytest.mark.slow_except(
+    "replicas_go_by_the_names_of_their_nodes-a_lost_vote", "a_lost_disk_needs_another_name-a_replaced_disk"
+)
 @pytest.mark.parametrize(("bug", "scenario"), BUGS)
 def test_it_is_found(bug: Callable[[], AbstractContextManager[None]], scenario: Callable[[int], list[str]]) -> None:
     found = []

@@ -20,7 +20,6 @@ from gostore.services.db.raft import RaftReplication
 from gostore.services.membership import swim
 from gostore.services.membership.detector_driver import DetectorDriver
 from gostore.sim import simulate
-from tests.support.seeds import a_third_of
 
 
 def join_beside_a_suspect(seed: int) -> None:
@@ -83,15 +82,14 @@ def a_founder_without_a_log_asks_nobody() -> Any:
     return patch.object(RaftReplication, "_is_former", lambda self: self._group.last.index > 0 and asks(self))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "scenario", "seeds"),
-    a_third_of(
-        [
-            (a_cleared_suspicion_wakes_nobody, join_beside_a_suspect, range(1, 5)),
-            (ready_without_the_voters, join_beside_a_suspect, range(1, 5)),
-            (a_founder_without_a_log_asks_nobody, join_without_a_founder, (1, 2)),
-        ]
-    ),
+    [
+        (a_cleared_suspicion_wakes_nobody, join_beside_a_suspect, range(1, 5)),
+        (ready_without_the_voters, join_beside_a_suspect, range(1, 5)),
+        (a_founder_without_a_log_asks_nobody, join_without_a_founder, (1, 2)),
+    ],
 )
 def test_it_is_found(
     bug: Callable[[], AbstractContextManager[None]], scenario: Callable[[int], None], seeds: Sequence[int]

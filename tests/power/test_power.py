@@ -29,6 +29,7 @@ QUICK = 20
 """Each so many-th bug is hunted in `make test-all`, all of them in `make slow`."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=[pytest.mark.slow] if i % QUICK else []) for i, name in enumerate(FOUND)]
 )
@@ -42,7 +43,7 @@ def test_a_planted_bug_is_found(name: str) -> None:
     pytest.fail(f"{name} is not found on seed {found.seed} any more: run tests/power/hunt.py {name} --again")
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("configuration_in_force_late")
 @pytest.mark.parametrize("name", list(FOUND)[::SAMPLE])
 def test_without_the_bug_the_run_is_clean(name: str) -> None:
     found = FOUND[name]

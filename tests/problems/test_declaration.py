@@ -62,6 +62,7 @@ def valued_path():
     return graph
 
 
+@pytest.mark.slow
 def test_a_problem_of_the_user_serves_every_engine():
     assert gs.run(Flood, valued_path()).result == 7
     assert gs.explore(gs.problems.specify(Flood, valued_path()))
@@ -196,7 +197,7 @@ class KeepsQuiet(library.Safra):
         (KeepsQuiet, ""),
     ],
 )
-@pytest.mark.slow
+@pytest.mark.slow_except("DecidesAConstant-decided 42", "SwapsInbox-instead of")
 def test_an_example_refutes_a_variant_that_breaks_the_guarantee(variant, witness):
     result = gs.explore(variant.example(), limit_s=600)
     assert result.outcome == "violated"

@@ -182,7 +182,7 @@ def searches(cls, invariant):
         yield gs.explore(spec, mode="random", seed=0, max_states=STEPS, limit_s=600)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("SamplesItself", "AddsSilently", "CountsTwice", "SkipsCounts", "PrecedesItself")
 @pytest.mark.parametrize(("cls", "invariant", "witness"), PLANTED, ids=[cls.__name__ for cls, *_ in PLANTED])
 def test_a_focused_test_refutes_a_planted_bug(cls, invariant, witness):
     violation = next(result.violation for result in searches(cls, invariant) if witness in (result.violation or ""))

@@ -44,6 +44,7 @@ class NeverCounts(library.FifoBroadcast):
         return origin, 0
 
 
+@pytest.mark.slow_except("RoundsDistances-has the length")
 @pytest.mark.parametrize(
     ("cls", "witness"),
     [
@@ -186,6 +187,9 @@ class BehindClosedMixin(PassesNothingOn, library.SnapshotRaft):
     pass
 
 
+@pytest.mark.slow_except(
+    "SnapshotRaft-intervals0", "protocol2-intervals2", "protocol3-intervals3", "BehindClosedMixin-intervals9"
+)
 @pytest.mark.parametrize(
     ("protocol", "intervals"),
     [

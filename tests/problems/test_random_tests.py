@@ -57,6 +57,7 @@ class NeverRelays:
         self.me.deliver((sender, message))
 
 
+@pytest.mark.slow_for("AnswersEveryDistance-never stop sending")
 @pytest.mark.parametrize(
     ("cls", "witness"),
     [
@@ -69,6 +70,7 @@ def test_a_search_finds_the_bug(cls, witness):
     assert witness in gs.find_bugs(cls, seed=0, runs=1_000, jobs=1).summary
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", [GoesOnDeliberately, RepeatsPeriodically])
 def test_deliberate_and_periodic_messages_are_no_bug(cls):
     assert gs.explore(specification_for(cls, 2, 0))

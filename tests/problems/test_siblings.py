@@ -24,6 +24,7 @@ class RepliesNothing(Dynamo):
         return None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cls", "flaw"),
     [

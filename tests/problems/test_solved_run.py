@@ -62,6 +62,9 @@ def test_an_overlay_takes_one_line():
     assert max(degree for _, degree in overlay.out_degree) == 4
 
 
+@pytest.mark.slow_except(
+    "PerfectDetector", "BestEffortBroadcast", "AlphaSynchronizer", "GHS", "ColeVishkin", "EPaxos", "COPS", "Spanner"
+)
 @pytest.mark.parametrize("name", [name for name in library.__all__ if isinstance(getattr(library, name), type)])
 def test_every_entry_solves_its_problem_at_its_declared_cost(name):
     run = gs.run(getattr(library, name))
@@ -93,6 +96,7 @@ def test_an_atomic_commit_must_commit_if_nothing_fails(cls):
     assert "aborted, although no node has refused and nothing has failed" in str(run.verdict)
 
 
+@pytest.mark.slow_except("AlwaysAborts")
 @pytest.mark.parametrize("cls", [AlwaysAborts, AlwaysTimesOut])
 def test_a_search_requires_an_execution_that_commits(cls):
     found = gs.explore(gs.problems.specify(cls, 2, timers=1))
@@ -186,6 +190,7 @@ class IgnoresWeights(library.BellmanFord):
             self.adopt(sender, message.length)
 
 
+@pytest.mark.slow
 def test_a_violation_names_its_witness_and_leaves_no_result():
     run = gs.run(IgnoresWeights, nx.path_graph(["a", "b"]))
     assert not run

@@ -108,6 +108,7 @@ def test_a_program_that_ends_is_reported_with_its_last_lines() -> None:
     assert alive("node.py ends") == []
 
 
+@pytest.mark.slow
 def test_a_program_that_hangs_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "WORK_S_MAX", 0.1)
     with gs.simulate(1, protocol=gs.program([*NODE, "hangs"])) as cluster:

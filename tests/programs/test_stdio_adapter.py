@@ -30,6 +30,7 @@ class Node:
 """
 
 
+@pytest.mark.slow
 def test_a_class_speaks_the_same_lines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "node.py").write_text(CLASS)
     monkeypatch.chdir(tmp_path)  # each node runs in a directory of its own

@@ -196,7 +196,22 @@ def test_the_main_entry_points_have_an_example():
     assert {"gs.explore", "gs.simulate", "gs.launch", "gs.check", "gs.sweep", "Cluster.view"} <= set(EXAMPLES)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_for(
+    "gs.find_bugs",
+    "gs.launch",
+    "gs.rules",
+    "gs.run",
+    "gs.service",
+    "gs.simulate_hosts",
+    "gs.sweep",
+    "gostore.problems.specify",
+    "gostore.check.observed",
+    "ProtocolCluster.load",
+    "FsHandle.write",
+    "DbHandle.set",
+    "DbHandle.transact",
+    "DbHandle.watch",
+)
 @pytest.mark.processes
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_an_example_runs(name, tmp_path, monkeypatch):

@@ -71,7 +71,6 @@ def test_a_cost_that_contradicts_its_formula_is_not_published(card):
         products.measure_costs(replace(card, subject=wrong))
 
 
-@pytest.mark.slow
 def test_a_card_runs_again_only_if_its_script_or_gostore_has_changed(card, monkeypatch):
     first = products.products_of(card)
     assert first.cost_rows == [["messages", "2", "at most 4"]]

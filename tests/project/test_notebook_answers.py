@@ -93,7 +93,7 @@ def test_every_notebook_with_solutions_has_tests_here():
     assert {number for number in NUMBERS if solutions(number)} == tested | set(WITH_ASSERTIONS)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("08")
 @pytest.mark.parametrize("number", WITH_ASSERTIONS)
 def test_the_code_in_the_solutions_runs_when_it_is_pasted_into_the_notebook(number, tmp_path):
     sources = [definitions(number), *code_of_solutions(number)]

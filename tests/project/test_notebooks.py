@@ -68,7 +68,6 @@ def test_the_command_replaces_only_the_outputs(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == [file]
 
 
-@pytest.mark.slow
 def test_the_command_leaves_a_notebook_unchanged_if_its_outputs_are_unusable(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -106,6 +106,9 @@ ENGINES = {
 }
 
 
+@pytest.mark.slow_except(
+    "recording-violated", "simulation-holds", "seeds-violated", "determinism-holds", "fault search-holds"
+)
 @pytest.mark.processes
 @pytest.mark.parametrize(
     ("engine", "outcome"), [(engine, outcome) for engine, (_, outcomes, _) in ENGINES.items() for outcome in outcomes]

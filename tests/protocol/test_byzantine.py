@@ -65,6 +65,7 @@ def simulate(protocol, byzantine, requests, check, seed=0):
         return gs.check(cluster, check)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("check", ["byzantine-broadcast", pytest.param("reliable-broadcast", marks=pytest.mark.slow)])
 @pytest.mark.parametrize(("quorum", "outcomes"), [(2, {"holds", "violated"}), (3, {"holds"})])
 def test_simulated_twins_break_only_a_small_quorum(check, quorum, outcomes):
@@ -73,6 +74,7 @@ def test_simulated_twins_break_only_a_small_quorum(check, quorum, outcomes):
     assert {simulate(protocol, TWINS, requests, check, seed).outcome for seed in range(12)} == outcomes
 
 
+@pytest.mark.slow_except("reliable-broadcast-silent", "agreement-silent", "consensus-silent", "once-silent")
 @pytest.mark.parametrize("how", ["silent", Liar])
 @pytest.mark.parametrize("check", ["byzantine-broadcast", "reliable-broadcast", "agreement", "consensus", "once"])
 def test_properties_cover_only_the_correct_nodes(how, check):
@@ -87,6 +89,7 @@ def test_two_silent_nodes_of_four_prevent_delivery():
     assert result.outcome == "violated"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "mode"), [(3, {}), pytest.param(4, {"mode": "random"}, marks=pytest.mark.slow)])
 def test_a_search_finds_the_equivocation_and_its_token_replays(nodes, mode):
     small = gs.role(Bracha, quorum=2)
@@ -122,6 +125,7 @@ class Voter:
         self.me.deliver(value)
 
 
+@pytest.mark.slow_except("3-2", "4-2")
 @pytest.mark.parametrize(("nodes", "quorum"), [(3, 2), (3, 3), (4, 2), (4, 3)])
 def test_twins_decide_twice_exactly_if_two_quorums_need_share_no_correct_node(nodes, quorum):
     roles = {"n": gs.role(Voter, nodes, quorum=quorum)}
@@ -156,6 +160,7 @@ def test_twins_in_rounds_on_a_graph_differ_only_by_their_own_draws(protocol, out
     assert gs.explore(spec, byzantine={0: "twins"}).outcome == outcome
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_a_run_with_twins_is_checked_and_replayed(start):
     spec = gs.Specification(Bracha, 4, byzantine=TWINS, channels="reliable", check="byzantine-broadcast")

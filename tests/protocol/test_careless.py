@@ -19,7 +19,6 @@ from gostore.lab.class_under_test import subject_of
 from gostore.lab.submissions import extract_class_source
 from gostore.protocol import driver
 from gostore.usercode.runtime import resource_limits
-from tests.support import seeds
 
 TABLE: Final = {
     "while True: pass": "does not end",
@@ -69,7 +68,10 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
                 yield cluster
 
 
-@pytest.mark.parametrize(("does", "told"), seeds.a_third_of(TABLE.items()), ids=list(TABLE))
+@pytest.mark.slow_except(
+    "simulated-input()", "processes-max(itertools.count())", "graded-max(itertools.count())", "graded-'a' * 10**11"
+)
+@pytest.mark.parametrize(("does", "told"), list(TABLE.items()), ids=list(TABLE))
 @pytest.mark.filterwarnings("ignore:the receive buffer of n2 was full")  # one of the classes floods n2
 def test_a_careless_class_ends_its_node_alone(cluster: Any, does: str, told: str) -> None:
     try:
@@ -172,6 +174,7 @@ def test_a_debugger_opens_the_line_at_fault(monkeypatch: pytest.MonkeyPatch) -> 
         assert last_line(refused.value) == "raise RuntimeError(self.me.life)"
 
 
+@pytest.mark.slow
 def test_a_line_has_one_number_everywhere() -> None:
     text = "import math\n\nLIMIT = 3\n\nclass Post:\n    def on_request(self, request):\n        return LIMIT / 0\n"
     subject: Any = subject_of(extract_class_source(text, "Post"), protocol=True)

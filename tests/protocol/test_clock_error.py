@@ -70,6 +70,7 @@ def test_a_clock_beyond_the_bound_warns(second):
             cluster.faults.skew_sync("n1", *second)
 
 
+@pytest.mark.slow
 def test_a_search_with_equal_clocks_is_inconclusive():
     @gs.assumes(clock_error_s=0.007)
     class Reader:
@@ -84,6 +85,7 @@ def test_a_search_with_equal_clocks_is_inconclusive():
     assert "off by at most" in str(gs.explore(Reader, 1, clock_drift=0.01, **options).checked.bounds)
 
 
+@pytest.mark.slow_except("others")
 @pytest.mark.parametrize("place", ["layer", "late layer", "others"])
 def test_a_bound_of_a_layer_or_of_one_node_makes_a_search_inconclusive_too(place):
     @gs.assumes(clock_error_s=0.007)

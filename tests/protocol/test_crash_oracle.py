@@ -42,6 +42,7 @@ def test_a_search_finds_the_oracle_accurate_and_complete(channels):
     assert result.outcome == "holds", result
 
 
+@pytest.mark.slow_for("lossy-random", "fifo-random")
 @pytest.mark.parametrize("mode", ["exhaustive", "random"])
 @pytest.mark.parametrize("channels", ["lossy", "fifo"])
 def test_a_notice_can_overtake_the_last_message_and_is_replayed(channels, mode):

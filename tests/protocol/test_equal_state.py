@@ -172,6 +172,7 @@ def test_real_processes_have_the_state_of_a_simulation(generated, number):
     assert run(gs.launch, cls)[0] == run(gs.simulate, cls)[0], class_source(number)
 
 
+@pytest.mark.slow
 def test_the_copy_for_another_process_is_exact(generated):
     for number in range(20):
         cls = generated(number)

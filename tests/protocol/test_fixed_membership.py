@@ -39,6 +39,7 @@ def change_members(cluster):
     return [cluster.ask_sync(node, "view") for node in ("n1", "n2")]
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("engine", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_a_class_keeps_its_first_nodes_also_in_a_replay(engine):
     with engine(Roster, 3) as cluster:
@@ -109,6 +110,7 @@ def test_plumtree_reaches_a_node_that_has_joined():
         assert cluster.delivered("n4") == [("n1", "a")]
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize("protocol", [Roster, Owner])
 def test_a_cluster_that_is_launched_again_keeps_its_first_nodes(protocol, tmp_path):
@@ -121,6 +123,7 @@ def test_a_cluster_that_is_launched_again_keeps_its_first_nodes(protocol, tmp_pa
             assert cluster.broken_assumptions[0].startswith("fixed membership")
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_nodes_that_have_joined_form_no_majority_after_another_launch(tmp_path):
     with gs.launch(algorithms.ABD, 2, path=tmp_path) as cluster:
@@ -153,6 +156,7 @@ class OwnerOfFounders:
         return self.founders.on_request(request)
 
 
+@pytest.mark.slow_except("simulate-Founders", "simulate-OwnerOfFounders")
 @pytest.mark.parametrize("cls", [Founders, OwnerOfFounders])
 @pytest.mark.parametrize("engine", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_every_node_of_a_reconfigurable_class_reads_the_same_first_nodes(engine, cls):
@@ -172,6 +176,7 @@ def test_the_first_nodes_are_refused_to_a_class_that_would_not_be_told_them():
         pass
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize("cls", [Founders, OwnerOfFounders])
 def test_a_reconfigurable_class_never_gets_a_new_node_under_the_name_of_a_removed_one(cls, tmp_path):

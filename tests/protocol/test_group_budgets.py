@@ -53,6 +53,7 @@ def is_allowed(a1, a2, b1, client):
     return a1 + a2 <= 2 and a2 + b1 <= 1 and client == 0
 
 
+@pytest.mark.slow_for("packed", "timed")
 @pytest.mark.parametrize(
     "options",
     [{}, {"reductions": False}, {"channels": "reliable"}, {"channels": "fifo"}, {"max_delay_s": 1}],
@@ -83,6 +84,7 @@ def has_majorities(nodes):
     return all(sum(name[0] == group for name in nodes) >= 2 for group in "ab")
 
 
+@pytest.mark.slow_except("in_roles")
 @BOTH_WAYS
 def test_tolerated_crashes_leave_each_group_its_majority(grouped):
     spec = gs.Specification(grouped(Greets), always=has_majorities, restarts=False)
@@ -96,6 +98,7 @@ def test_tolerated_crashes_leave_each_group_its_majority(grouped):
         assert found.checked.bounds["overridden assumptions"]
 
 
+@pytest.mark.slow_except("1-in_roles", "2-in_roles")
 @BOTH_WAYS
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_find_bugs_reports_the_tolerated_crashes_of_each_group(grouped, jobs):
@@ -105,6 +108,7 @@ def test_find_bugs_reports_the_tolerated_crashes_of_each_group(grouped, jobs):
     assert list(result.checked.bounds["crashes"].values()) == [1, 1]
 
 
+@pytest.mark.slow
 def test_a_crash_in_each_group_is_found_named_and_replayed():
     spec = gs.Specification(in_layers(Greets), always=lambda nodes: len(nodes) > 5, restarts=False)
     found = gs.explore(spec, crashes={"a": 1, "b": 1})
@@ -155,6 +159,7 @@ def test_the_command_takes_budgets(tmp_path):
     assert [result.exit_code for result in results] == [0, 1, 2]
 
 
+@pytest.mark.slow_except("in_roles")
 @BOTH_WAYS
 def test_random_faults_keep_to_the_limit_of_each_group(grouped):
     with gs.simulate(grouped(Bystander), seed=1) as cluster:
@@ -194,6 +199,7 @@ class ForgetsInACrash:
         request.reply(None if request.args else self.value)
 
 
+@pytest.mark.slow
 def test_a_counterexample_needs_none_of_the_timers_that_a_node_may_have():
     ask = {"n1": [("write", 1), "read"]}
     found = gs.explore(ForgetsInACrash, 2, ask=ask, check="register", timers={"n1": 1, "n2": 1}, crashes={"n1": 1})

@@ -70,6 +70,7 @@ def count_members(cluster):
     assert cluster.ask_sync("b1", "count") == ["b1", "b2"]
 
 
+@pytest.mark.slow_for("Raft-in_roles")
 @BOTH_WAYS
 @EVERY_REGISTER
 @pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
@@ -80,7 +81,7 @@ def test_a_register_runs_in_two_groups_of_which_one_crashes(name, grouped):
         assert len(cluster.ask_sync("client", "nodes")) == 9
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("engine", [gs.simulate, gs.launch])
 def test_two_groups_of_paxos_decide_on_their_own_values(engine):
     with engine(in_roles(algorithms.Paxos, 2)) as cluster:
@@ -88,6 +89,7 @@ def test_two_groups_of_paxos_decide_on_their_own_values(engine):
         assert cluster.ask_sync("b2", "propose", "late", timeout_s=60) == "b"
 
 
+@pytest.mark.slow
 @EVERY_REGISTER
 @pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
 def test_two_groups_run_on_real_processes_and_in_their_replay(name):
@@ -217,6 +219,7 @@ def test_an_entry_ignores_other_roles_but_the_callbacks_of_a_subclass_hear_them(
             assert node.heard == [("intruder", "hello"), ("intruder", "linked")]
 
 
+@pytest.mark.slow
 def test_an_entry_ignores_other_roles_in_a_search():
     def has_first_term(nodes):
         return nodes["a1"].term < 99
@@ -323,6 +326,7 @@ def most_down(schedule, prefix):
     return max(down_at(step.at_s) for step in schedule)
 
 
+@pytest.mark.slow
 @BOTH_WAYS
 def test_random_faults_leave_each_group_its_majority(grouped):
     with gs.simulate(grouped(Tolerant), seed=1) as cluster:
@@ -351,6 +355,7 @@ def test_an_explicit_max_down_may_break_the_assumption_of_a_group():
 # the model checker, checkpoints and the grader
 
 
+@pytest.mark.slow
 @BOTH_WAYS
 def test_a_group_has_the_states_of_a_cluster_of_its_size(grouped):
     def states(protocol, writer):
@@ -362,6 +367,7 @@ def test_a_group_has_the_states_of_a_cluster_of_its_size(grouped):
     assert states(grouped(ABD, 2), "a1") == states(grouped(ABD, 2), "b1") == states(alone, "a1")
 
 
+@pytest.mark.slow_for("in_roles")
 @BOTH_WAYS
 def test_a_search_finds_that_two_groups_are_not_one_register(grouped):
     ask = {"ann": [("a1", "write", 1), ("b1", "read")]}
@@ -400,6 +406,7 @@ def submitted_in_groups(program):
     return {name: gs.role(program, 2).in_group(name) for name in "ab"}
 
 
+@pytest.mark.slow
 def test_groups_run_in_the_sandbox():
     with closing(SandboxProcess(extract_class_source(SUBMISSION, "Shard"), protocol=True)) as student:
         roles = submitted_in_groups(RemoteProgram(student))
@@ -414,6 +421,7 @@ def test_groups_run_in_sandboxes_on_real_processes():
         use_two_registers(cluster)
 
 
+@pytest.mark.slow_except("in_roles")
 @BOTH_WAYS
 def test_a_view_compares_the_logs_within_each_group(grouped):
     with gs.simulate(grouped(Raft, 2), seed=1) as cluster:

@@ -105,6 +105,7 @@ class CallsItFromOutside(Unsettled):
     on_start = traced(start_with_release)
 
 
+@pytest.mark.slow_except("ReadsItLater-result2-")
 @pytest.mark.parametrize(
     ("protocol", "result", "warning"),
     [
@@ -135,6 +136,7 @@ class Advising(Raymond):
         return self.advice() if request.kind == "advice" else super().on_request(request)
 
 
+@pytest.mark.slow
 def test_a_search_keeps_the_members_apart():
     own, entry = (gs.explore(cls.example()) for cls in (Advising, Raymond))
     assert (own.outcome, own.states) == ("holds", entry.states)
@@ -161,6 +163,7 @@ class Own({entry}):
 """
 
 
+@pytest.mark.slow_except("ChainReplication", "Nakamoto", "Dynamo")
 @pytest.mark.parametrize("entry", ["Raft", "MultiPaxos", "ChainReplication", "PBFT", "Streamlet", "Nakamoto", "Dynamo"])
 def test_a_subclass_may_use_all_later_names_at_once(entry):
     row = json.loads(TABLE.read_text("utf-8"))[f"{gs.algorithms.MODULES[entry]}.{entry}"]

@@ -38,6 +38,7 @@ def test_a_search_names_only_its_own_caveats(search):
         assert search(spec).summary.count(TEXT) == count
 
 
+@pytest.mark.slow_except("True")
 @pytest.mark.processes
 @pytest.mark.parametrize("is_checked", [True, False])
 def test_real_nodes_of_a_class_without_assumptions_warn_once(is_checked):

@@ -37,6 +37,7 @@ def test_an_option_with_the_name_of_a_parameter_warns(protocol, timeout_s):
     assert [warning.filename for warning in caught] == [__file__]
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_launch_warns_too():
     with pytest.warns(RuntimeWarning, match="timeout_s is an option of gs.launch"), gs.launch(Raft, 1, timeout_s=60):
@@ -59,6 +60,7 @@ def test_a_parameter_that_is_no_option_is_refused_with_the_remedy(engine):
         engine(Variant, size=0)
 
 
+@pytest.mark.slow_for("True")
 @pytest.mark.parametrize("has_roles", [False, True])
 def test_variants_and_byzantine_nodes_get_the_parameters_that_they_accept(has_roles):
     protocol = (

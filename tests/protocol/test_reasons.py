@@ -131,6 +131,7 @@ def test_the_film_of_a_counterexample_has_its_reasons():
     assert sentences_of(found.film()) >= REASONS - {"n2 hears news from n1"}
 
 
+@pytest.mark.slow
 def test_real_processes_explain_to_a_view_and_to_the_debugger():
     with gs.launch(Voter, 3) as cluster:
         view = cluster.view()

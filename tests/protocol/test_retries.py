@@ -80,6 +80,7 @@ def test_a_load_does_not_count_a_request_as_refused_after_an_attempt_has_timed_o
         assert list(table.outcome) == ["timeout"]
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_a_sticky_client_retries_at_the_same_node(start):
     @gs.assumes(sticky_clients=True)

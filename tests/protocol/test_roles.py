@@ -61,6 +61,7 @@ def roles(ack: Ack = Ack.ALL, **parameters: Any) -> dict[str, Any]:
 WRITE_THEN_READ = {"alice": [("client", "write", 1), ("server2", "read")]}
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_nodes_get_names_classes_and_parameters(world: Any) -> None:
     with world(roles(initial=Store({Ack.ALL}))) as cluster:

@@ -88,6 +88,7 @@ def relay_an_order(cluster):
     assert cluster.delivered("n3") == ["attack"]
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("start", [gs.simulate, gs.launch])
 def test_a_node_can_relay_a_signature_but_not_forge_it(start):
     with start(Relay, 3, byzantine={"n2": Forger}, channels="fifo") as cluster:

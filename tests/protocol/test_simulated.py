@@ -137,6 +137,7 @@ def lost_by_power_cuts(protocol: type) -> int:
     return lost
 
 
+@pytest.mark.slow
 def test_what_is_saved_before_the_answer_survives_a_power_cut() -> None:
     assert lost_by_power_cuts(Counter) == 0
     assert lost_by_power_cuts(Hasty) > 0
@@ -210,6 +211,7 @@ def test_none_is_no_answer_and_the_timeout_says_so() -> None:
         assert "request.reply()" not in str(caught.value)
 
 
+@pytest.mark.slow
 def test_what_a_node_can_do() -> None:
     with gs.simulate(3, protocol=Chatty, seed=1) as cluster:
         cluster.sleep_sync(1)

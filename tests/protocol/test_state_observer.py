@@ -27,6 +27,7 @@ def containers_in(value: Any) -> list[Any]:
     return [*([value] if isinstance(value, list | dict) else []), *(c for part in parts for c in containers_in(part))]
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_the_spliced_changes_give_the_repr_of_every_attribute(data: st.DataObject) -> None:
     app, tracker, history, texts = SimpleNamespace(log=[], table={}), StateTracker(), StateHistory(), {}

@@ -60,6 +60,7 @@ def compare_with_dictionary(cluster, seed, requests):
         assert cluster.ask_sync("n1", "show") == (expected, saved)
 
 
+@pytest.mark.slow_except("0", "1")
 @pytest.mark.parametrize("seed", range(4))
 def test_storage_equals_a_dictionary_across_power_cuts_and_replays(seed):
     with gs.simulate(Table, 1, seed=seed) as cluster:
@@ -68,6 +69,7 @@ def test_storage_equals_a_dictionary_across_power_cuts_and_replays(seed):
     assert gs.replay(recording, Table).diverged_at is None
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_storage_equals_a_dictionary_on_real_processes():
     with gs.launch(Table, 1) as cluster:

@@ -53,6 +53,7 @@ def heard_in_simulations(protocol):
     return heard
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", [Stating, Layered])
 def test_it_lies_in_its_own_name_but_forges_no_statement_of_another_node(protocol):
     heard = heard_in_simulations(protocol)
@@ -65,6 +66,7 @@ def believes_a_relay(nodes):
     return all(number == 5 for _, author, number, _ in nodes["n1"].heard if author == "n2")
 
 
+@pytest.mark.slow
 def test_random_runs_find_and_replay_a_bug_that_twins_cannot_show():
     spec = gs.Specification(Stating, 3, byzantine={"n3": "twins"}, channels="reliable", always=believes_a_relay)
     honest = gs.explore(spec, mode="random", max_states=500)
@@ -152,6 +154,7 @@ class BelievesAnyPeer:
             self.request.reply(False if message is False else None)
 
 
+@pytest.mark.slow
 def test_after_such_a_lie_the_search_of_a_class_tries_further_tampering_nodes(monkeypatch):
     behaviours = {}
     draw = Instances.drawn
@@ -187,6 +190,7 @@ def has_answered(nodes):
     return hasattr(nodes["n1"], "request") and nodes["n1"].request.answered
 
 
+@pytest.mark.slow
 def test_such_a_lie_does_not_end_the_search_for_a_stall():
     fields = {"ask": {"n1": [("cas", 1, 2)]}, "check": "register", "eventually": has_answered}
     spec = gs.Specification(AsksTwice, 2, byzantine={"n2": "tampering"}, channels="reliable", **fields)

@@ -258,6 +258,7 @@ HELPER = "async def helper(self):\n    return 1\n"
 FOREIGN = "class Foreign:\n    def __await__(self):\n        yield\n"
 
 
+@pytest.mark.slow_for("while True: await self.me.sleep(0)--more than 20,000 messages and timers in one second")
 @pytest.mark.parametrize(
     ("line", "more", "words"),
     [

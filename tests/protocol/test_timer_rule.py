@@ -100,6 +100,7 @@ def test_a_timed_search_covers_both_readings_and_replays_them(is_late, drift):
     assert gs.replay(result.token, spec).reproduced
 
 
+@pytest.mark.slow
 def test_the_second_opinion_sees_a_late_reading_that_is_compared_afterwards():
     class Storing(Monitor):
         waited = 0

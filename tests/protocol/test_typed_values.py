@@ -236,6 +236,7 @@ class Register:
         self.me.deliver(message)
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_classes_that_only_the_client_has_pass_through_a_protocol(world: Any, tmp_path: Path) -> None:
     @dataclass(frozen=True)
@@ -443,6 +444,7 @@ class Chain:
         self.me.deliver(message)
 
 
+@pytest.mark.slow_except("simulate")
 @pytest.mark.parametrize("world", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_the_nesting_limit_in_a_run(world: Any, tmp_path: Path) -> None:
     with world(2, protocol=Chain) as cluster:
@@ -462,6 +464,7 @@ def test_the_nesting_limit_in_a_run(world: Any, tmp_path: Path) -> None:
             cluster.ask_sync("n1", "list", DEPTH_MAX + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["list", "tuple", "dict", "typed"])
 def test_the_nesting_limit_in_a_search(kind: str) -> None:
     assert gs.explore(Chain, 2, ask={"n1": [(kind, DEPTH_MAX)]}, check="once", channels="fifo")

@@ -157,6 +157,7 @@ def same(sent: Any, arrived: Any) -> bool:
     return bool(sent == arrived)
 
 
+@pytest.mark.slow
 @given(st.recursive(scalars, nested, max_leaves=20))
 @example({float("nan"): 1, math.nan: 2})
 def test_any_value_arrives_equal_or_is_refused(value: Any) -> None:

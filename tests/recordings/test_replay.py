@@ -62,6 +62,7 @@ def delivered(cluster: Any) -> dict[str, list[Any]]:
     return {name: cluster.delivered(name) for name in cluster.nodes}
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_failure_in_real_processes_is_repeated_elsewhere(tmp_path: Path) -> None:
     async def scenario() -> Any:
@@ -174,6 +175,7 @@ def test_a_game_opens_at_the_failure_and_another_choice_makes_a_branch(both_insi
     assert "as recorded" in player.space_time().svg() or step is None
 
 
+@pytest.mark.slow
 def test_a_search_begins_at_any_moment(both_inside: Any) -> None:
     again = gs.replay(both_inside, Always)
     found = gs.explore(Always, 3, start=again.at(again.violated_at - 2), check="lock")
@@ -323,6 +325,7 @@ class Unsorted:
         return list({f"text {number}" for number in range(20)})
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_run_that_cannot_be_repeated_says_why() -> None:
     with gs.launch(1, protocol=Unsorted) as cluster:

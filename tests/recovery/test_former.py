@@ -43,7 +43,6 @@ def test_a_stored_cluster_opens_completely(stored: Path) -> None:
             cluster.db.set_sync("plain", "k1", {"n": 1})
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_a_node_that_is_started_alone_says_what_to_do(stored: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def nothing(*args: Any) -> int:
@@ -54,7 +53,6 @@ def test_a_node_that_is_started_alone_says_what_to_do(stored: Path, monkeypatch:
         pass
 
 
-@pytest.mark.slow
 def test_an_interrupted_conversion_is_done_again(stored: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """After each of its syncs: the logs of Raft have the same content as without an interruption."""
 

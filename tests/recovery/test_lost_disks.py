@@ -9,7 +9,6 @@ import pytest
 import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.sim import SimCluster
-from tests.support import seeds
 
 KEYS = [f"k{number}" for number in range(12)]
 
@@ -32,7 +31,8 @@ async def read(cluster: SimCluster, timeout_s: float) -> list[str]:
     return list(await asyncio.gather(*map(one, KEYS)))
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.slow_except("0")
+@pytest.mark.parametrize("seed", range(3))
 def test_a_replica_without_its_past_does_not_outvote_the_one_that_knows(seed: int) -> None:
     """Of three nodes one was away at a write, one lost its disk, and the third is away now."""
     with gs.simulate(3, seed=seed) as cluster:
@@ -59,6 +59,7 @@ def test_a_replica_without_its_past_does_not_outvote_the_one_that_knows(seed: in
         assert set(after) == {"acknowledged"}
 
 
+@pytest.mark.slow_except("0-n2", "2-n2")
 @pytest.mark.parametrize("lost", ["n1", "n2"])
 @pytest.mark.parametrize("restarts", [0, 2])
 def test_a_lost_disk_is_replaced_under_the_old_name(lost: str, restarts: int) -> None:

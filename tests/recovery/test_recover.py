@@ -28,7 +28,6 @@ from gostore.services.membership.node_state import MASTERS_GROUP
 from gostore.sim.cluster import SimCluster
 from gostore.sim.disk import SimDisk
 from gostore.storage import Wal
-from tests.support import seeds
 
 SHARDS = 4
 LABELS = itertools.count()
@@ -112,9 +111,10 @@ async def fill(cluster: SimCluster, count: int = 100) -> dict[str, int]:
     return {f"k{number}": number for number in range(count)}
 
 
+@pytest.mark.slow_except("1-lost0-5")
 @pytest.mark.parametrize(
     ("seed", "lost", "masters"),
-    seeds.a_third_of([(1, ("n3", "n4", "n5"), 5), (2, ("n1", "n2", "n4"), 5), (3, "masters", 3)]),
+    [(1, ("n3", "n4", "n5"), 5), (2, ("n1", "n2", "n4"), 5), (3, "masters", 3)],
 )
 def test_what_is_left_goes_on(seed: int, lost: tuple[str, ...] | str, masters: int) -> None:
     """Three of five are lost at once under load, perhaps all masters; replicas: 4, so that no shard is lost."""

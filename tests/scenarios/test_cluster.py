@@ -184,6 +184,7 @@ def lab():
         lab.cluster.stop_sync()
 
 
+@pytest.mark.slow_except("a_pause_is_no_death", "the_whole_cluster_stops")
 def test_cluster(scenario, transcript, lab):
     def handle(step):
         options, via = step.options, step.options.get("via")

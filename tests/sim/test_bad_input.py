@@ -18,7 +18,6 @@ from gostore.faults import WORDS, Faults, Nemesis, Step, UnknownFault, draw
 from gostore.sim import World, simulate
 from gostore.sim.errors import LimitError, SimulationError
 from gostore.testbed import STATES
-from tests.support import seeds
 
 WHERE = r"\[seed 7, virtual time \d+\.\d{6} s\]"
 
@@ -160,18 +159,17 @@ def test_a_node_that_cannot_be_added_leaves_no_ghost(cluster, name):
 # runs without an end
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "limit", "reason"),
-    seeds.a_third_of(
-        [
-            (
-                "sync",
-                {"virtual_s_max": 50.0},
-                r"virtual_s_max = 50 s of virtual time were not enough; .*virtual_s_max=",
-            ),
-            ("cell", {"callbacks_max": 20_000}, r"callbacks_max = 20,000 callbacks were not enough; .*callbacks_max="),
-        ]
-    ),
+    [
+        (
+            "sync",
+            {"virtual_s_max": 50.0},
+            r"virtual_s_max = 50 s of virtual time were not enough; .*virtual_s_max=",
+        ),
+        ("cell", {"callbacks_max": 20_000}, r"callbacks_max = 20,000 callbacks were not enough; .*callbacks_max="),
+    ],
 )
 def test_a_scenario_that_never_ends(how, limit, reason):
     async def forever():

@@ -26,6 +26,7 @@ def in_process(what, seed, *, hash_seed, thresholds="700,10,10"):
     return digest, int(entries)
 
 
+@pytest.mark.slow
 def test_in_other_processes_with_other_hash_seeds_and_thresholds():
     here = model.scenario(7)
     assert here[1] > 3000
@@ -64,6 +65,7 @@ def test_as_the_second_world_and_after_the_process_did_other_things():
         gc.set_threshold(*thresholds)
 
 
+@pytest.mark.slow
 def test_another_seed_gives_another_trace():
     assert len({model.scenario(seed)[0] for seed in range(4)}) == 4
 

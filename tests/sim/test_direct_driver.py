@@ -16,6 +16,7 @@ def outcome(seed, *, is_direct, **options):
         return cluster.sim.trace.sha256, cluster.totals_sync(), cluster.sim.statistics(), in_flight, events, logs
 
 
+@pytest.mark.slow_except("0", "1", "2")
 @pytest.mark.parametrize("seed", range(8))
 def test_hash_counters_journal_and_input_logs_are_equal(seed):
     assert outcome(seed, is_direct=True) == outcome(seed, is_direct=False, trace_sink=lambda line: None)

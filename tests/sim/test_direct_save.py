@@ -66,6 +66,7 @@ def outcome(seed, **options):
         return cluster.sim.trace.sha256, cluster.sim.scheduler.next_order(), events, errors, logs, files
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("seed", range(6))
 def test_hash_journal_input_logs_and_files_are_equal(monkeypatch, seed):
     monkeypatch.setattr(saved_value, "FILE_SIZE_BYTES", 4_000)  # so that files are replaced, too

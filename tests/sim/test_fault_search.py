@@ -105,6 +105,7 @@ def search(*store, **options):
     return gs.search_faults({"db": partial(server, *store)}, writes_and_reads, **options)
 
 
+@pytest.mark.slow_except("reply first")
 @pytest.mark.parametrize("mistake", MISTAKES)
 def test_a_mistake_in_saving_is_found_shrunk_and_replayed(mistake):
     found = search(StateFile, mistake, seeds=50)
@@ -115,6 +116,7 @@ def test_a_mistake_in_saving_is_found_shrunk_and_replayed(mistake):
     assert search(StateFile, None, **pasted)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seeds", [range(4), *(pytest.param(range(n, n + 100), marks=pytest.mark.sweep) for n in range(0, 1000, 100))]
 )
@@ -124,6 +126,7 @@ def test_correct_saving_passes(seeds):
     assert result.checked.seen["faults"] > 2 * len(seeds)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [2, pytest.param(40, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("journal", ["delete", "truncate", "wal"])
 def test_sqlite_keeps_its_commits_unless_syncs_are_off(journal, seeds):
@@ -189,6 +192,7 @@ def test_a_protocol_is_searched_in_the_same_way():
 HOSTS = {"db": partial(server, StateFile, None)}
 
 
+@pytest.mark.slow
 def test_a_schedule_is_shrunk_to_the_faults_that_matter():
     async def at_most_one_restart(cluster):
         assert cluster.sim.node("db").incarnation <= 2
@@ -379,6 +383,7 @@ def telling(**parameters):
     return gs.Specification({"n": gs.role(Telling, 3, **parameters)}, ask={"n1": ["tell"]}, eventually=all_know)
 
 
+@pytest.mark.slow
 def test_liveness_is_judged_after_healing():
     search = partial(gs.search_faults, faults=["isolate"], seeds=10)
     assert search(telling(repeats=True))
@@ -421,12 +426,14 @@ def test_a_request_that_waits_for_ever_without_faults_is_a_deadlock():
     assert gs.search_faults(spec.replace(deadlock=False), faults=[], seeds=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [["kill"], "kill", "kill, none"])
 def test_kills_can_be_chosen_without_power_cuts(faults):
     assert search(StateFile, "no fsync", faults=faults, seeds=3).checked.seen["faults"] > 0
     assert search(StateFile, "no fsync", faults=faults, seeds=3)
 
 
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize("max_down", [1, 2])
 def test_a_crash_stop_is_never_undone_and_counts_towards_max_down(max_down):
     counts = set()

@@ -133,6 +133,7 @@ def assert_linear(channels, **options):
     return large, cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("channels", ["lossy", "fifo"])
 def test_work_grows_linearly(channels):
     assert_linear(channels)

@@ -47,6 +47,7 @@ def all_of_it() -> tuple[list[str], Journal]:
     return run(["message", "db", "fs", "storage"], -1)
 
 
+@pytest.mark.slow_except("state")
 @pytest.mark.parametrize(
     ("categories", "messages_per_s"),
     [((), 0), (("message",), 5), (("db", "storage"), 0)],

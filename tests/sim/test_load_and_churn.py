@@ -45,6 +45,7 @@ def mixed(rng, key, number):
     return rng.choice([("get", key), ("put", key, number)])
 
 
+@pytest.mark.slow
 def test_an_open_loop_gives_the_mean_time_of_an_md1_queue():
     with gs.simulate(Store, 1, service_time=0.1) as cluster:
         table = cluster.load_sync("n1", GET, rate=5, count=4000)
@@ -89,6 +90,7 @@ def test_clients_take_the_latency_of_their_region():
     assert dict(table.groupby("region").latency_ms.mean()) == pytest.approx({"us": 2, "asia": 82}, abs=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("channels", ["lossy", "reliable", "fifo"])
 def test_a_replicated_log_saturates_at_its_leaders_bandwidth(channels):
     with gs.simulate(Log, 5, latency=LATENCY, bandwidth=2.5e6, channels=channels) as cluster:
@@ -162,7 +164,7 @@ def test_an_invalid_load_is_refused(change):
         cluster.load_sync(**{"to": "n1", "request": GET, "rate": 100, "seconds": 1} | change)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("pause")
 @pytest.mark.parametrize("fault", ["kill", "power_cut", "lose_disk", "pause", "replace"])
 def test_churn_keeps_the_expected_share_of_nodes_up(fault):
     with gs.simulate({"seed": Store, "peer": gs.role(Store, 40)}) as cluster:
@@ -199,6 +201,7 @@ def test_an_error_in_the_churn_is_reported():
             churn.stop_sync()
 
 
+@pytest.mark.slow
 def test_a_seed_determines_load_churn_and_samples_together():
     async def run(seed):
         async with gs.simulate(Store, 6, seed=seed) as cluster:

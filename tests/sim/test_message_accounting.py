@@ -17,6 +17,7 @@ def assert_balanced(totals):
     assert totals["sent"] + totals["duplicated"] == accounted
 
 
+@pytest.mark.slow_except("options0-1", "options2-0", "options2-1", "options2-2", "options3-0", "options4-2")
 @pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(4, 16))])
 @pytest.mark.parametrize(
     "options",

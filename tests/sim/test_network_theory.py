@@ -134,6 +134,7 @@ def test_an_injected_delay_adds_to_the_latency_of_an_edge(channels):
         assert probe(cluster)[-1] == within_error(0.7, 0)
 
 
+@pytest.mark.slow_for("0.36-None-0-synchronous", "0-0.36-0-fifo", "0-0.36-0-synchronous", "0-0.2-0.2-synchronous")
 @every_kind
 @pytest.mark.parametrize(("of_net", "of_edge", "injected"), [(0.36, None, 0), (0, 0.36, 0), (0, 0.2, 0.2)])
 def test_loss_is_binomial_and_retransmissions_are_geometric(of_net, of_edge, injected, channels):
@@ -172,6 +173,7 @@ def test_a_quorum_waits_for_an_order_statistic(channels):
     assert mean(sorted(delays)[2] for delays in broadcasts) == within_error(sum(gaps_s), math.hypot(*gaps_s))
 
 
+@pytest.mark.slow_except("2-options0-0-lossy", "2-options1-0.0064-lossy")
 @asynchronous
 @pytest.mark.parametrize(
     ("nodes", "options", "variance"),
@@ -212,6 +214,7 @@ class Regional(Probe):
         self.me, self.region = me, region
 
 
+@pytest.mark.slow_for("arguments4-regions4-us eu us")
 @pytest.mark.parametrize(
     ("arguments", "regions", "expected"),
     [

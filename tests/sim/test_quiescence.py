@@ -74,6 +74,7 @@ def test_two_waits_and_a_pause_end_at_the_same_instant():
         assert 7 < first_s == second_s == pytest.approx(last_event_s(cluster), abs=1e-5)
 
 
+@pytest.mark.slow_except("fifo")
 @pytest.mark.parametrize("channels", ["lossy", "fifo", "synchronous"])
 def test_idle_nodes_are_visited_a_fixed_number_of_times(channels):
     class Long(Busy):

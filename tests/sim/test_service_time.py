@@ -29,6 +29,7 @@ class Server:
         return await self.me.call("n2", "ping") if request.kind == "relay" else self.me.now()
 
 
+@pytest.mark.slow_except("0.01-0.015")
 @pytest.mark.parametrize(("service", "expected_s"), [(0.01, 0.015), (lambda rng: rng.expovariate(100), 0.02)])
 def test_the_mean_response_time_is_that_of_the_pollaczek_khinchine_formula(service, expected_s):
     with gs.simulate({"source": Source, "server": Server}, latency=0, service_time={"server": service}) as cluster:

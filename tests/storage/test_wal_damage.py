@@ -85,6 +85,7 @@ async def workload(driver: Driver, seed: int, steps: int = 60) -> None:
     await driver.sync()
 
 
+@pytest.mark.slow
 def test_a_crash_at_every_boundary(kit: Any) -> None:
     """The power goes before or after each write, sync, rename, removal; the log opens and goes on."""
 

@@ -43,6 +43,7 @@ os._exit(0)
 """
 
 
+@pytest.mark.slow_for("missing")
 @pytest.mark.processes
 @pytest.mark.parametrize("package", ["installed", "missing"])
 def test_the_installed_files_change_only_the_path_of_a_kernel(tmp_path: Path, package: str) -> None:
@@ -65,6 +66,7 @@ def test_the_installed_files_change_only_the_path_of_a_kernel(tmp_path: Path, pa
     assert (sysconfig.get_path("scripts") in found["path"]) == (package == "installed")
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_cell_finds_the_command_of_its_package(monkeypatch: pytest.MonkeyPatch) -> None:
     """JupyterLab was started by its path, as `make lab` did, so its environment is not in PATH."""

@@ -22,6 +22,7 @@ def test_completion_offers_the_public_names(package: str) -> None:
         module.nothing_of_this_name  # noqa: B018
 
 
+@pytest.mark.slow_for("")
 @pytest.mark.parametrize("before", ["", "import gostore.launch.process_cluster, gostore.check.models"])
 def test_functions_keep_their_signature(before: str) -> None:
     """Also when a package of the same name has taken their place."""

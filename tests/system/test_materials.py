@@ -36,6 +36,7 @@ def test_a_copy_is_complete_and_a_second_one_overwrites_nothing(tmp_path: Path) 
     assert changed.read_text() == "my solution"
 
 
+@pytest.mark.slow
 def test_students_get_no_solutions_and_every_check_and_game_works_without(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

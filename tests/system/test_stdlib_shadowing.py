@@ -45,6 +45,7 @@ def test_a_program_beside_them_works(tmp_path: Path) -> None:
     assert told.startswith("[2, 4]\nTrue\n"), told
 
 
+@pytest.mark.slow
 def test_a_sweep_of_a_function_in_such_a_file(tmp_path: Path) -> None:
     (tmp_path / "code.py").write_text("def double(seed, n):\n    return 2 * n\n")
     lines = (

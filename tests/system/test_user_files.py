@@ -80,6 +80,7 @@ def test_a_file_of_another_kind_is_refused(writers: Writers, tmp_path: Path) -> 
             assert (tmp_path / name).read_bytes() == content, name
 
 
+@pytest.mark.slow
 def test_a_writer_replaces_its_own_file_atomically(
     writers: Writers, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -85,7 +85,6 @@ def test_a_search_ignores_a_breach():
     assert gs.explore(Picky, 1, ask=ask, always=lambda nodes: True).outcome != "violated"
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize("request_", [("take", 10, []), ("call", "random"), ("call", "time")], ids=str)
 def test_a_real_node_reports_a_breach(request_):

@@ -114,6 +114,9 @@ CASES = {
 }  # fmt: skip
 
 
+@pytest.mark.slow_except(
+    "masked loss-class", "short latency-class", "bound of a search-class", "bound of a search-layer"
+)
 @pytest.mark.parametrize("is_layer", [False, True], ids=["class", "layer"])
 @pytest.mark.parametrize("case", CASES)
 def test_a_breach_warns_once_and_later_verdicts_name_it(case, is_layer):
@@ -174,6 +177,7 @@ def test_the_used_regions_of_a_latency_table_are_compared_with_the_bound_on_dela
         assert cluster.broken_assumptions == expected
 
 
+@pytest.mark.slow
 def test_each_group_is_compared_with_its_own_model():
     roles = {"a": gs.role(algorithms.Raft, 3), "b": gs.role(algorithms.PBFT, 4), "client": Ping}
     with warned() as texts, gs.simulate(roles) as cluster:
@@ -252,6 +256,7 @@ def test_run_refuses_a_graph_outside_the_model_with_the_remedy(name, graph, reme
         gs.run(getattr(algorithms, name), graph)
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_real_nodes_report_their_layers_and_slow_messages():
     layer = assuming(channels="lossy", faults="crash-stop", timely_delay_s=0.2)
@@ -295,6 +300,7 @@ TWO_RESTARTS = [("restart", "n2"), ("restart", "n3")]
 BYZANTINE_QUORUMS = {"faults": "byzantine", "only_for_progress": ["tolerates"]}
 
 
+@pytest.mark.slow_for("fields1-steps1-True", "fields2-steps2-False", "fields8-steps8-False")
 @pytest.mark.parametrize(
     ("fields", "steps", "is_safe"),
     [

@@ -37,6 +37,7 @@ class Broken(EverythingOnTheFirst):
         return self.nothing  # type: ignore[attr-defined, no-any-return]
 
 
+@pytest.mark.slow
 def test_kill_settle_restart(cluster: Testbed) -> None:
     files = {f"/f/{number}": bytes([number]) * 20_000 for number in range(12)}
     cluster.fs.write_many_sync(files.items())
@@ -64,6 +65,7 @@ def test_a_node_can_be_added(cluster: Testbed) -> None:
         cluster.add_node_sync("n2")
 
 
+@pytest.mark.slow
 def test_a_policy_is_installed_while_the_cluster_runs(cluster: Testbed) -> None:
     cluster.fs.write_sync("/kept", b"x" * 10_000)
     cluster.install_sync("placement", EverythingOnTheFirst)
@@ -95,7 +97,6 @@ def test_a_kept_cluster_comes_back_with_its_data_and_takes_a_new_policy(tmp_path
         assert cluster.fs.check_sync()["orphans"] == 0
 
 
-@pytest.mark.slow
 def test_a_partition_is_seen_and_heals(cluster: Testbed) -> None:
     cluster.faults.isolate_sync("n4")
     for name in ("n1", "n2", "n3"):
@@ -147,7 +148,6 @@ def test_the_snapshot_holds_what_a_view_needs(cluster: Testbed) -> None:
     assert cluster.snapshot_sync()["running"] is False
 
 
-@pytest.mark.slow
 def test_waiting_in_vain_names_the_node_and_shows_its_log(cluster: Testbed) -> None:
     with pytest.raises(Timeout) as caught:
         cluster.wait_state_sync("n2", "offline", timeout_s=0.2)
@@ -162,7 +162,6 @@ def test_waiting_in_vain_names_the_node_and_shows_its_log(cluster: Testbed) -> N
     cluster.wait_settled_sync()
 
 
-@pytest.mark.slow
 def test_more_events_are_collected_on_request(cluster: Testbed) -> None:
     async def main() -> None:
         await cluster.watch("fs", "message", messages_per_s=-1)
@@ -176,7 +175,6 @@ def test_more_events_are_collected_on_request(cluster: Testbed) -> None:
     asyncio.run(main())
 
 
-@pytest.mark.slow
 def test_what_nodes_tell(cluster: Testbed) -> None:
     statistics: dict[str, Any] = cluster.statistics_sync()
     assert list(statistics) == ["n1", "n2", "n3", "n4"]
@@ -189,7 +187,6 @@ def test_what_nodes_tell(cluster: Testbed) -> None:
     assert cluster.locate_file_sync("/where")["chunks"][0]["held"]
 
 
-@pytest.mark.slow
 def test_pictures_come_from_elsewhere(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
     assert sorted(cluster.graph().nodes) == ["n1", "n2", "n3", "n4"]
     monkeypatch.setitem(__import__("sys").modules, "gostore.viz.figures", None)

@@ -76,6 +76,7 @@ def test_no_field_hides_a_column() -> None:
         assert not set(fields) & set(COLUMNS), kind
 
 
+@pytest.mark.slow
 @given(runs())
 def test_the_columns_of_a_plain_table_have_one_type_each(run: Run) -> None:
     """So pyarrow takes them."""
@@ -86,6 +87,7 @@ def test_the_columns_of_a_plain_table_have_one_type_each(run: Run) -> None:
         assert kinds <= {bool, int, float, str}, name
 
 
+@pytest.mark.slow
 @given(runs())
 def test_receives_join_their_sends(run: Run) -> None:
     table = journal(*run.events).table()

@@ -108,7 +108,6 @@ def test_invalid_arguments_are_refused(cluster: Any) -> None:
             cluster.follow_write_sync(target, **options)
 
 
-@pytest.mark.slow
 def test_a_write_and_a_rumour_of_real_processes() -> None:
     with gs.launch(3, db={"shards": 2}) as real:
         real.watch_sync("message")

@@ -62,6 +62,7 @@ COMPARISONS = [
 ]
 
 
+@pytest.mark.slow_except("<lambda>6", "<lambda>7")
 @pytest.mark.parametrize("is_same", COMPARISONS)
 def test_copied_classes_are_refused_and_shared_ones_compare_equal(is_same):
     with pytest.raises(ConfigError, match=r"own copy of the class (Follower|Leader).*__name__"):

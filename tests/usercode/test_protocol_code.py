@@ -175,6 +175,7 @@ def test_a_client_gets_its_own_class_from_a_call_of_an_imported_base(module):
             assert cluster.ask_sync("n1", "call") == module.Ping(2)
 
 
+@pytest.mark.slow_except("installed")
 def test_the_step_limit_stops_an_imported_base(module):
     found = gs.explore(forms_of(module.Endless)[1], 1, ask={"n1": ["go"]}, always=lambda nodes: True)
     assert found.outcome == "violated"

@@ -128,6 +128,9 @@ def simulated(module):
         return gs.check(cluster, module.one_leader).outcome
 
 
+@pytest.mark.slow_except(
+    "file-[CHOSEN]-node.role[0] is CHOSEN", "cell-Logged(1)-node.role == Logged(1) == nodes['n1'].role"
+)
 @pytest.mark.parametrize(("value", "test"), WORKING)
 def test_the_violation_is_found(define, value, test):
     module = define(value, test)

@@ -29,6 +29,7 @@ def source_with(body: str) -> str:
     return f"class Deep:\n    def on_request(self, request, one=1):\n        {body}\n"
 
 
+@pytest.mark.slow_for("elif")
 @pytest.mark.parametrize("shape", BODIES)
 def test_a_deep_class_runs_from_a_module_and_from_a_submission(
     shape: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -64,6 +65,7 @@ def test_all_nodes_are_those_that_python_walks():
     assert syntax_trees.all_nodes(tree) == list(ast.walk(tree))
 
 
+@pytest.mark.slow
 def test_a_demonstration_parses_a_text_once_to_read_it_and_once_to_instrument_it():
     program = """
 import collections, gostore as gs

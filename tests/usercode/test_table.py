@@ -100,6 +100,7 @@ def notebook(folder: Path) -> Iterator[Notebook]:
         manager.shutdown_kernel(now=True)
 
 
+@pytest.mark.slow_except("launch-some")
 @pytest.mark.parametrize(
     "ways", [pytest.param(SOME, id="some"), pytest.param(tuple(WAYS), id="all", marks=pytest.mark.slow)]
 )
@@ -114,6 +115,7 @@ def test_a_class_of_the_notebook(notebook: Notebook, place: str, ways: tuple[str
     assert {way: found for way, (_, found) in answers.items()} == {way: called for way, (called, _) in answers.items()}
 
 
+@pytest.mark.slow_except("%%time", "an enum")
 @pytest.mark.parametrize("way", [
     way if way in SOME else pytest.param(way, marks=pytest.mark.slow) for way in CELLS if way not in NOT_IN_A_FILE
 ])  # fmt: skip
@@ -150,6 +152,7 @@ if __name__ == "__main__":
 ALL: Final = tuple(PLACES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("way", "places"), [
     ("script.py", ("simulate", "gs.sweep")),
     pytest.param("script.py", ALL, marks=pytest.mark.slow),

@@ -106,6 +106,7 @@ def methods_of(cls):
     return {node.name: node for node in cls.body if isinstance(node, ast.FunctionDef)}
 
 
+@pytest.mark.slow
 def test_every_class_that_displays_itself_has_a_cell_and_protects_its_text():
     covered = BASES | INVISIBLE | {name for names in DISPLAYS for name in names.split()}
     missing = []

@@ -73,6 +73,7 @@ def dot_of(chunk):
     return round(turn_of(chunk["token"]), 5)
 
 
+@pytest.mark.slow
 def test_each_node_is_drawn_once_and_stays_in_place(seen):
     claim("The settings give each one a single place in the picture")
     claim("the large circles are nodes")

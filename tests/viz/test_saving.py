@@ -15,7 +15,6 @@ import pytest
 import gostore as gs
 from gostore.viz.cluster.svg import MIDDLE
 from gostore.viz.saving import PNG_DPI, PX_PER_INCH, _outline, save
-from tests.support import seeds
 
 
 class Hello:
@@ -39,7 +38,8 @@ def pictures() -> Iterator[dict[str, Any]]:
         }
 
 
-@pytest.mark.parametrize("name", seeds.a_third_of(["diagram", "view", "bars"]))
+@pytest.mark.slow_except("bars")
+@pytest.mark.parametrize("name", ["diagram", "view", "bars"])
 def test_a_picture_is_saved_in_three_formats(pictures: dict[str, Any], name: str, tmp_path: Path) -> None:
     for kind in ("pdf", "svg", "png"):
         assert pictures[name].save(tmp_path / f"x.{kind}") == tmp_path / f"x.{kind}"

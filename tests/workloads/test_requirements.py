@@ -44,6 +44,7 @@ def test_every_requirement_is_documented_and_has_a_planted_node() -> None:
     assert {(node.workload, node.requirement) for node in COMMON + SPECIFIC} == declared
 
 
+@pytest.mark.slow_except("echo, availability: refuses some0", "txn-list-append, real-time-order: reads an old snapshot")
 @pytest.mark.parametrize("node", [slow_unless(is_quick(node), node) for node in COMMON + SPECIFIC], ids=str)
 def test_a_planted_node_violates_only_its_requirement(node: Planted) -> None:
     result = run(node.workload, node.mistake, **node.settings)
@@ -52,7 +53,9 @@ def test_a_planted_node_violates_only_its_requirement(node: Planted) -> None:
     assert node.requirement in result.checked.properties
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "kafka, no-lost-messages: n0 hides the last message", "txn-rw-register, no-G1b: shows replaced writes"
+)
 @pytest.mark.parametrize("node", SPECIFIC, ids=str)
 def test_the_same_run_passes_without_the_mistake(node: Planted) -> None:
     result = run(node.workload, **node.settings)
@@ -60,6 +63,7 @@ def test_the_same_run_passes_without_the_mistake(node: Planted) -> None:
     assert node.requirement in result.checked.properties
 
 
+@pytest.mark.slow_except("unique-ids", "g-set", "g-counter")
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_a_right_node_passes_every_documented_requirement(workload: str) -> None:
     result = run(workload, availability=1)
@@ -101,7 +105,7 @@ def test_permitted_behaviour_passes(workload: str, habit: str, settings: dict[st
     assert result, result
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("reads stale keys-read-committed-txn-list-append")
 @pytest.mark.parametrize("workload", TXNS)
 @pytest.mark.parametrize(
     ("mistake", "level"),

@@ -57,6 +57,7 @@ def test_an_empty_list_may_be_null() -> None:
     assert not MESSAGES.holds({"k": [None]})
 
 
+@pytest.mark.slow_except("isolate,reorder")
 @pytest.mark.parametrize("faults", ["swarm", ["crash", "one_way", "kill"], "isolate,reorder"])
 def test_a_workload_takes_the_faults_of_a_fault_search(faults: str | list[str]) -> None:
     result = gs.workload("echo", NODE, nodes=2, seconds=3, interval_s=0.3, faults=faults)
@@ -95,6 +96,9 @@ def test_invalid_numbers_are_refused(argument: dict[str, Any]) -> None:
         gs.workload("txn-list-append", NODE, **argument)
 
 
+@pytest.mark.slow_except(
+    "lin-kv-dies-settings2-has ended with status 1", "unique-ids--settings4-too short to evaluate unique-ids"
+)
 @pytest.mark.parametrize(
     ("workload", "mistake", "settings", "reason"),
     [

@@ -17,7 +17,7 @@ CASES = [
 ]
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("SafraInitiatorStaysWhite", "held out 8")
 @pytest.mark.parametrize(("variant", "proof"), CASES)
 def test_the_variant_violates_the_problem_and_its_entry_does_not(variant, proof):
     violation, token = proof.refute(variant)

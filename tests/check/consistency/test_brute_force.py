@@ -17,6 +17,7 @@ from tests.support.weak_consistency import DEFINITIONS, Semantics, history_of, r
 MODELS = ("register", "key_value", "set", "log", "counter")
 
 
+@pytest.mark.slow_for("causal-250")
 @pytest.mark.parametrize("cases", [250, pytest.param(1_500, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("consistency", DEFINITIONS)
 def test_the_verdict_agrees_with_the_definition(consistency, cases):
@@ -54,6 +55,7 @@ def test_a_counterexample_violates_the_model_and_needs_each_of_its_reads(consist
     assert checked >= 8
 
 
+@pytest.mark.slow
 def test_the_strongest_model_agrees_with_the_single_checks():
     strongest = set()
     for seed in range(120):

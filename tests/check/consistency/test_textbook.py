@@ -68,6 +68,7 @@ def test_a_violation_shows_only_the_operations_that_cause_it():
     assert answer.links == ((1, 3, ""), (5, 7, ""))
 
 
+@pytest.mark.slow
 def test_the_diagram_shows_each_operation_and_keeps_values_as_text(tmp_path):
     history = History("register")
     history.ok(history.invoke("<a>", "write", None, "</text><script>\0"))

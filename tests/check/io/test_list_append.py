@@ -56,6 +56,7 @@ def run_transaction(lists: dict[Any, list[int]], entry: Entry) -> list[dict[Any,
     return [lists]
 
 
+@pytest.mark.slow_except("True-300")
 @case_counts
 @pytest.mark.parametrize("strict", [False, True])
 def test_agrees_with_every_order(strict: bool, cases: int) -> None:

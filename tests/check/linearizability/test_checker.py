@@ -170,6 +170,7 @@ patient = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 every = pytest.mark.parametrize("model", list(APPLY))
 
 
+@pytest.mark.slow_except("object")
 @every
 @patient
 @given(data=st.data())
@@ -183,6 +184,7 @@ def test_an_atomic_object_is_linearizable(model: str, data: st.DataObject) -> No
     assert result.verdict is Linearizable.LINEARIZABLE, result.text()
 
 
+@pytest.mark.slow_except("object")
 @every
 @settings(patient, max_examples=150)
 @given(data=st.data())
@@ -193,6 +195,7 @@ def test_agrees_with_brute_force(model: str, data: st.DataObject) -> None:
     assert_sound(history, result.keys[0].counterexample)
 
 
+@pytest.mark.slow_except("object")
 @every
 @settings(patient, max_examples=100)
 @given(data=st.data())
@@ -325,6 +328,7 @@ def test_one_key_that_is_wrong_outweighs_one_that_is_unknown() -> None:
     assert result.verdict is Linearizable.NOT
 
 
+@pytest.mark.slow_for("order")
 @pytest.mark.parametrize("wrong", ["", "order", "twice"])
 def test_distinct_texts_need_no_search(wrong: str) -> None:
     """Fifty clients append at the same time; what they read later settles the order. No search would end."""

@@ -58,6 +58,7 @@ def histories(draw: st.DrawFn, model: str) -> History:
     return history
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", list(KINDS))
 @settings(deadline=None, max_examples=400, suppress_health_check=[HealthCheck.too_slow])
 @given(data=st.data())

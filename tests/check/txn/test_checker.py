@@ -263,6 +263,7 @@ def serial(draw: st.DrawFn) -> list[Transaction]:
     return draw(st.permutations(made))
 
 
+@pytest.mark.slow
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(serial())
 def test_serial_histories_have_no_anomaly(transactions: list[Transaction]) -> None:
@@ -307,6 +308,7 @@ def serializable(transactions: list[Transaction], *, strict: bool) -> bool:
     return False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strict", [False, True])
 @settings(deadline=None, max_examples=300, suppress_health_check=[HealthCheck.too_slow])
 @given(transactions=arbitrary())

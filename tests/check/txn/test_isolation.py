@@ -151,6 +151,7 @@ def random_transactions(rng):
     return transactions
 
 
+@pytest.mark.slow_except("serializable-300")
 @pytest.mark.parametrize("cases", [300, pytest.param(2_000, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("level", ["serializable", SI, RC])
 def test_the_verdict_for_registers_agrees_with_brute_force(level, cases):

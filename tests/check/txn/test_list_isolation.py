@@ -116,6 +116,7 @@ def compare(seeds):
     return outcomes
 
 
+@pytest.mark.slow
 def test_verdicts_equal_those_of_brute_force():
     outcomes = compare(range(300))
     assert all(outcomes[level, expected] > 2 for level in LEVELS for expected in (False, True)), outcomes

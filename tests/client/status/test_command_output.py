@@ -10,7 +10,6 @@ import gostore as gs
 from gostore.cli.status import status
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_status_shows_each_version_and_no_candidate(tmp_path: Path) -> None:
     with gs.launch(3, path=tmp_path, db={"shards": 1}) as cluster:

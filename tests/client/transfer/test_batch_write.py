@@ -52,7 +52,6 @@ def test_groups_hold_what_may_travel_together(items: list[tuple[str, int] | None
             assert sum(sizes) <= SIZE_BYTES_MAX
 
 
-@pytest.mark.slow
 def test_a_thousand_files_take_at_most_fifty_commits(cluster: Testbed, tmp_path: Path) -> None:
     contents = _fill(tmp_path, 1000)
     (tmp_path / "link").symlink_to("f1")
@@ -92,6 +91,7 @@ def test_what_is_in_the_way_of_one_file_concerns_no_other(cluster: Testbed, tmp_
     }
 
 
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(2, 40))])
 def test_nodes_that_are_killed_lose_nothing_that_was_acknowledged(seed: int) -> None:
     """And what was written since is not overwritten by what a node had begun."""

@@ -21,7 +21,6 @@ from gostore.client.tree import sync
 from gostore.client.tree.sync import plan
 from gostore.core.errors import BadRequest, Conflict, NotFound, Unavailable, UnknownFunction
 from gostore.testbed import Testbed
-from tests.support import seeds
 
 Close = Callable[..., None]
 
@@ -316,9 +315,8 @@ def test_a_new_content_with_the_old_size_and_date_is_found(
         assert copy(tmp_path, "/dated")["same"] == 1
 
 
-@pytest.mark.parametrize(
-    "former", seeds.a_third_of([None, [0, 1], [1, 2]]), ids=["this release", "former release", "both"]
-)
+@pytest.mark.slow_except("this release")
+@pytest.mark.parametrize("former", [None, [0, 1], [1, 2]], ids=["this release", "former release", "both"])
 def test_what_differs_is_found_among_what_does_not(
     cluster: Testbed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, former: list[int] | None
 ) -> None:

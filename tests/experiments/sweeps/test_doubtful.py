@@ -123,6 +123,7 @@ def test_a_run_without_a_value(nothing):
     assert "4 of 8 runs without a value" in note
 
 
+@pytest.mark.slow
 def test_an_infinite_value():
     def late(seed, n):
         return {"value": math.inf if seed == 1 else 1.0 + seed}
@@ -157,6 +158,7 @@ def test_an_interrupted_sweep(monkeypatch):
     assert mark in gs.compare(table, "n", "value", {3: 1.0})["note"][0]
 
 
+@pytest.mark.slow
 def test_a_run_that_takes_too_long():
     def endless(seed, n):
         while seed == 1:
@@ -203,6 +205,7 @@ def test_rows_of_another_version(tmp_path):
     assert "rows of 2 versions" in note
 
 
+@pytest.mark.slow
 def test_a_setting_that_is_left_out():
     def messages(seed, n, loss, retry):
         return n * (1 + 10 * loss) + seed % 2
@@ -240,6 +243,7 @@ def test_samples_of_a_run_are_no_runs():
     assert cdf.get_ydata()[-1] == pytest.approx(50 / 51)
 
 
+@pytest.mark.slow
 def test_too_few_runs():
     for seeds in (1, 2, 6):
         found = gs.compare(sweep(lambda seed, n: seed, n=1, seeds=seeds), "n", "value", {1: 1e6})

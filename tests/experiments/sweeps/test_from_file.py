@@ -55,6 +55,7 @@ def test_a_mistake_in_the_figure_is_named_before_the_work(tmp_path):
     assert not (tmp_path / "rows.jsonl").exists()
 
 
+@pytest.mark.slow
 def test_a_python_file_is_a_script(tmp_path):
     file = tmp_path / "study.py"
     file.write_text(FUNCTION + "\ngs.sweep(reads, nodes=[3, 5], seeds=2)\ngs.sweep(reads, nodes=7, seeds=2)\n")

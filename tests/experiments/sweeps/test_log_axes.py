@@ -26,6 +26,7 @@ def labels_of(axis):
     return [tick.label1 for tick in ticks if tick.label1.get_text()]
 
 
+@pytest.mark.slow_except("(0.25, 4)", "(110, 140)")
 @pytest.mark.parametrize("values", [(0.25, 4), (110, 140), (10_000, 900_000), (1e-9, 1e12)], ids=str)
 def test_the_labels_are_legible(values):
     axes = gs.plot(table_of(values), x="x", y="y", width="column", log="xy")

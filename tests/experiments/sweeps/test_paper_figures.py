@@ -43,6 +43,7 @@ def test_a_bad_along_is_refused(options):
         gs.plot(load_table(), x="rate", y="latency_ms", **options)
 
 
+@pytest.mark.slow_except("2-1-page", "2-1-column", "4-4-column")
 @pytest.mark.parametrize("width", ["page", "column"])
 @pytest.mark.parametrize(("lines", "words"), [(2, 1), (4, 4), (3, 20), (24, 1)])
 def test_the_legend_fits_and_leaves_room_for_the_data(width, lines, words):

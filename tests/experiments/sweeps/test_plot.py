@@ -226,6 +226,7 @@ def test_rows_and_figures_have_the_same_bytes_in_another_folder_time_zone_and_ha
     assert len(list(here.iterdir())) == 6
 
 
+@pytest.mark.slow
 def test_what_belongs_to_a_bar_stands_at_it():
     table = gs.sweep(lambda seed, n, loss: n + loss, n=[3, 5], loss=[0, 1], seeds=3, jobs=1, progress=False)
     axes = gs.plot(

@@ -77,6 +77,7 @@ def plotted(axes, kind):
     return points
 
 
+@pytest.mark.slow_except("0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10")
 @pytest.mark.parametrize("seed", range(40))
 def test_every_plotted_value_equals_that_of_groupby(seed):
     chance = random.Random(seed)

@@ -113,6 +113,9 @@ def resume(function, seeds=1, **options):
     return gs.sweep(function, seeds=seeds, jobs=1, file="rows.jsonl", **options)
 
 
+@pytest.mark.slow_except(
+    "class C:\\n    def on_start(self): pass\\nX = gs.Specification(C, 3, crashes=$)-ValueIdentity"
+)
 @pytest.mark.parametrize("kind", [ValueIdentity, PortableIdentity])
 @pytest.mark.parametrize("template", COVERED_BY_RELEASES + OTHER_CHANGES)
 def test_the_identity_changes_exactly_when_a_value_does(template, kind):
@@ -127,6 +130,7 @@ def test_planning_a_sweep_does_not_change_the_identity(template):
     assert Plan(function, {}, [1]).keys == Plan(function, {}, [1]).keys
 
 
+@pytest.mark.slow
 def test_the_identity_is_the_same_in_another_process():
     code = "from tests.experiments.sweeps.test_reuse import digests; print(*digests())"
     root, environment = Path(__file__).parents[3], os.environ | {"PYTHONHASHSEED": "7"}
@@ -148,6 +152,9 @@ def reuse_released(then, now, digits=24):
     return bool(Reuse(Plan(now, {}, [1]), [row | {"version": VERSION}], dict).rows)
 
 
+@pytest.mark.slow_except(
+    "X = types.SimpleNamespace(a=$)", "X = nx.path_graph($)", "X = {'a': $}.get", "class C(int): pass\\nX = C($)"
+)
 @pytest.mark.parametrize("template", COVERED_BY_RELEASES + OTHER_CHANGES)
 def test_a_released_row_is_reused_only_if_its_fingerprint_covered_all_inputs(template):
     first = using(template, 1)
@@ -159,6 +166,7 @@ def test_a_row_with_the_oldest_fingerprint_is_reused():
     assert reuse_released(using("X = $", 1), using("X = $", 1), digits=12)
 
 
+@pytest.mark.slow_except("pathlib.Path('new').read_text()-new", "pathlib.Path('new').exists()-new")
 @pytest.mark.parametrize(
     ("expression", "file"),
     [
@@ -192,6 +200,7 @@ def test_a_row_that_starts_a_process_is_not_reused():
     assert resume(function).attrs["reused"] == 0
 
 
+@pytest.mark.slow_except("body1")
 @pytest.mark.parametrize(
     "body",
     [
@@ -229,6 +238,7 @@ def f(seed, given, default=[]):
 """
 
 
+@pytest.mark.slow_for("text0", "from mine import f")
 @pytest.mark.parametrize("text", [MUTATING, "from mine import f", "import mine\nf = lambda **given: mine.f(**given)"])
 def test_every_row_starts_from_the_same_state(text):
     Path("mine.py").write_text(MUTATING)
@@ -273,6 +283,7 @@ OBJECTS = [nx.path_graph(4), nx.star_graph(3), pd.DataFrame({"a": [1]}), pd.Data
 DESCRIBE = "async def f(seed, x): return repr(getattr(x, 'edges', x))"
 
 
+@pytest.mark.slow
 def test_sweep_and_rerun_pass_the_original_values(monkeypatch):
     function, values = cell(DESCRIBE)["f"], LITERALS + OBJECTS
     expected = [asyncio.run(function(1, value)) for value in values]

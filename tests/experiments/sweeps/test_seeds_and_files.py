@@ -175,7 +175,7 @@ if __name__ == "__main__":
 """
 
 
-@pytest.mark.slow
+@pytest.mark.slow_for("end")
 @pytest.mark.skipif(sys.platform == "win32", reason="sends SIGINT")
 @pytest.mark.parametrize("then", ["", "    print(gs.sweep(measure, parent=0, seeds=1))\n"], ids=["end", "next sweep"])
 def test_an_interrupted_script_keeps_its_rows_and_exits_with_130(then, tmp_path):

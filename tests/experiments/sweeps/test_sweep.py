@@ -44,6 +44,7 @@ def without_time(table):
     return table.drop(columns="cpu_s")
 
 
+@pytest.mark.slow
 def test_every_combination_with_the_same_seeds():
     table = gs.sweep(reads, nodes=[3, 5], loss=(0.0, 0.1), seeds=4)
     assert len(table) == 2 * 2 * 4
@@ -142,6 +143,7 @@ def test_a_row_whose_process_dies_or_hangs_costs_no_other_row(tmp_path):
     assert sorted(json.loads(line)["seed"] for line in file.read_text().splitlines()) == [1, 2, 4, 6, 7, 8]
 
 
+@pytest.mark.slow
 def test_a_file_keeps_rows_and_only_missing_ones_are_run(tmp_path):
     calls, file = tmp_path / "calls", tmp_path / "new" / "rows.jsonl"
 
@@ -166,6 +168,7 @@ def test_a_file_keeps_rows_and_only_missing_ones_are_run(tmp_path):
     assert len(keys) == len(set(keys)) == 8
 
 
+@pytest.mark.slow
 def test_a_killed_sweep_goes_on_without_missing_or_doubled_rows(tmp_path):
     file, script = tmp_path / "rows.jsonl", tmp_path / "script.py"
     script.write_text(
@@ -234,6 +237,7 @@ def _runs(pid):
         return False
 
 
+@pytest.mark.slow
 def test_an_interrupt_returns_what_is_finished(monkeypatch):
     class Interrupting(run.Progress):
         def step(self, *, failed):
@@ -253,6 +257,7 @@ def test_an_interrupt_returns_what_is_finished(monkeypatch):
     assert f"interrupted after {len(table)} of 150 rows" in gs.plot(two, "nodes", "messages").get_title(loc="left")
 
 
+@pytest.mark.slow
 def test_randomness_that_does_not_come_from_the_seed_is_reported():
     def global_random(seed):
         return random.random()  # seeded for the function
@@ -439,6 +444,7 @@ def test_another_class_in_the_settings_leaves_the_rows_of_the_first_ones(tmp_pat
         assert gs.rerun(times, table.loc[1], protocol=Quick) == 2, "and nobody is told that it has changed"
 
 
+@pytest.mark.slow_except("<lambda>0")
 @pytest.mark.parametrize("held", [lambda it: {"n4": it}, lambda it: [[("n4", it)]], lambda it: it()])
 def test_a_class_that_a_setting_holds_is_part_of_the_source(tmp_path, held):
     """``others={"n4": Liar}`` is how a study of false nodes is written."""
@@ -527,6 +533,7 @@ def test_another_sweep_does_not_write_to_the_same_file(tmp_path):
         gs.sweep(reads, nodes=3, file=tmp_path / "text.txt")
 
 
+@pytest.mark.slow
 def test_ten_thousand_rows_are_held(tmp_path):
     table = gs.sweep(lambda seed, a: {"y": a * seed}, a=range(100), seeds=100)
     assert len(table) == 10_000

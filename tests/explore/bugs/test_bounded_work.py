@@ -102,6 +102,7 @@ def exhaustive_stage(subject, *, limit_s=None, runs=1, interrupts=None):
     return result, result._setup.parts.work.used
 
 
+@pytest.mark.slow_for("a doubling text", "many timers")
 @pytest.mark.parametrize("spec", ENDLESS.values(), ids=ENDLESS)
 def test_the_work_is_limited_if_runs_are_given(spec, monkeypatch):
     monkeypatch.setattr(search, "EXHAUSTIVE_WORK", WORK)

@@ -92,6 +92,7 @@ def stage_of(subject, *, runs=math.inf, end_s=math.inf):
     return stage
 
 
+@pytest.mark.slow
 def test_a_goal_that_stays_false_while_a_counter_grows_is_a_violation_that_replays():
     found = gs.find_bugs(Counts, runs=1, jobs=1)
     assert found.violation.startswith("A deadline was missed: after 60 s without a new request or fault, n1 is silent")
@@ -100,6 +101,7 @@ def test_a_goal_that_stays_false_while_a_counter_grows_is_a_violation_that_repla
     assert "n1 is silent" in gs.replay(found.token, found.spec).violation
 
 
+@pytest.mark.slow
 def test_a_raft_without_votes_has_a_short_counterexample():
     violation = stage_of(NeverVotes).violation
     assert "has no reply" in violation.text
@@ -107,6 +109,7 @@ def test_a_raft_without_votes_has_a_short_counterexample():
     assert len(violation.trace.steps) < 2 * deadlines.SHOWN_STEPS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cls", "seconds", "is_late"), [(Counts, 58, False), (Counts, 62, True), (Patient, 62, False), (Patient, 102, True)]
 )
@@ -114,6 +117,7 @@ def test_the_deadline_is_the_patience_of_the_problem(cls, seconds, is_late):
     assert bool(stage_of(gs.role(cls, seconds=seconds)).violation) == is_late
 
 
+@pytest.mark.slow
 def test_a_stall_after_a_tolerated_crash_is_found():
     assert not stage_of(StallsAfterRestart, runs=1).violation
     violation = stage_of(StallsAfterRestart).violation
@@ -165,6 +169,7 @@ def test_a_class_that_cannot_run_with_time_says_so():
     assert stage_of(gs.algorithms.PerfectDetector).describe().startswith("No deadline was checked")
 
 
+@pytest.mark.slow_except("BenOr")
 @pytest.mark.parametrize("name", ["BenOr", "Chord", "COPS", "Nakamoto", "Raft", "Streamlet"])
 def test_an_entry_meets_its_deadline(name):
     stage = stage_of(getattr(gs.algorithms, name), runs=10)

@@ -49,6 +49,7 @@ def is_late(nodes):
     return nodes["n1"].ticks == 4
 
 
+@pytest.mark.slow
 def test_a_deep_bug_is_short_and_has_a_token_a_diagram_and_a_game():
     found = gs.find_bugs(STALE_READ, runs=5_000, jobs=1)
     assert (found.outcome, found.untried, found.spec) == ("violated", (), STALE_READ)
@@ -116,6 +117,7 @@ def start_method(request, monkeypatch):
     monkeypatch.setenv(START_METHOD_VARIABLE, request.param)
 
 
+@pytest.mark.slow_except("fork-liveness")
 @pytest.mark.usefixtures("small_batches", "start_method")
 @pytest.mark.parametrize(
     "spec",
@@ -175,7 +177,6 @@ print(gs.find_bugs(gs.Specification(Ticking, 1, always=lambda nodes: None), 0.5,
 """
 
 
-@pytest.mark.slow
 def test_new_processes_get_the_classes_of_a_script_unless_these_cannot_be_sent(tmp_path):
     (script := tmp_path / "ticking.py").write_text(SCRIPT)
     environment = {**os.environ, START_METHOD_VARIABLE: "spawn"}
@@ -243,6 +244,7 @@ def test_a_class_that_declares_its_problem_is_tested_in_several_sizes():
     assert gs.replay(found.token, found.spec).outcome == "violated"
 
 
+@pytest.mark.slow
 def test_a_role_of_a_correct_class_has_no_violation():
     result = gs.find_bugs(gs.role(ChangRoberts), runs=120, jobs=1)
     assert result.summary.startswith("No violation in 120 random runs")
@@ -250,6 +252,7 @@ def test_a_role_of_a_correct_class_has_no_violation():
     assert "problem_is_solved" in result.checked.properties
 
 
+@pytest.mark.slow
 def test_a_goal_is_checked_on_a_class_whose_calls_restart_the_model():
     assert not gs.find_bugs(gs.algorithms.ABD, runs=60, jobs=1).violation
 

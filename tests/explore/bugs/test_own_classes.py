@@ -62,11 +62,13 @@ def test_the_step_counts_of_a_problem_stay_accepted():
     assert gs.problems.Register(first_steps=100, sparse_share=0.5).first_steps == 100
 
 
+@pytest.mark.slow
 def test_faults_that_have_occurred_are_not_named():
     untried = find(gs.algorithms.ABD, 40).untried
     assert not {"crashes", "restarts", "lost messages", "duplicated messages"} & set(untried)
 
 
+@pytest.mark.slow
 def test_the_runs_depend_on_the_seed_and_on_nothing_else():
     for subject in (OneCopy, gs.problems.specify(gs.algorithms.ABD, 3, progress=None)):
         one, same, other = (find(subject, 12, seed=seed).states for seed in (1, 1, 2))
@@ -80,6 +82,7 @@ def test_the_seed_chooses_the_instances():
     assert requests(1) == requests(1) != requests(2)
 
 
+@pytest.mark.slow
 def test_the_seed_chooses_the_schedules_of_the_same_instance(monkeypatch):
     instances = Instances(gs.algorithms.ABD, 0)
     small, drawn = instances.small(), instances.drawn(0, 0)
@@ -104,6 +107,7 @@ class SkipsKnownValues(OneCopy):
         return super().on_call(sender, message)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", [IgnoresKeys, SkipsKnownValues])
 def test_workloads_have_keys_and_equal_values(cls):
     found = find(cls, 1_000)
@@ -111,6 +115,7 @@ def test_workloads_have_keys_and_equal_values(cls):
     assert gs.replay(found.token, found.spec).outcome == "violated"
 
 
+@pytest.mark.slow
 def test_a_class_that_declares_it_gets_a_server_removed_and_added():
     @gs.solves("state machine replication", adds_servers=True)
     class Rejoins(gs.algorithms.ReconfigurableRaft):
@@ -131,6 +136,7 @@ class NeverDelivers(OneCopy):
     pass
 
 
+@pytest.mark.slow
 def test_empty_logs_are_not_checked():
     verdict = gs.run(NeverDelivers, 3).verdict
     assert (verdict.outcome, "me.deliver" in verdict.reason) == ("inconclusive", True)
@@ -171,6 +177,7 @@ class KeepsTheLatest(Counts):
         self.count = number
 
 
+@pytest.mark.slow
 def test_a_property_remembers_its_own_run_and_no_other():
     assert not find(Counts, 40).violation
     found = find(KeepsTheLatest)
@@ -232,6 +239,7 @@ class ReplaysOnce(ReplaysItsLog):
         super().on_request(request) if self.position < 2 else request.reply()
 
 
+@pytest.mark.slow
 def test_the_model_checker_distinguishes_them_too():
     ask = {node: [("apply", "ab")] * 3 for node in ("n1", "n2")}
     assert gs.explore(ReplaysOnce, 2, ask=ask, check="total-order", crashes=2).outcome == "holds"
@@ -313,6 +321,7 @@ class LosesOneWrite(OneCopy):
         await super().on_request(request)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_stall_keeps_only_the_requests_that_it_needs(jobs, monkeypatch):
     monkeypatch.setattr("gostore.explore.sampling.model_checks.owes_outputs", lambda execution: False)
@@ -331,6 +340,7 @@ class CountsForEver(OneCopy):
         await super().on_request(request)
 
 
+@pytest.mark.slow
 def test_a_long_stall_without_a_cycle_follows_the_first_sentence():
     summary = find(CountsForEver, 1).summary
     assert summary.startswith("No violation in 1 random run")
@@ -338,12 +348,14 @@ def test_a_long_stall_without_a_cycle_follows_the_first_sentence():
     assert "write(2)" in summary
 
 
+@pytest.mark.slow
 def test_shrinking_ends_with_the_time_limit_and_keeps_the_violation(monkeypatch):
     shrunk = find(IgnoresKeys, 1_000)
     monkeypatch.setattr(shrinking, "time", type("Late", (), {"monotonic": lambda: float("inf")}))
     assert len(find(IgnoresKeys, 1_000, limit_s=600).steps) > len(shrunk.steps)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("owner", "stage"), [(model_checks, "reproduce"), (Director, "perform")])
 def test_the_time_limit_ends_a_replay_and_the_verdict_names_the_run(owner, stage, monkeypatch):
     original = getattr(owner, stage)
@@ -361,6 +373,7 @@ def test_the_time_limit_ends_a_replay_and_the_verdict_names_the_run(owner, stage
     assert "the time ended before a replay had confirmed it; raise limit_s" in result.summary
 
 
+@pytest.mark.slow
 def test_each_run_from_the_initial_state_has_its_own_workload(monkeypatch):
     fresh = []
     sample = shared_search.SharedSearch.sample
@@ -401,6 +414,7 @@ class ForgetsItsPromise:
                 self.me.deliver(value[0])
 
 
+@pytest.mark.slow
 def test_a_duel_restarts_the_pivot_between_two_rivals(monkeypatch):
     monkeypatch.setattr(shared_search.SharedSearch, "_next_style", lambda self: Style.DUELS)
     monkeypatch.setattr("gostore.explore.bugs.class_search._SharedSampler._may_heal", lambda *arguments: False)

@@ -66,6 +66,7 @@ def counting(protocol, **fields):
     return gs.Specification(protocol, 1, ask={"n1": [("add", 1), ("add", 2)]}, check=Total, **fields)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("protocol", "crashes", "steps"), [(LateCounter, 0, 3), (LateAndForgetful, 1, 4)])
 def test_a_request_that_takes_effect_twice_is_found_and_replayed(protocol, crashes, steps):
     spec = counting(protocol, crashes=crashes)
@@ -80,6 +81,7 @@ def test_a_request_that_takes_effect_twice_is_found_and_replayed(protocol, crash
     assert gs.play(found.spec, token=found.token).game.positions[-1].wrong
 
 
+@pytest.mark.slow_except("LateAndRight")
 @pytest.mark.parametrize("protocol", [LateAndRight, RefusesRetries])
 def test_a_protocol_that_recognizes_a_retry_has_no_violation(protocol):
     result = gs.find_bugs(counting(protocol, crashes=2, retries=2), runs=150, jobs=1)
@@ -190,6 +192,7 @@ class AtLeastOnce(OrdersEveryAttempt):
     pass
 
 
+@pytest.mark.slow
 def test_clients_retry_if_the_problem_promises_that_a_request_takes_effect_once():
     found = gs.find_bugs(OrdersEveryAttempt, runs=200, seed=0, jobs=1)
     assert any("(a retry)" in step for step in found.steps), found
@@ -199,6 +202,7 @@ def test_clients_retry_if_the_problem_promises_that_a_request_takes_effect_once(
     assert (clean.violation, "retried requests" in clean.untried) == ("", True)
 
 
+@pytest.mark.slow
 def test_a_verdict_does_not_list_retries_as_untried_if_one_instance_has_had_them():
     result = gs.find_bugs(gs.algorithms.Raft, runs=30, seed=0, jobs=1)
     assert (result.violation, "retried requests" in result.untried) == ("", False)

@@ -81,6 +81,7 @@ def test_a_counterexample_that_the_model_cannot_repeat_is_named(monkeypatch):
     assert "could not repeat that execution" in result.reason
 
 
+@pytest.mark.slow
 def test_the_confirmation_of_a_cycle_may_exceed_the_share_of_the_model():
     spec = textbook_cases.specification(textbook_cases.RootContention, bug=True)
     assert gs.explore(spec, mode="random", max_states=10_000, limit_s=600).kind == "liveness"

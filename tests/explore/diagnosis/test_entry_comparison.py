@@ -93,6 +93,7 @@ def test_random_draws_saves_and_restarts_cause_no_mark():
     assert "Here, " not in str(found)
 
 
+@pytest.mark.slow_except("FloodSet-OneRoundShort-would send", "DijkstraRing-NoBottomNode-would deliver")
 @pytest.mark.parametrize(
     ("entry", "mistake", "would"),
     [

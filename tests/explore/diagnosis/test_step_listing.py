@@ -148,6 +148,7 @@ def test_the_effects_include_local_variables_and_a_layer_that_is_in_no_attribute
     assert "in Doubler.doubled: value 1 → 2" in text
 
 
+@pytest.mark.slow_except("EventualLeader-KeepsItsLeader-\\\\d+-\\\\d+\\\\. \\\\d+ messages never arrive: Heartbeat to")
 @pytest.mark.parametrize(
     ("entry", "mistake", "pattern"),
     [

@@ -72,6 +72,7 @@ LOOKED_AT = [
 """The class, and what is to be seen of the turning point: the node, what it does, its line, and the steps after it."""
 
 
+@pytest.mark.slow_except('<lambda>-n1-receives "Reply(stamp=[1, n1])" from n2--1')
 @pytest.mark.parametrize(("search", "node", "text", "source", "later"), LOOKED_AT)
 def test_the_step_that_loses_the_promise_is_named(search, node, text, source, later):
     found = search()

@@ -86,6 +86,7 @@ def test_a_running_profiler_is_kept_and_hides_no_method(options):
     assert {"build_result", "on_request"} <= {getattr(entry.code, "co_name", "") for entry in profile.getstats()}
 
 
+@pytest.mark.slow_except("{}")
 @pytest.mark.parametrize("options", MODES, ids=str)
 def test_the_first_call_of_a_method_has_the_step_limit(options):
     class Spins(Register):

@@ -22,6 +22,7 @@ def compare_async(seeds) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.slow
 def test_async_tables_have_the_verdicts_of_the_reference():
     outcomes = compare_async(range(2 * len(FAMILIES)))
     assert all(outcomes[kind] for kind in ("holds", "violated", "same states")), outcomes

@@ -29,6 +29,7 @@ def compare_variant(seeds, variant) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.slow
 @VARIANTS
 def test_the_tables_have_the_verdicts_of_the_reference(variant):
     outcomes = compare_variant(range(len(FAMILIES)), variant)

@@ -66,6 +66,7 @@ def compare(reference, expected, programs, rng):
         cluster.wait_settled_sync()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [range(12), pytest.param(range(12, 200), marks=pytest.mark.sweep)])
 def test_the_search_and_the_simulator_agree_with_the_reference(seeds):
     programs, compared = {cls: prepare(cls) for cls in (OnMessage, OnRound, OnBoth, Awaiting)}, 0

@@ -115,6 +115,7 @@ CASES = {
 }  # fmt: skip
 
 
+@pytest.mark.slow_except("FIFO channels prevent that deadlock", "a deadlock needs none of the allowed crashes")
 @pytest.mark.parametrize("name", CASES)
 def test_the_search_and_the_reference_reach_the_known_outcome(name):
     table, outcome = CASES[name]

@@ -39,6 +39,7 @@ def counts(monkeypatch):
     return counts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [0, *further_seeds(3)])
 def test_reduced_searches_agree_with_the_reference_explorer(monkeypatch, first):
     reduce_early(monkeypatch)
@@ -72,6 +73,7 @@ def compare_with_unreduced(monkeypatch, seed, *, merges) -> str:
     return "merged" if "count as one" in reduced.summary else "compared"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [0, *further_seeds(3)])
 @pytest.mark.parametrize("merges", [False, True])
 def test_reduced_searches_reach_the_states_of_unreduced_ones(monkeypatch, counts, first, merges):

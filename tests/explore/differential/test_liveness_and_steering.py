@@ -179,6 +179,7 @@ def outcomes_of(compare, seeds, **fault_model) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("compare", EXPECTED)
 def test_the_search_agrees_with_brute_force(compare):
     outcomes = outcomes_of(compare, range(30))
@@ -191,6 +192,7 @@ def test_a_vacuous_check_states_its_bound_on_duplicates():
     assert compare_eventually(Case(6107632)) == "inconclusive"
 
 
+@pytest.mark.slow_except("compare_steering-{'channels': 'lossy-fifo'}-seeds0")
 @pytest.mark.parametrize("seeds", [range(5), pytest.param(range(5, 40), marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("fault_model", [{"restarts": False, "crashes": 1}, {"channels": "lossy-fifo"}], ids=str)
 @pytest.mark.parametrize("compare", [compare_steering, compare_eventually, compare_eventually_always])

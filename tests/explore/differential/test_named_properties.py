@@ -91,6 +91,7 @@ def search(table, **options):
     return result.outcome
 
 
+@pytest.mark.slow_except("total-order-12")
 @case_counts
 @pytest.mark.parametrize("check", ["fifo", "causal", "total-order"])
 def test_an_order_of_deliveries(check, cases):
@@ -165,6 +166,7 @@ def operations_of(history):
     return ops
 
 
+@pytest.mark.slow
 @case_counts
 @pytest.mark.parametrize("consistency", DEFINITIONS)
 def test_a_consistency_model(consistency, cases):

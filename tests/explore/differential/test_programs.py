@@ -20,6 +20,7 @@ def outcomes_of(seeds):
     return outcomes
 
 
+@pytest.mark.slow
 def test_simulations_reach_only_searched_states():
     assert outcomes_of(range(len(FAMILIES)))["holds"] > len(FAMILIES) / 2
 

@@ -28,6 +28,7 @@ def outcomes_of(seeds) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("family", FAMILIES)
 def test_the_search_agrees_with_the_reference(family):
     seeds = [seed for seed in QUICK_SEEDS if family_of(seed) == family]
@@ -43,6 +44,7 @@ def test_the_search_agrees_with_the_reference_on_the_seeds_of_this_commit(first)
     outcomes_of(range(first, first + SEEDS_PER_SLOW_CASE))
 
 
+@pytest.mark.slow
 def test_the_command_reports_a_search_that_leaves_out_crashes(monkeypatch, capsys):
     explore = gs.explore
     monkeypatch.setattr(gs, "explore", lambda *args, **options: explore(*args, **options | {"crashes": 0}))

@@ -27,11 +27,13 @@ def symmetric_outcomes(seeds, *, is_flawed=False) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.slow
 def test_a_symmetric_table_is_accepted_and_agrees_with_the_reference():
     outcomes = symmetric_outcomes(range(21))
     assert outcomes.keys() - {"skipped", "inconclusive"} == {"same states", "holds", "violated"}
 
 
+@pytest.mark.slow
 def test_a_table_with_an_asymmetric_rule_is_refused_or_agrees_with_the_reference():
     assert symmetric_outcomes(range(200, 214), is_flawed=True)["refused"]
 
@@ -60,6 +62,7 @@ def reduced_searches(monkeypatch):
     return searches
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in of_this_commit(4))])
 def test_dropping_dead_messages_hides_no_deadlock(reduced_searches, first):
     for seed in range(first, first + 56):

@@ -33,6 +33,7 @@ def compare_typed(seeds) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.slow
 def test_typed_tables_have_the_verdicts_of_the_reference():
     outcomes = compare_typed(range(2 * len(FAMILIES)))
     assert all(outcomes[kind] for kind in ("holds", "violated", "same states", "moving clients")), outcomes

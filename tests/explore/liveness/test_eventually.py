@@ -29,6 +29,7 @@ from tests.explore.liveness.protocols import (
 )
 
 
+@pytest.mark.slow_except("OneShot-2-confirmed-bounds0", "Retransmits-2-confirms-bounds2", "GivesUp-2-confirmed-bounds3")
 @pytest.mark.parametrize(
     ("protocol", "nodes", "predicate", "bounds"),
     [
@@ -50,6 +51,7 @@ def test_a_live_protocol_holds(protocol, nodes, predicate, bounds):
     assert predicate.__name__ in result.checked.properties
 
 
+@pytest.mark.slow_except("OneShot-2-confirmed-bounds2-no message is in flight and no timer is set-random")
 @pytest.mark.parametrize("mode", ["exhaustive", "random"])
 @pytest.mark.parametrize(
     ("protocol", "nodes", "predicate", "bounds", "end"),
@@ -102,6 +104,7 @@ def test_a_player_can_cause_a_cycle_by_hand():
     assert gs.replay(player.token, player.spec).violation == player.game.now.wrong != ""
 
 
+@pytest.mark.slow_except("Watchdog-1-all_done-later than others")
 @pytest.mark.parametrize(
     ("protocol", "nodes", "predicate", "reason"),
     [

@@ -40,6 +40,7 @@ def routers(*yielding, **fields):
 GOALS = [{"eventually_always": is_stable}, {"eventually": has_settled}, {"eventually_always": has_settled}]
 
 
+@pytest.mark.slow_except("time0-goal0", "time0-goal1", "time0-goal2")
 @pytest.mark.parametrize("goal", GOALS)
 @pytest.mark.parametrize("time", [{}, {"max_delay_s": 1}])
 def test_an_oscillation_is_a_violation_that_replays(goal, time):

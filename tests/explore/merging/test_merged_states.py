@@ -101,6 +101,9 @@ class IteratesAnAlias(Collector):
         return next(iter(self.alias))
 
 
+@pytest.mark.slow_except(
+    "fifo-ReadsThroughVars", "fifo-ReadsACopy", "fifo-BypassesTheWatcher", "fifo-Iterates", "fifo-IteratesAnAlias"
+)
 @pytest.mark.parametrize(
     "protocol", [ReadsLate, ReadsThroughVars, ReadsACopy, BypassesTheWatcher, Iterates, IteratesAnAlias]
 )
@@ -178,6 +181,7 @@ class Restarts(Cancels):
         self.me.timer("late", 5)
 
 
+@pytest.mark.slow_except("Cancels")
 @pytest.mark.parametrize("protocol", [Remembers, Overwrites, Cancels, Restarts])
 def test_a_callback_that_uses_the_disk_or_timers_is_reused_only_where_they_agree(monkeypatch, protocol):
     reused, first_outcome = [], WatchedCallbacks._first_outcome
@@ -278,6 +282,7 @@ class SmallQuorum(Bracha):
     QUORUM = 2
 
 
+@pytest.mark.slow_except("never_reduce-instance1-KeepsItsOwnLog", "reduce_early-instance2-ReadsItsOwnValue")
 @pytest.mark.parametrize(
     ("instance", "planted"),
     [

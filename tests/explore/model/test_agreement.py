@@ -107,6 +107,7 @@ class OneWayBroadcast(Broadcast):
             Broadcast.spread(self, value)
 
 
+@pytest.mark.slow_except("Arbiter-1-lossy", "Arbiter-1-fifo")
 @pytest.mark.parametrize("channels", ["lossy", "fifo"])
 @pytest.mark.parametrize(("protocol", "crashes"), [(FickleArbiter, 0), (Arbiter, 1)])
 def test_different_decisions_are_found_despite_timers_and_crashes(protocol, crashes, channels):

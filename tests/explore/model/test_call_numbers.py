@@ -42,12 +42,14 @@ def peterson(is_swapped, **fields):
     return gs.Specification(roles, **{"channels": "reliable"} | fields)
 
 
+@pytest.mark.slow_for("fifo")
 @pytest.mark.parametrize("channels", ["reliable", "fifo"])
 def test_a_busy_wait_is_proved(channels):
     assert gs.explore(peterson(False, channels=channels), always=is_exclusive, limit_s=120).outcome == "holds"
     assert gs.explore(peterson(True, channels=channels), always=is_exclusive).replay().reproduced
 
 
+@pytest.mark.slow
 def test_a_busy_wait_that_never_ends_is_a_cycle():
     found = gs.explore(peterson(False), eventually=lambda nodes: not is_exclusive(nodes), limit_s=120)
     assert "form a fair cycle" in found.violation
@@ -78,6 +80,7 @@ def test_late_and_duplicated_replies_answer_no_later_call():
     assert result.outcome == "holds"
 
 
+@pytest.mark.slow
 def test_calls_that_time_out_for_ever_converge():
     def suspects_only_the_dead(nodes):
         return "n1" not in nodes or "n2" in nodes or nodes["n1"].is_suspicious

@@ -91,6 +91,7 @@ def assert_usable(found):
     assert len(game.path()) == len(found.steps) + 1
 
 
+@pytest.mark.slow_except("wanted0-1-lossy", "wanted0-1-fifo")
 @pytest.mark.parametrize("channels", CHANNELS)
 @pytest.mark.parametrize(
     ("wanted", "crashes"),

@@ -46,6 +46,7 @@ class Race:
 """
 
 
+@pytest.mark.slow_except("2 + self.me.random.random()-first1", "self.me.random.randint(1, 2)-first2")
 @pytest.mark.parametrize(
     ("duration", "first"),
     [

@@ -55,6 +55,9 @@ def search(protocol, **options):
     return gs.explore(protocol, 2, ask={"n1": ["elect"]}, channels="fifo", **options)
 
 
+@pytest.mark.slow_except(
+    "str(uuid.uuid4())-hash(other)", "random.randrange(100_000)-await self.me.sleep(seconds=other)"
+)
 @pytest.mark.parametrize(
     ("draw", "use"),
     [
@@ -266,6 +269,7 @@ def test_ids_that_are_ordered_occur_in_both_orders(candidate, draw, use):
     assert {one < other for one, other in pairs} == {False, True}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("draw", [TICKET, UUID])
 def test_four_ids_occur_in_every_order_and_more_are_inconclusive(candidate, draw):
     protocol = candidate(f"[{draw}, {draw}]", "tuple(sorted(range(4), key=(own + other).__getitem__))")

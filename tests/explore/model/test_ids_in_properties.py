@@ -144,6 +144,7 @@ def is_proof(result):
     return result.outcome == "holds" or result.kind == "unreachable"
 
 
+@pytest.mark.slow_except("attribute", "set member", "key", "global", "delivered", "sequential model")
 @pytest.mark.parametrize("path", PATHS)
 def test_an_id_is_watched_on_each_path_to_a_property(define, path):
     assert is_proof(search(define(BITS, "own == other", *PATHS[path])))
@@ -283,6 +284,7 @@ def dependent_expressions(rng, scope):
             yield draw, use, set(results)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "count"), [(0, 15), pytest.param(1, 400, marks=pytest.mark.sweep)])
 def test_a_proof_has_seen_each_result_that_real_ids_give(define, seed, count):
     expressions = dependent_expressions(random.Random(seed), vars(define("1", "None")))

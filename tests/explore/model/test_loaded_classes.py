@@ -35,6 +35,7 @@ def count_survivors(monkeypatch):
     return count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", [ABD, Raft])
 def test_a_clean_search_leaves_no_class(cls, count_survivors):
     assert not gs.find_bugs(cls, seed=0, runs=2, jobs=1).violation

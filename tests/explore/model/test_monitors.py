@@ -79,6 +79,7 @@ def is_rejected(monitor, replies):
     return isinstance(known, Rejection)
 
 
+@pytest.mark.slow_for("register-150", "registers-150", "queue-150", "log-150")
 @pytest.mark.parametrize("histories", [150, pytest.param(2_000, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("name", MODELS)
 def test_the_monitor_agrees_with_the_check_of_the_whole_history(name, histories):

@@ -70,6 +70,7 @@ def test_a_protocol_without_retransmission_is_live_on_reliable_channels():
         assert gs.replay(gs.explore(spec, **faults).token, spec).outcome == "violated"
 
 
+@pytest.mark.slow_for("random")
 @pytest.mark.parametrize("mode", ["exhaustive", "random"])
 def test_a_crashed_sender_loses_only_the_end_of_a_fifo_channel(mode):
     outcomes = {(3,), (1, 3), (1, 2, 3)}
@@ -91,6 +92,7 @@ def test_a_loss_at_a_crashed_sender_can_be_replayed_and_played(channels):
     assert any(position.wrong for position in gs.play(spec, token=result.token).game.positions)
 
 
+@pytest.mark.slow_for("fifo-gostore.launch")
 @pytest.mark.parametrize("begin", [gs.simulate, gs.launch])
 @pytest.mark.parametrize("channels", ["fifo", "reliable"])
 def test_messages_behind_a_partition_die_with_their_sender(begin, channels):
@@ -105,6 +107,7 @@ def test_messages_behind_a_partition_die_with_their_sender(begin, channels):
         assert cluster.ask_sync("n2", "got") == [2]
 
 
+@pytest.mark.slow
 def test_the_search_of_reliable_channels_agrees_with_the_reference():
     reports = {seed: compare(replace(generate(seed), channels="reliable"), seed) for seed in range(28)}
     assert {seed: report for seed, report in reports.items() if report.kind} == {}

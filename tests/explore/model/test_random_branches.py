@@ -56,6 +56,9 @@ def values_of(kind, **options):
     return result, seen - {None}
 
 
+@pytest.mark.slow_except(
+    "lossy-one in a thousand-expected13", "fifo-dependent draws-expected5", "fifo-integer part-expected12"
+)
 @pytest.mark.parametrize(
     ("kind", "expected"),
     {
@@ -83,6 +86,7 @@ def test_every_result_of_a_draw_is_explored(kind, expected, channels):
     assert (result.outcome, seen) == ("holds", set(expected))
 
 
+@pytest.mark.slow_for("long shuffle")
 @pytest.mark.parametrize(
     "kind",
     [
@@ -124,6 +128,7 @@ class Coins:
             self.toss("message")
 
 
+@pytest.mark.slow_for("{}-heads", "{'mode': 'random'}-heads", "{'mode': 'random'}-tails")
 @pytest.mark.parametrize("side", ["heads", "tails"])
 @pytest.mark.parametrize("options", [{}, {"channels": "fifo"}, {"mode": "random"}], ids=str)
 def test_a_counterexample_shows_its_draws_and_its_token_replays(side, options):
@@ -303,6 +308,7 @@ def test_ben_or_can_decide_the_minority_value_only_by_its_coins():
     assert "choice() = 1" in str(result)
 
 
+@pytest.mark.slow
 def test_ben_or_without_adopting_a_proposal_violates_agreement():
     result = gs.explore(ForgetfulBenOr, 3, ask=PROPOSALS, always=agreement, limit_s=600)
     assert result.outcome == "violated"

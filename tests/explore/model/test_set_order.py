@@ -201,6 +201,9 @@ class Collector:
 """
 
 
+@pytest.mark.slow_except(
+    "self.votes.take()-inconclusive-True", "[*CONSTANT]-inconclusive-False", "[*Filtered('ab')]-inconclusive-False"
+)
 @pytest.mark.parametrize("is_async", [False, True])
 @pytest.mark.parametrize(
     ("expression", "outcome"),

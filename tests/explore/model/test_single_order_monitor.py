@@ -39,6 +39,7 @@ def verdicts_on_a_history(model, rng):
         yield tuple(isinstance(state, Rejection) for state in states)
 
 
+@pytest.mark.slow_except("lock")
 @pytest.mark.parametrize("model", OPERATIONS)
 def test_all_monitors_reject_the_same_replies(model, monkeypatch):
     monkeypatch.setattr("gostore.explore.model.single_order_monitor.ORDERS_MAX", 20)

@@ -214,6 +214,7 @@ class Stored(Base):
         return lambda: one.add(1) or ("n2" if other else "n3")
 
 
+@pytest.mark.slow_except("overridden", "exception")
 @pytest.mark.parametrize("case", ["decorated", "overridden", "lookup", "exception", "cause", "aliased"])
 def test_a_search_reaches_both_values(case):
     roles = {name: gs.role(Stored, case=case) for name in ("n1", "n2", "n3")}

@@ -25,6 +25,7 @@ def test_a_schedule_shows_the_failure_in_a_simulation(change):
     assert gs.check(cluster, "lock").sentence == found.found
 
 
+@pytest.mark.slow
 def test_a_schedule_exposes_a_planted_node():
     lab = gs.lab("07")
     careless = reference("07_mutual_exclusion", "Turn", ("self.stamp is not None and self.stamp < stamp", "False"))
@@ -36,6 +37,7 @@ def test_a_schedule_exposes_a_planted_node():
     assert lab.break_it(1, found.schedule)
 
 
+@pytest.mark.slow
 def test_what_a_schedule_cannot_express():
     leader = reference("12_raft_election", "Leader", ("if self.voted_for in (None, sender)", ""))
 

@@ -159,6 +159,7 @@ def compare_with_model(config, executions, *, is_live, search_class=RandomSearch
     assert not kinds.isdisjoint((StepKind.CRASH, StepKind.RESTART))
 
 
+@pytest.mark.slow_except("fifo", "reliable", "synchronous", "final crashes", "steered")
 @pytest.mark.parametrize("name", [*SPECIFICATIONS, *(pytest.param(name, marks=pytest.mark.slow) for name in SLOW)])
 def test_the_model_takes_the_steps_of_live_cores_and_reaches_the_same_state(name):
     config = setup_for((SPECIFICATIONS | SLOW)[name]())
@@ -219,6 +220,7 @@ def test_an_endless_loop_is_a_violation():
     assert "n1 failed in on_request" in gs.explore(Spins, 1, ask={"n1": ["go"]}, mode="random").violation
 
 
+@pytest.mark.slow
 def test_a_violation_that_only_a_changing_invariant_causes_is_not_reported():
     def counts_its_calls(nodes):
         calls = vars(nodes["n1"]).setdefault("calls", [])

@@ -73,6 +73,7 @@ def sampled(protocol, **fields):
 with_and_without_time = pytest.mark.parametrize("fields", [{}, {"max_delay_s": 0.05}], ids=["untimed", "timed"])
 
 
+@pytest.mark.slow_except("timed")
 @with_and_without_time
 def test_a_cycle_that_is_too_long_for_the_search_for_cycles_is_reported(fields):
     found = sampled(Beating, **fields)
@@ -84,6 +85,7 @@ def test_a_state_that_is_stuck_only_after_a_long_time_is_reported():
     assert "no message is in flight and no timer is set" in sampled(Ends).violation
 
 
+@pytest.mark.slow_except("clock-timed")
 @with_and_without_time
 @pytest.mark.parametrize(
     "protocol",

@@ -62,6 +62,7 @@ def find_bugs(lease_s, seed):
     return gs.explore(spec, mode="random", seed=seed, max_states=10_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_lease_that_outlasts_the_timeout_by_half_a_heartbeat_is_refuted(seed):
     found = find_bugs(TIMEOUT_S + BEAT_S / 2, seed)

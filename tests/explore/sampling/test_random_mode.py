@@ -74,6 +74,7 @@ TWO_LEADERS_STEPS = 17
 """Two elections of five steps, a crash, and two further timeouts whose terms may each be passed on twice."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(2, 6))])
 @pytest.mark.parametrize(
     ("spec", "steps"), [(STALE_READ, MISSES + 3), (TWO_LEADERS, TWO_LEADERS_STEPS)], ids=["stale", "leaders"]
@@ -95,11 +96,13 @@ def test_a_correct_protocol_is_inconclusive():
     assert gs.explore(OneShot, 2, always=lambda nodes: None, mode="random", max_states=500).outcome == "inconclusive"
 
 
+@pytest.mark.slow
 def test_a_given_timer_budget_is_kept():
     assert gs.explore(STALE_READ, mode="random", timers=MISSES - 1, max_states=10_000).outcome == "inconclusive"
     assert gs.explore(STALE_READ, mode="random", timers={"n1": MISSES}).outcome == "violated"
 
 
+@pytest.mark.slow
 def test_the_seed_decides_the_executions():
     first, again, other = (gs.explore(STALE_READ, mode="random", seed=seed) for seed in ("a", "a", "b"))
     assert (first.states, first.token) == (again.states, again.token)

@@ -45,6 +45,7 @@ def check_table(table):
         assert here["counterexample"] in (None, row.counterexample)
 
 
+@pytest.mark.slow
 def test_local_processes_return_tokens_that_replay():
     check_table(gs.sweep(hunt, nodes=[2, 3], seeds=4, jobs=2))
 

@@ -204,6 +204,7 @@ def test_a_retransmission_is_no_deadlock_even_beyond_the_timer_budget(timers):
     assert gs.explore(RepeatsQuery, 2, timers=timers, **READ)
 
 
+@pytest.mark.slow_for("lossy-PassesAToken", "fifo-SendsHeartbeats")
 @pytest.mark.parametrize("protocol", [NoTieBreak, Ticks, SendsHeartbeats, PassesAToken])
 @pytest.mark.parametrize("channels", CHANNELS)
 def test_background_activity_hides_no_deadlock(protocol, channels):

@@ -11,10 +11,10 @@ from gostore.explore.search.reference import ReferenceSearch
 from gostore.explore.search_config import setup_for
 from tests.explore.differential.generator import generate
 from tests.explore.differential.table_node import protocol_class
-from tests.support.seeds import a_third_of
 
 
-@pytest.mark.parametrize("first", a_third_of([0, 21, 42]))
+@pytest.mark.slow
+@pytest.mark.parametrize("first", [0, 21, 42])
 def test_both_searches_visit_the_same_states(first):
     compared = 0
     for table in map(generate, range(first, first + 21)):

@@ -18,7 +18,6 @@ from gostore.core.errors import ConfigError
 from gostore.explore.symmetry import invariance
 from tests.explore.symmetry import protocols
 from tests.explore.symmetry.protocols import Election, Forgetful, HastyRegister, Register, StuckRegister, one_leader
-from tests.support.seeds import a_third_of
 
 ALL = ["n1", "n2", "n3"]
 ELECTION = gs.Specification(Election, 3, always=one_leader)
@@ -96,7 +95,8 @@ SCENARIOS = {
 }
 
 
-@pytest.mark.parametrize("name", a_third_of(SCENARIOS))
+@pytest.mark.slow_except("timers", "peek", "async", "causal delivery")
+@pytest.mark.parametrize("name", SCENARIOS)
 def test_the_reduction_keeps_the_verdict_and_the_length_of_the_counterexample(name):
     spec, nodes, outcome = SCENARIOS[name]
     full, reduced = (gs.explore(spec, symmetric=given, max_states=200_000) for given in (None, nodes))
@@ -108,6 +108,7 @@ def test_the_reduction_keeps_the_verdict_and_the_length_of_the_counterexample(na
         assert reduced.distinct_states < full.distinct_states
 
 
+@pytest.mark.slow_for("AsksTheFirstPeer")
 @pytest.mark.parametrize(
     "protocol",
     [protocols.PrefersLowerNames, protocols.DistrustsOneNode, protocols.KnowsTheLeader, protocols.AsksTheFirstPeer,

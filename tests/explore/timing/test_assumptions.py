@@ -33,6 +33,7 @@ def test_the_random_mode_keeps_the_maximum_delay(delay_s, outcome):
     assert gs.explore(bully(max_delay_s=delay_s, clock_drift=0), mode="random", max_states=2_000).outcome == outcome
 
 
+@pytest.mark.slow_except("spec0-holds", "spec6-holds", "spec7-violated")
 @pytest.mark.parametrize(
     ("spec", "outcome"),
     [

@@ -13,12 +13,16 @@ from tests.explore.timing import leases
 from tests.explore.timing.leases import ClockHolder, ClockServer, TimerHolder, TimerServer, lease, one_holder
 
 
+@pytest.mark.slow_except(
+    "lossy-None-violated", "lossy-0.3-violated", "reliable-None-violated", "fifo-None-violated", "fifo-0.3-violated"
+)
 @pytest.mark.parametrize(("drift", "outcome"), [(None, "violated"), (0, "holds"), (0.05, "holds"), (0.3, "violated")])
 @pytest.mark.parametrize("channels", ["lossy", "reliable", "fifo"])
 def test_a_holder_that_gives_up_after_8_of_10_seconds(drift, outcome, channels):
     assert gs.explore(lease(channels=channels), clock_drift=drift).outcome == outcome
 
 
+@pytest.mark.slow_except("8")
 @pytest.mark.parametrize("seconds", [2, 5, 8, 9.9])
 def test_timers_are_exact_in_continuous_time(seconds):
     limit = (10 - seconds) / (10 + seconds)  # where seconds / (1 - drift) = 10 / (1 + drift)
@@ -29,6 +33,7 @@ def test_timers_are_exact_in_continuous_time(seconds):
     assert below.checked.bounds["clock_drift"] == limit - 1e-6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "classes",
     [
@@ -66,6 +71,7 @@ def has_two_holders(seed, drift):
     return any(verdicts)
 
 
+@pytest.mark.slow
 def test_simulations_with_skewed_clocks_agree_with_the_search():
     assert not any(has_two_holders(seed, 0.11) for seed in range(20))
     assert any(has_two_holders(seed, 0.3) for seed in range(20))
@@ -112,6 +118,7 @@ class Cautious(TimerServer):
             self.me.timer("lease", 10)
 
 
+@pytest.mark.slow
 def test_a_server_that_forgets_its_lease_in_a_crash_must_wait_after_its_restart():
     crashing = {"clock_drift": 0.05, "crashes": 1, "channels": "lossy"}
     assert gs.explore(lease(), **crashing).outcome == "violated"
@@ -126,6 +133,7 @@ class Ticking(TimerServer):
         self.on_start() if name == "tick" else super().on_timer(name)
 
 
+@pytest.mark.slow
 def test_a_short_timer_that_uses_up_the_budget_does_not_prove_the_lease():
     spec = lease(Ticking, seconds=12, clock_drift=0, channels="fifo")
     result = gs.explore(spec, timers=2)

@@ -53,6 +53,7 @@ def is_safe(nodes):
 GRID = list(product(("0.3", "10", "3600"), ("-0.1", "0.01", "0.03", "0.22", "0.23"), ("0", "0.01", "0.1")))
 
 
+@pytest.mark.slow_except("sample-clock-clock")
 @pytest.mark.parametrize("styles", list(product(("timer", "clock"), repeat=2)), ids="-".join)
 @pytest.mark.parametrize("grid", [GRID[::7], pytest.param(GRID, marks=pytest.mark.slow)], ids=["sample", "all"])
 def test_leases_agree_with_arithmetic(styles, grid):
@@ -88,6 +89,7 @@ def stopwatch(statement, **options):
     return gs.explore(protocol, 1, ask={"n1": ["go"]}, **options)
 
 
+@pytest.mark.slow_for("self.result = int(now) - int(began) != 2 or float(now) < 2 or now // 1 != math.floor(now)")
 @pytest.mark.parametrize(
     "statement",
     [
@@ -161,6 +163,7 @@ def test_a_conversion_in_an_invariant_names_its_function():
 ROUNDINGS = ["int({})", "math.floor({})", "math.ceil({})", "round({})", "({}) // 0.5", "round({}, 1)", "int({}) // 2"]
 
 
+@pytest.mark.slow_except("3-round({})", "3-({}) // 0.5", "3-round({}, 1)")
 @pytest.mark.parametrize("rounding", ROUNDINGS)
 @pytest.mark.parametrize("count", [3, pytest.param(25, marks=pytest.mark.slow)])
 def test_rounded_readings_hide_no_time_at_which_a_comparison_is_true(rounding, count):
@@ -179,6 +182,7 @@ class PeekedHolder(ClockHolder):
         return self.holds() if request.kind == "holds" else super().on_request(request)
 
 
+@pytest.mark.slow_for("0.11-holds")
 @pytest.mark.parametrize(("drift", "outcome"), [(0.11, "holds"), (0.112, "violated")])
 def test_the_reply_to_peek_may_depend_on_the_clock(drift, outcome):
     spec = lease(ClockServer, PeekedHolder, peek="holds", clock_drift=drift, channels="fifo")
@@ -209,6 +213,7 @@ def test_an_election_with_stored_random_deadlines(votes_twice, outcome):
     assert gs.explore(textbook.election(votes_twice), clock_drift=0, timers=2).outcome == outcome
 
 
+@pytest.mark.slow
 def test_the_verdict_states_the_time_that_its_bounds_cover():
     spec = textbook.detector(1000, always=textbook.trusts, clock_drift=0, channels="fifo")
     assert gs.explore(spec, simulations=0).outcome == "inconclusive"
@@ -216,6 +221,7 @@ def test_the_verdict_states_the_time_that_its_bounds_cover():
     assert (result.outcome, result.checked.bounds["time_s"]) == ("holds", 4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in of_this_commit(6))])
 def test_rewritten_programs_never_hide_a_violation(first):
     assert "violated" in [timed_programs.compare(seed) for seed in range(first, first + 6)]

@@ -107,6 +107,7 @@ def searched(script, **options):
     return logs if result.complete else None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in of_this_commit(2))])
 def test_perfect_clocks_give_the_states_of_integer_time(first):
     fewer = 0
@@ -119,6 +120,7 @@ def test_perfect_clocks_give_the_states_of_integer_time(first):
     assert first or fewer, "time excludes nothing in these scripts, so they test nothing"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", [0, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in of_this_commit(2))])
 def test_drifting_clocks_cover_every_constant_rate_and_stay_within_the_bound(first):
     more = 0

@@ -37,6 +37,7 @@ def test_a_bug_that_needs_no_crash_is_not_blamed_on_one(seed):
     assert not wrong.hint.startswith((search.UNSAVED, search.FORGOTTEN, search.RESTARTED))
 
 
+@pytest.mark.slow
 def test_the_diagram_shows_the_faulty_step_and_the_correct_class_passes_the_same_schedule():
     run, diagram = measure("11", "a yes vote is not saved")
     assert run.shows_difference
@@ -69,6 +70,7 @@ def test_a_scripted_check_says_what_a_restart_lost():
     assert "In a restart, n2 lost `voted` and its timer `ask`." in result.told
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [True, False])
 @pytest.mark.parametrize("max_down", [1, 2])
 def test_both_adversaries_reach_max_down_and_never_exceed_it(max_down, restarts):

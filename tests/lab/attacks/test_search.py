@@ -66,6 +66,7 @@ def attacked(source, target=OneWinner, seed=1, budget=2_000, minimizes=False, **
     return subject, None
 
 
+@pytest.mark.slow
 def test_a_correct_class_passes_and_a_seed_determines_all_episodes():
     runs = [attacked(VOTERS, seed=seed, budget=500) for seed in (1, 1, 2)]
     assert [wrong for _, wrong in runs] == [None] * 3
@@ -74,6 +75,7 @@ def test_a_correct_class_passes_and_a_seed_determines_all_episodes():
     assert first == again != other
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "hints"),
     [
@@ -148,6 +150,7 @@ def test_messages_overtake_each_other_unless_channels_are_fifo(channels):
     assert sum(map(len, links)) == sum(cluster.totals_sync()["sent"] for cluster in subject.clusters)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("may_pause", [True, False])
 def test_timers_of_two_nodes_expire_at_one_instant_only_after_a_pause(may_pause):
     class Paused(Requests):
@@ -205,6 +208,7 @@ def test_the_adversary_refuses_synchronous_channels():
         attacked(VOTERS, channels="synchronous")
 
 
+@pytest.mark.slow_for("04", "05", "07", "19")
 @pytest.mark.parametrize("number", PLANTED)
 def test_the_adversary_alone_finds_a_bug_that_needs_a_fault(number):
     lab = load_lab(LABS, number)
@@ -213,11 +217,14 @@ def test_the_adversary_alone_finds_a_bug_that_needs_a_fault(number):
     assert any(attack_alone(number, source, seed) for seed in range(1, 4))
 
 
+@pytest.mark.slow
 def test_the_forgotten_vote_is_found():
     assert attack_alone("13", planted("13", "the vote is not saved")).hint == search.FORGOTTEN
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "11-answers abort while undecided", "12-accepts messages of old terms", "18-ignores the origin's order"
+)
 @pytest.mark.parametrize(("lab", "bug"), [(lab, bug) for lab in BUGS for bug in BUGS[lab] if bug not in MISSED[lab]])
 def test_a_bug_that_is_derived_from_the_paper_is_found(lab, bug):
     """A change to the simulator's random draws gives other episodes, so a rare bug may take further seeds."""

@@ -116,6 +116,7 @@ BUGS = [
 ]
 
 
+@pytest.mark.slow_for("a vote of an old term counts")
 @pytest.mark.parametrize(("lab", "changes", "hint"), BUGS)
 def test_a_bug_is_found_with_the_seed_of_a_grade(lab, changes, hint, monkeypatch):
     for episodes in ("random_episodes", "systematic_episodes"):
@@ -136,6 +137,7 @@ def test_the_outline_of_a_message_keeps_flags_and_words_but_no_numbers():
     assert outline_of(b"\xc1") is None
 
 
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize("limit", [1, 2])
 def test_partitions_reach_max_partitioned_and_never_exceed_it(limit, monkeypatch):
     class Limited(OneWinner):

@@ -40,6 +40,7 @@ def source_of(lab, solution, bug=None):
     return Mistake(bug, "", "", bugs[bug]).applied_to(source) if bug else source
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lab", "bug"),
     [
@@ -52,6 +53,7 @@ def test_a_mistake_in_a_solution_with_calls_is_found(lab, bug):
     assert all(attack_alone(lab, source_of(lab, "with_calls", bug), seed) for seed in (1, 2))
 
 
+@pytest.mark.slow_except("forgotten")
 @pytest.mark.parametrize(
     ("bug", "hint"),
     [
@@ -65,6 +67,7 @@ def test_the_hint_names_the_fault_that_exposes_a_mistake(bug, hint):
     assert attack_alone("13", source_of("13", "textbook", bug)).hint == hint
 
 
+@pytest.mark.slow_except("textbook")
 @pytest.mark.parametrize("solution", ["textbook", "with_calls", "second", "third"])
 def test_a_correct_solution_passes(solution):
     assert attack_alone("13", source_of("13", solution)) is None

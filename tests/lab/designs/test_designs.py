@@ -22,7 +22,9 @@ def test_each_broken_rule_changes_its_solution_in_another_way(number):
     assert len({ast.dump(ast.parse(source)) for source in sources}) == len(sources)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except(
+    "12-the vote is persistent-reference", "15-a snapshot does not change with the state-with_calls"
+)
 @pytest.mark.parametrize(
     ("number", "rule", "solution"),
     [(number, rule, solution) for number, rules in RULES.items() for rule in rules for solution in rules[rule]],

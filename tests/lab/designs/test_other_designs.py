@@ -27,6 +27,7 @@ def failure(lab, function, source):
         return run_check(check, subject, 1)[0]
 
 
+@pytest.mark.slow_except("12-random_runs-a_leader")
 @pytest.mark.parametrize(
     ("number", "search", "milestone"),
     [

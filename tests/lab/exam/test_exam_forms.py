@@ -42,6 +42,9 @@ def test_the_keys_are_right_and_each_misconception_loses_half_on_every_sheet(nam
             assert 2 * points <= question.points, flaw
 
 
+@pytest.mark.slow_except(
+    "KeepsDuplicates", "SkipsWriteBack", "ReadsAtHead", "PrimaryReadsAlone", "IgnoresCausalOrder", "SmallQuorums"
+)
 @pytest.mark.parametrize("name", EXECUTIONS)
 def test_a_model_of_the_printed_rules_has_the_same_outcomes_at_the_same_distances(name):
     questions = drawn(name, 8)
@@ -124,6 +127,7 @@ def test_the_best_recited_answers_and_fixed_guesses_fail_the_exam():
     assert max(shares) < 0.35
 
 
+@pytest.mark.slow_for("CausalBroadcast")
 @pytest.mark.parametrize("name", EXECUTIONS)
 def test_practice_shows_no_answer_of_an_exam(name):
     puzzle = ALL_PUZZLES[name]

@@ -71,6 +71,9 @@ def best_constant_share(questions):
     return points / sum(question.points for question in questions)
 
 
+@pytest.mark.slow_except(
+    "delivery-orders", "register-history", "raft-append", "commit-coordinator", "IgnoresChannels", "BreaksPromise"
+)
 @pytest.mark.parametrize("name", BY_NAME)
 def test_a_form_has_right_keys_a_figure_and_worked_answers(name):
     for question in drawn(name, 1 if name in PUZZLES else 6):
@@ -141,12 +144,14 @@ def test_a_comma_within_nested_parentheses_does_not_end_a_step():
     assert steps_in(", ".join(steps)) == steps
 
 
+@pytest.mark.slow
 def test_the_execution_of_one_student_hardly_ever_fits_the_question_of_another():
     parts = [question.parts[0] for question in drawn("ForgetsDecision", 40)]
     copies = [mark_part(own, other.key).points == own.points for own, other in permutations(parts, 2)]
     assert sum(copies) / len(copies) < 0.02
 
 
+@pytest.mark.slow
 def test_other_names_in_the_same_order_change_no_execution():
     for name in PUZZLES:
         (part,) = drawn(name, 1)[0].parts

@@ -102,16 +102,19 @@ def killing(times: int) -> Any:
     return check
 
 
+@pytest.mark.slow
 def test_a_sandbox_that_is_killed_once_costs_no_points(five: Lab) -> None:
     assert grade(with_check(five, killing(1)), GOOD).points == 1
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not LINUX, reason="only Linux keeps a class from killing itself")
 def test_a_sandbox_that_is_killed_again_gives_no_grade(five: Lab) -> None:
     with pytest.raises(GraderError, match="came from another process"):
         grade(with_check(five, killing(2)), GOOD)
 
 
+@pytest.mark.slow_except("closes its pipes and stays")
 @pytest.mark.parametrize(
     ("code", "message"),
     [
@@ -139,6 +142,7 @@ def test_a_class_that_stops_reading_cannot_block_the_grader(five: Lab, monkeypat
     assert "is blocked" in grade(with_check(five, long_question), does(deaf)).checks[0].message
 
 
+@pytest.mark.slow
 def test_an_exception_in_gostore_is_the_grader_s_if_the_reference_solution_meets_it_too(five: Lab) -> None:
     (five.folder / "reference.py").write_text(GOOD)
 

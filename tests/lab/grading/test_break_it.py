@@ -22,6 +22,7 @@ raise SystemExit
 """
 
 
+@pytest.mark.slow
 def test_a_schedule_may_be_computed_and_nothing_else_runs(tmp_path: Path) -> None:
     """It does in the notebook, where the student has tried it."""
     (tmp_path / "mine.py").write_text(FILE)
@@ -35,6 +36,7 @@ def test_a_schedule_may_be_computed_and_nothing_else_runs(tmp_path: Path) -> Non
     assert result.checks[0].message == "SCHEDULE_1: the submission defines no SCHEDULE_1; line 1: '(' was never closed"
 
 
+@pytest.mark.slow
 def test_what_breaks_a_correct_solution_exposes_nobody() -> None:
     """Lab 02 has no power cuts: nobody could keep its promise then."""
     game = game_of(load_lab(LABS, "02"))
@@ -73,6 +75,7 @@ def test_a_notebook_shows_the_rules_and_the_source() -> None:
     assert "class Turn" in repr(lab.break_it(2))
 
 
+@pytest.mark.slow
 def test_the_rules_say_when_faults_end() -> None:
     """A cut without a later step lasts hardly at all."""
     lab = open_lab("12", str(LABS))

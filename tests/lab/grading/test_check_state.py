@@ -80,6 +80,7 @@ def test_a_change_of_state_is_noticed(tmp_path: Path, body: str) -> None:
     assert not snapshot.is_current()
 
 
+@pytest.mark.slow_for("len(SEEN)-True", "SEEN.append(1)-False")
 @pytest.mark.parametrize(
     ("body", "counts"), [("len(SEEN)", True), ("SEEN.append(1)", False), ("import notes; notes.SEEN.append(1)", False)]
 )

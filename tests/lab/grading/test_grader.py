@@ -67,6 +67,9 @@ def test_a_good_submission_gets_the_points(small: Lab) -> None:
     assert grade(small, GOOD + "\nimport sys\nsys.exit(0)\n", seed=7).points == 3
 
 
+@pytest.mark.slow_except(
+    "source0-defines no class Mine", "source1-line 6: '(' was never closed", "source7-write `def owners`"
+)
 @pytest.mark.parametrize(
     ("source", "message"),
     [
@@ -275,6 +278,7 @@ def test_a_process_that_does_not_start_says_why(tmp_path: Path, monkeypatch: pyt
         client.SandboxProcess(PolicySource("Mine", GOOD))
 
 
+@pytest.mark.slow
 def test_the_first_failure_is_told_before_the_other_checks_run() -> None:
     lab = load_lab(LABS, "03")
     source = mistakes_of(lab)[0].applied_to(lab.reference.read_text(encoding="utf-8"))

@@ -88,6 +88,7 @@ def shared(lab: Lab, source: str):
     return found, here
 
 
+@pytest.mark.slow
 def test_what_has_passed_elsewhere_counts_with_its_figure(twice: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     alone = grade(twice, RIGHT)
     (twice.folder / "checks.py").write_text("raise SystemExit('the file has changed since it was read')")
@@ -107,6 +108,7 @@ def test_what_has_passed_elsewhere_counts_with_its_figure(twice: Lab, monkeypatc
     assert (found.points, found.checks[1].value) == (3, 4.0)
 
 
+@pytest.mark.slow
 def test_the_first_failure_is_told_and_not_the_one_that_was_found_first(twice: Lab) -> None:
     wrong = RIGHT.replace("2 * request.args[0]", "2 * request.args[0] if request.args[0] != 2 else 0")
     found, here = shared(twice, wrong)
@@ -115,11 +117,13 @@ def test_the_first_failure_is_told_and_not_the_one_that_was_found_first(twice: L
     assert found == grade(twice, wrong)
 
 
+@pytest.mark.slow
 def test_the_remark_on_sets_comes_from_a_scenario_that_ran_elsewhere(twice: Lab) -> None:
     unordered = RIGHT.replace('"asked"', 'list(set("abcdefghijklmnop"))')
     assert SETS in shared(twice, unordered)[0].remarks
 
 
+@pytest.mark.slow
 def test_processor_time_elsewhere_counts(twice: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     passed_at = parallel.ParallelChecks._known
 

@@ -106,7 +106,7 @@ c.AssignLatePenalties.plugin_class = Half
 """
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("zero, but not in the file")
 @pytest.mark.parametrize(
     ("config", "share", "left"),
     [("c.LateSubmissionPlugin.penalty_method = 'zero'", 1, 0), ("", 1, 0), (HALF, 0.5, 2), ("", None, 4)],

@@ -36,6 +36,7 @@ def test_a_solution_calls_its_peers(lab: Lab) -> None:
     assert any(re.search(r"await (self\.)?me\.(call|quorum)\(", text) and "def on_call" in text for text in texts)
 
 
+@pytest.mark.slow
 def test_a_mistake_is_caught_in_a_class_that_holds_a_generator() -> None:
     lab = find_lab(None, "06")
     solution = lab.reference.read_text(encoding="utf-8").replace("class Bank:", "class Plain:") + ASYNC_BANK

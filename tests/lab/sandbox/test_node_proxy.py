@@ -43,6 +43,7 @@ class Keeper:
 """
 
 
+@pytest.mark.slow
 def test_it_does_what_it_does_in_a_simulation() -> None:
     with gs.launch(2, protocol=source_for_nodes(extract_class_source(KEEPER, "Keeper"))) as cluster:
         assert cluster.ask_sync("n1", "add", 5) == (5, 1)

@@ -17,6 +17,7 @@ class Echo:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_earlier_work_counts_only_towards_the_limit_of_the_submission(monkeypatch):
     used_s = 1.0

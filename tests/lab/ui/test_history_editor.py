@@ -15,6 +15,7 @@ ONE = st.tuples(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(ONE, min_size=1, max_size=6))
 def test_an_order_is_found_where_the_judge_says_so(drawn: list[tuple[str, int, int, int, bool]]) -> None:
     operations = [

@@ -140,6 +140,7 @@ def test_marks_return_with_a_class_that_could_not_travel(monkeypatch: pytest.Mon
     assert "0 of 0 points" in repr(following)
 
 
+@pytest.mark.slow
 def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """After a cell that changed it, and only then, the output of the cell with ``watch`` is replaced."""
     shell = SimpleNamespace(user_ns={})

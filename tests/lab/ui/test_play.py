@@ -35,7 +35,7 @@ def test_the_failure_of_a_search_is_played_and_that_of_a_long_run_is_shown() -> 
     assert "was replaced by" in run.title
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("12-the highest name that I see leads")
 @pytest.mark.parametrize(
     ("number", "bug"),
     [

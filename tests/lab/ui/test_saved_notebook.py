@@ -52,6 +52,7 @@ def test_only_the_assignments_of_an_experiment_are_loaded(tmp_path, experiment):
     assert not {"run", "grade", "found", "c"} & variables.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("saved", "warning"),
     [
@@ -76,6 +77,7 @@ def test_a_grade_warns_if_the_saved_notebook_differs(tmp_path, monkeypatch, save
     assert [warning in text for text in warnings] == [True] * bool(warning)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "counted", "status"),
     [

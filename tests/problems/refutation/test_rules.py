@@ -90,6 +90,9 @@ def refute(case):
     return {rule for rule in all_rules() for description in shown if has_made(rule, description)}
 
 
+@pytest.mark.slow_except(
+    "overlay: has kept", "overlay: its latest delivery is2", "distributed hash table: no message is in flight"
+)
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.problem}: {case.expected}")
 def test_a_wrong_class_is_refuted(case):
     refute(case)

@@ -11,7 +11,6 @@ import pytest
 import gostore as gs
 from gostore.client.status import health
 from gostore.sim import SimCluster
-from tests.support import seeds
 
 Step = Callable[[SimCluster], object]
 
@@ -96,7 +95,8 @@ def test_what_the_status_says_helps(problem: Step, says: str, action: Step) -> N
         assert told(cluster) == []
 
 
-@pytest.mark.parametrize("action", seeds.a_third_of(["add a node", "delete files"]))
+@pytest.mark.slow_except("add a node")
+@pytest.mark.parametrize("action", ["add a node", "delete files"])
 def test_a_full_disk_gets_room(action: str) -> None:
     with gs.simulate(3, seed=11, db={"shards": 4}) as cluster:
         for number in range(60):

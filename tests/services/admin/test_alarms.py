@@ -13,7 +13,6 @@ from gostore.client.status import health
 from gostore.core.errors import Corrupt
 from gostore.sim import SimCluster
 from gostore.sim.disk_loss_safety import intact_chunks
-from tests.support import seeds
 
 
 def look(cluster: SimCluster) -> list[str]:
@@ -119,9 +118,8 @@ def complete(cluster: SimCluster) -> bool:
     return True
 
 
-@pytest.mark.parametrize(
-    ("seed", "event"), seeds.a_third_of(itertools.product(range(3), ["new disk", "new node", "restart"]))
-)
+@pytest.mark.slow_except("0-new node", "0-restart", "1-new node", "2-new node")
+@pytest.mark.parametrize(("seed", "event"), list(itertools.product(range(3), ["new disk", "new node", "restart"])))
 def test_all_is_well_only_when_every_copy_exists(seed: int, event: str) -> None:
     """Whoever replaces one disk after the other, and waits for this each time, loses nothing."""
     with gs.simulate(3, seed=seed, db={"shards": 4}) as cluster:

@@ -17,14 +17,14 @@ from gostore.core.keyvalue import Write
 from gostore.core.optimistic_transaction import Transaction, transact
 from gostore.core.values import pack
 from gostore.services.db import coordinator
-from tests.support import seeds
 
 from .bed import ONE_LOG, Cluster, begin, play, put, until
 
 COMMITS = 40
 
 
-@pytest.mark.parametrize("replication", seeds.a_third_of(ONE_LOG))
+@pytest.mark.slow_except("raft")
+@pytest.mark.parametrize("replication", ONE_LOG)
 def test_transactions_across_shards_keep_the_bank_in_balance_while_nodes_die(replication: str) -> None:
     async def scenario(cluster: Cluster) -> None:
         db = await begin(cluster)

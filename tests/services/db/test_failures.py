@@ -13,7 +13,6 @@ from gostore.core.errors import (
     GoStoreError,
 )
 from gostore.core.keyvalue import RequestId, Write
-from tests.support import seeds
 
 from .bed import POLICIES, Cluster, begin, play, put, until
 
@@ -32,7 +31,8 @@ async def isolate(cluster: Cluster, victim: str, rng: Any) -> None:
     cluster.set_states(**{victim: NodeState.ONLINE})
 
 
-@pytest.mark.parametrize(("seed", "replication"), seeds.a_third_of(itertools.product(range(3), POLICIES)))
+@pytest.mark.slow_except("1-quorum", "2-quorum")
+@pytest.mark.parametrize(("seed", "replication"), list(itertools.product(range(3), POLICIES)))
 def test_no_acknowledged_write_is_lost_when_primaries_die(seed: int, replication: str) -> None:
     async def scenario(cluster: Cluster) -> None:
         await begin(cluster)

@@ -206,7 +206,6 @@ def test_what_is_delivered_is_what_the_logs_say(
     assert sum(watcher.gaps for watcher in watchers[:3]) <= 6
 
 
-@pytest.mark.slow
 def test_a_short_history_makes_gaps_that_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
     """With two changes kept for a shard, nobody keeps up; and nobody misses anything without being told."""
     monkeypatch.setattr(mvcc, "HISTORY_CHANGES_MAX", 2)

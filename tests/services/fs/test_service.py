@@ -20,7 +20,6 @@ from gostore.core.errors import (
     Unavailable,
 )
 from gostore.services.fs.ops.write_path import SESSIONS_MAX
-from tests.support import seeds
 
 
 def blob(size: int, seed: int = 0) -> bytes:
@@ -215,7 +214,8 @@ def test_deleting_and_overwriting_frees_the_chunks_that_nothing_else_uses(kit: S
     kit.run(main)
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(25))
+@pytest.mark.slow_except("0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11")
+@pytest.mark.parametrize("seed", range(25))
 def test_writers_deleters_and_collections_at_once_lose_nothing(kit: SimpleNamespace, seed: int) -> None:
     """Few contents under few names, so that chunks are shared, freed and wanted again all the time."""
 

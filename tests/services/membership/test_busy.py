@@ -64,7 +64,6 @@ def test_it_works_instead_of_electing(seed: int, wait_s: float) -> None:
     assert "n1" in overload
 
 
-@pytest.mark.slow
 def test_with_fixed_time_outs_it_would_elect() -> None:
     with patch.object(Pace, "at_least", lambda self, timeout_s, delays: timeout_s):
         elections, *_ = busy_half_minute(1, 0.2)

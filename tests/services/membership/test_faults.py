@@ -11,7 +11,6 @@ import pytest
 from gostore.core.errors import Unavailable
 from gostore.services.membership import MembershipService
 from gostore.sim.world import World
-from tests.support import seeds
 from tests.support.worlds import run_until
 
 from .conftest import is_master
@@ -78,7 +77,7 @@ def run(seed: int) -> Cluster:
 
 
 @pytest.mark.parametrize("way", ["both", "deaf", "mute"])
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_a_master_that_is_cut_off_is_replaced_and_expels_nobody(seed: int, way: str) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
@@ -105,7 +104,7 @@ def test_a_master_that_is_cut_off_is_replaced_and_expels_nobody(seed: int, way: 
         assert not cluster.problems
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_a_master_that_sleeps_while_another_is_elected_wakes_as_none(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
@@ -121,7 +120,7 @@ def test_a_master_that_sleeps_while_another_is_elected_wakes_as_none(seed: int) 
         assert cluster.forks == 0
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_a_power_cut_of_all_and_the_group_comes_back_by_itself(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
@@ -136,7 +135,7 @@ def test_a_power_cut_of_all_and_the_group_comes_back_by_itself(seed: int) -> Non
         assert cluster.forks == 0
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_an_idle_cluster_says_nothing_about_its_masters(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
@@ -173,7 +172,7 @@ class Barriers:
         self._world.at(self._world.now, self._opened.set)
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_a_last_call_that_failed_is_repeated_although_something_wakes_the_leader(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
@@ -188,7 +187,7 @@ def test_a_last_call_that_failed_is_repeated_although_something_wakes_the_leader
         run_until(world, lambda: "n5" not in master.view.online, timeout_s=20.0, what="n5 to be expelled")
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_who_is_found_dead_during_a_last_call_gets_the_next_one(seed: int) -> None:
     """The first goes to n4, which answers when n5 has been found dead: nothing has to be decided after it."""
     with World(seed) as world:
@@ -224,7 +223,7 @@ def hold_a_last_call(world: World, cluster: Cluster) -> Barriers:
     return barriers
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_who_answers_right_after_a_last_call_is_not_expelled(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
@@ -234,7 +233,7 @@ def test_who_answers_right_after_a_last_call_is_not_expelled(seed: int) -> None:
         assert set(cluster.histories) == before, "somebody was expelled"
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_a_last_call_counts_for_one_incarnation_only(seed: int) -> None:
     """n5 has answered, is found dead once more in a later incarnation, and answers the last call for that."""
     with World(seed) as world:
@@ -256,7 +255,8 @@ SEEDS = (1, 2, 3, 8, 22, 26, 37, 84)
 the seeds 8, 22, 26 and 37 had epochs that were numbered twice, by two masters."""
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(SEEDS))
+@pytest.mark.slow_except("1", "2")
+@pytest.mark.parametrize("seed", SEEDS)
 def test_after_any_faults_all_meet_again_in_one_view(seed: int) -> None:
     assert run(seed).forks == 0
 

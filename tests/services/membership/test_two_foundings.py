@@ -13,7 +13,6 @@ from gostore.client.nodes import ProcessState
 from gostore.core.errors import Timeout, Unavailable
 from gostore.services.membership import MembershipService
 from gostore.sim import SimCluster, simulate
-from tests.support import seeds
 
 KEYS = [f"k{number}" for number in range(6)]
 
@@ -66,8 +65,9 @@ async def wait_for_its_end(cluster: SimCluster) -> None:
     assert "Start n1 again with an empty data directory" in "".join(cluster.log_of("n1", 5))
 
 
+@pytest.mark.slow_except("0-0-False", "0-10-False", "2-0-False", "2-10-False")
 @pytest.mark.parametrize(("writes", "offline"), [(0, False), (10, False), (10, True)])
-@pytest.mark.parametrize("seed", seeds.a_third_of(3))
+@pytest.mark.parametrize("seed", range(3))
 def test_a_cluster_founded_by_mistake_takes_nothing_from_the_former_one(seed: int, writes: int, offline: bool) -> None:
     with simulate(3, seed=seed, cls={"expect": 1}, db={"shards": 4}) as cluster:
 
@@ -87,7 +87,8 @@ def test_a_cluster_founded_by_mistake_takes_nothing_from_the_former_one(seed: in
         cluster.run(asyncio.wait_for(scenario(), 120.0))
 
 
-@pytest.mark.parametrize(("nodes", "profile"), seeds.a_third_of(itertools.product([4, 6], ["fast", "lan"])))
+@pytest.mark.slow_except("4-fast", "4-lan")
+@pytest.mark.parametrize(("nodes", "profile"), list(itertools.product([4, 6], ["fast", "lan"])))
 def test_a_first_node_that_lost_its_disk_hears_of_its_cluster_in_time(nodes: int, profile: str) -> None:
     with simulate(nodes, seed=1, cls={"expect": 1, "profile": profile}, db={"shards": 2}) as cluster:
 

@@ -84,7 +84,6 @@ def test_simulated() -> None:
         use(cluster)
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_in_processes(tmp_path: Path) -> None:
     with gs.launch(3, path=tmp_path, services=[Notes]) as cluster:

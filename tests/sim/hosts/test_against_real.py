@@ -51,12 +51,15 @@ def compare(program):
     assert results == [results[-1]] * 4
 
 
+@pytest.mark.slow_except(
+    "tls", "threaded_http_server", "directories_and_metadata", "descriptors_and_file_locks", "sqlite_locking"
+)
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_a_program_gives_the_real_result(name):
     compare(PROGRAMS[name])
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("asynchronous_files", "expiring_cache")
 @pytest.mark.parametrize("name", ["fastapi_with_sqlite", "asynchronous_files", "expiring_cache", "scheduled_jobs"])
 def test_an_application_gives_the_real_result(name):
     from tests.sim.hosts import applications

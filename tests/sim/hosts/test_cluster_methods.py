@@ -124,6 +124,9 @@ def test_the_results_of_a_protocol_are_empty():
         assert cluster.rounds == 0
 
 
+@pytest.mark.slow_except(
+    "attribute_hint", "delivered", "enter_next_graph", "film", "log_of", "node_groups", "remove_node", "rest_url_of"
+)
 @pytest.mark.parametrize("method", WORKING)
 def test_a_method_works(method):
     with two_hosts() as cluster:

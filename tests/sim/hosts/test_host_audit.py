@@ -102,7 +102,6 @@ def test_a_database_that_was_opened_beforehand_cannot_be_changed(tmp_path, same_
         assert not db.execute("select * from sqlite_master").fetchall()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method", ["to_parquet", "to_feather"])
 def test_a_known_extension_writes_no_real_file(method):
     import pandas as pd

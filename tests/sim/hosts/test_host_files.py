@@ -83,6 +83,7 @@ def test_the_standard_library_works_on_the_simulated_disk(tmp_path):
     assert on_host(use) == (("text é", 3), [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "fault", "outcomes"),
     [

@@ -58,6 +58,7 @@ async def websockets_call(text):
 LIBRARIES = {"aiohttp": (aiohttp_server, aiohttp_call), "websockets": (websockets_server, websockets_call)}
 
 
+@pytest.mark.slow_except("websockets-1")
 @pytest.mark.parametrize("seed", [1, 2, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(3, 11))])
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_a_library_survives_faults_and_repeats_exactly(library, seed):

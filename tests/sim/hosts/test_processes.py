@@ -177,6 +177,7 @@ def test_a_killed_thread_runs_no_cleanup_but_its_locks_and_memory_are_freed():
     assert (ran, lock.locked(), [stack() for stack in stacks]) == (["locked"] * 2, False, [None] * 2)
 
 
+@pytest.mark.slow
 def test_the_seed_decides_the_order_of_threads():
     def order(seed):
         seen = []

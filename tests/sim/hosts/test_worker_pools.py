@@ -129,6 +129,7 @@ def test_each_process_has_its_own_copy_of_a_pool_that_real_threads_use_too(insta
     worker.join()
 
 
+@pytest.mark.slow_except("Queue-pool.submit")
 @pytest.mark.parametrize("submit", ["pool.submit", "lambda job: (pool.start(), pool.jobs.put(job))"])
 def test_an_alias_of_a_method_and_a_function_of_the_module_reach_the_same_copy(install, submit):
     name = install(STARTED_ONCE, submit=submit)

@@ -87,6 +87,7 @@ def write_and_read(written: Any, seen: Any, model: str = "register", kinds: str 
     return history
 
 
+@pytest.mark.slow_except("list")
 @pytest.mark.parametrize("kind", [list, dict])
 def test_values_at_the_limit_are_checked_shown_and_saved(kind: type) -> None:
     for core, outcome in [(1, "holds"), (2, "violated")]:
@@ -101,6 +102,7 @@ def test_values_at_the_limit_are_checked_shown_and_saved(kind: type) -> None:
     assert "<svg" in gs.check(history).diagram().svg()
 
 
+@pytest.mark.slow_for("serializable", "snapshot-isolation", "repeatable-read")
 @pytest.mark.parametrize("consistency", ISOLATION_LEVELS)
 def test_transactions_with_deep_values(consistency: str) -> None:
     def history(core: int) -> History:

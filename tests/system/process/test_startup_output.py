@@ -29,6 +29,7 @@ def _banner(request, tmp_path, monkeypatch):
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
 
 
+@pytest.mark.slow_except("line-fork")
 @pytest.mark.processes
 @pytest.mark.usefixtures("_banner")
 @pytest.mark.parametrize("method", ["fork", "spawn"] if LINUX else ["spawn"])
@@ -38,6 +39,7 @@ def test_a_cluster_starts(method, monkeypatch):
         assert cluster.ask_sync("n1", "hello", timeout_s=120) == "hello"
 
 
+@pytest.mark.slow_except("line")
 @pytest.mark.processes
 @pytest.mark.usefixtures("_banner")
 def test_a_sweep_runs():

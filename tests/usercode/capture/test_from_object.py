@@ -314,6 +314,7 @@ class StubbornLoop(LineLoop):
                 self.last = None
 
 
+@pytest.mark.slow_for("StubbornLoop")
 @pytest.mark.parametrize("cls", [LineLoop, ComprehensionLoop, RetryLoop, StubbornLoop])
 def test_an_endless_loop_is_an_error_that_shows_it(cls: type) -> None:
     with pytest.raises(PolicyError, match=r"line \d+: EndlessLoop: this code does not end"):

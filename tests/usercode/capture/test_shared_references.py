@@ -15,7 +15,6 @@ from gostore.core.policy_slots import PolicySource
 from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.loader import Code
 from gostore.usercode.runtime.step_limit import StepBudget
-from tests.support import seeds
 
 
 @dataclass
@@ -77,7 +76,10 @@ MAKERS = (
 )
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(60))
+@pytest.mark.slow_except(
+    "4", "6", "7", "8", "9", "10", "11", "12", "14", "15", "20", "21", "27", "31", "36", "37", "39", "44", "46"
+)
+@pytest.mark.parametrize("seed", range(60))
 def test_what_is_one_thing_in_the_program_is_one_on_a_node(monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     draw = random.Random(seed)
     made: list[Any] = [1, "text", None]

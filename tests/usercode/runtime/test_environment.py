@@ -256,6 +256,7 @@ def test_a_generator_of_the_notebook_is_refused() -> None:
             gs.simulate(1, protocol=cls)
 
 
+@pytest.mark.slow
 def test_services_in_a_simulation() -> None:
     import secrets
     from datetime import datetime as moment

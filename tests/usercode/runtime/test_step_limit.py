@@ -35,6 +35,7 @@ def steps_of(text: str) -> tuple[StepBudget, Any]:
     return steps, cls()
 
 
+@pytest.mark.slow_except("a loop", "a loop that catches", "a comprehension", "a generator", "a long sum")
 @pytest.mark.parametrize("text", FOREVER.values(), ids=list(FOREVER))
 def test_it_ends(text: str) -> None:
     steps, it = steps_of(text)

@@ -135,6 +135,7 @@ def test_a_large_message_is_complete_even_if_it_is_lost() -> None:
     assert document["texts"][document["lost"][0]] == "the link is partitioned"
 
 
+@pytest.mark.slow
 def test_a_lab_shows_the_late_message_and_what_it_removes_from_the_sandbox() -> None:
     lab = load_lab(labs_folder(), "13")
     mistake = next(one for one in mistakes_of(lab) if one.name == "an old message cuts the log")
@@ -163,7 +164,6 @@ def test_a_real_store_counts_from_its_start_and_has_the_events_of_that_start(tmp
         assert space_time(journal, since_s=diagram.rows[0].event.time_s).rows, "the time of an event is accepted too"
 
 
-@pytest.mark.slow
 def test_real_processes_have_their_states() -> None:
     with gs.launch(2, protocol=Grant) as cluster:
         cluster.ask_sync("n1", "enter")

@@ -72,6 +72,7 @@ def test_a_journal_without_nodes_is_refused() -> None:
         cluster.events.play()
 
 
+@pytest.mark.slow
 def test_the_attributes_of_the_first_callbacks_are_available_as_plain_values() -> None:
     with gs.simulate(2, protocol=Count, seed=1) as cluster:
         for _ in range(CALLBACKS_MAX // 2):

@@ -147,6 +147,7 @@ def test_a_view_that_is_opened_late_has_the_past():
             assert frames_in(film["frames"])[0]["t"] < 1
 
 
+@pytest.mark.slow_except("latency", "region")
 @pytest.mark.parametrize("place", ["latency", "region", "service_time", "edge"])
 def test_films_and_going_back_call_no_timing_function(place):
     calls = []
@@ -244,6 +245,7 @@ def test_a_film_of_the_store_that_has_lost_frames_is_saved_with_a_warning(monkey
         assert len(view.film(since_s=complete_s).headlines) > 1
 
 
+@pytest.mark.slow
 def test_a_gif_has_a_frame_for_each_step_and_keeps_captions_when_thinned(view, tmp_path, monkeypatch):
     view.step(1.5)
     view.caption("look", pause_s=9)

@@ -72,6 +72,7 @@ def test_the_film_of_a_view_keeps_them_and_does_not_wait():
     assert not any(frame["is_stop"] for frame in frames)
 
 
+@pytest.mark.slow_except("")
 @pytest.mark.parametrize("ending", ["done", ""])
 def test_a_caption_skips_its_steps_but_not_a_fault(ending):
     def heads(film):
@@ -125,6 +126,7 @@ def test_a_subclass_may_replace_the_figures_of_an_inherited_script(played):
     assert gs.demo(Bare).headlines == played.headlines
 
 
+@pytest.mark.slow
 def test_taking_over_continues_from_the_state_of_each_frame(played, monkeypatch):
     def state_in(picture):
         flights = [(flight["from"], flight["to"]) for flight in picture["motion"]["flights"]]

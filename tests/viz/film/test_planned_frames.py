@@ -49,6 +49,7 @@ def states_in(player):
     }
 
 
+@pytest.mark.slow_except("peers-False", "clock-True")
 @pytest.mark.parametrize("is_crowd", [False, True])
 @pytest.mark.parametrize("label", [lambda node: len(node.me.peers), lambda node: node.me.now()], ids=["peers", "clock"])
 def test_the_frames_are_those_of_a_watch_that_remembers_nothing(monkeypatch, label, is_crowd):

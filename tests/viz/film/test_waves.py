@@ -122,6 +122,7 @@ def test_a_violation_has_the_frame_of_its_own_step():
     assert last.endswith("is violated. Last step: n1 has 2 of 3 answers.")
 
 
+@pytest.mark.slow
 @settings(max_examples=10, deadline=None)
 @given(st.integers(0, 1_000), st.lists(st.sampled_from([0.001, 0.01, 0.011, 0.3]), min_size=1, max_size=3))
 def test_merging_hides_no_message_and_keeps_the_end(seed, latencies):

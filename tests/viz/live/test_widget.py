@@ -202,7 +202,6 @@ def test_a_change_of_state_shows_at_once_and_the_next_snapshot_confirms_it(
     assert view.picture["chips"] == [["ok", "4 online"], ["gone", "1 down"], ["repair", "153 copies missing"]]
 
 
-@pytest.mark.slow
 def test_a_cluster_that_does_not_answer_is_asked_again(view: ClusterView, cluster: Cluster, feed: ModuleType) -> None:
     watch = Watch(view)
     cluster.found = TimeoutError("n3 did not answer within 1 s")

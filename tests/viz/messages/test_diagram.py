@@ -117,6 +117,7 @@ SELECTIONS = [{}, {"idle": True}, {"hide": Chatter}, {"since_s": 0.001}, {"nodes
 SOURCES = ["cluster", "without inputs", "without callbacks"]
 
 
+@pytest.mark.slow_except("7", "8", "9", "28")
 @pytest.mark.parametrize(
     "seed", [*range(36), *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(36, 108))]
 )
@@ -169,6 +170,7 @@ def test_arrows_are_true_and_every_message_is_drawn_or_counted(seed):
     assert all(0 < leaves_px <= arrives_px < 500 for *_, leaves_px, arrives_px in arrows_in(wrapped))
 
 
+@pytest.mark.slow_except("0", "1", "2")
 @pytest.mark.parametrize("seed", range(10))
 def test_a_reaction_names_the_callback_of_its_trigger(seed):
     cluster = run_chatter(seed, "fifo", [("ask", "n1"), ("restart", "n2"), ("ask", "n2")])
@@ -178,6 +180,7 @@ def test_a_reaction_names_the_callback_of_its_trigger(seed):
     assert [send.callback for send in reactions] == [receipts[name_of(send, "after")] for send in reactions]
 
 
+@pytest.mark.slow_except("1", "3")
 @pytest.mark.parametrize("seed", range(5))
 def test_a_write_of_pbft_has_the_five_columns_of_the_paper_despite_random_delays(seed):
     with gs.simulate(gs.algorithms.PBFT, 4, seed=seed) as cluster:
@@ -286,11 +289,13 @@ def test_reasons_fields_labels_and_faults_are_written_as_text(tmp_path):
     assert message_diagram(Journal.load(tmp_path / "run.jsonl")).phases == diagram.phases
 
 
+@pytest.mark.slow_except("svg-<svg")
 @pytest.mark.parametrize(("suffix", "start"), [("svg", b"<svg"), ("pdf", b"%PDF"), ("png", b"\x89PNG")])
 def test_it_is_saved_for_a_paper(raft, tmp_path, suffix, start):
     assert raft.message_diagram(request=0).save(tmp_path / f"write.{suffix}").read_bytes().startswith(start)
 
 
+@pytest.mark.slow
 def test_a_counterexample_has_a_diagram_that_marks_the_violation():
     class Forgetful(gs.algorithms.Paxos):
         def save(self):
@@ -318,6 +323,7 @@ def test_a_byzantine_node_and_concurrent_clients_get_their_lines():
         assert {"client of n1", "client of n3", "n4"} <= set(texts_in(cluster.message_diagram(width_px_max=WIDE)))
 
 
+@pytest.mark.slow
 def test_real_processes_give_the_same_phases_and_reasons():
     with gs.launch(Seller, 3) as cluster:
         cluster.ask_sync("n1", "sell", 4)
@@ -354,6 +360,7 @@ def test_a_hidden_layer_gives_no_reasons():
         assert cluster.message_diagram(hide=Below, idle=True).reasons == ["n1 greets"]
 
 
+@pytest.mark.slow_for("5", "6", "7")
 @pytest.mark.parametrize("seed", range(8))
 def test_a_fault_of_the_network_stands_between_the_earlier_and_the_later_messages(seed):
     with gs.simulate(gs.algorithms.SWIM, 4, latency=0.02, seed=seed) as cluster:
@@ -379,6 +386,7 @@ def test_the_reasons_continue_after_an_oracle_has_reported_a_crash():
     assert any("suspects the leader n3" in reason for reason in diagram.reasons)
 
 
+@pytest.mark.slow_for("420")
 @pytest.mark.parametrize("width_px", [420, WIDE])
 def test_a_node_is_dotted_from_its_crash_to_its_restart_and_then_runs_again(width_px):
     with gs.simulate(Seller, 2, latency=0.1) as cluster:

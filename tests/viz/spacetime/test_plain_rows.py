@@ -17,6 +17,7 @@ def diagram_of(cls, *request):
         return cluster.space_time(events_max=500)
 
 
+@pytest.mark.slow_except("Raft-write")
 @pytest.mark.parametrize(("entry", "kind"), [("Raft", "write"), ("PBFT", "write"), ("CausalBroadcast", "broadcast")])
 def test_no_row_of_an_entry_shows_a_class_a_layer_or_a_count_of_bytes(entry, kind):
     diagram = diagram_of(getattr(gs.algorithms, entry), kind, 1)

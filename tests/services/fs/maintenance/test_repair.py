@@ -15,7 +15,6 @@ from gostore.cluster import NodeState
 from gostore.core.errors import Corrupt, Unavailable, UnknownFunction
 from gostore.services.fs.cluster_interfaces import gather_bounded, owners_of
 from gostore.services.fs.content.replicas import PIN_FIRST_BYTES
-from tests.support import seeds
 
 
 def blob(size: int, seed: int = 0) -> bytes:
@@ -48,7 +47,7 @@ def exact(cluster: Any) -> None:
         assert sorted(cluster.copies(key)) == sorted(owners_of(cluster.view, key))
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(8))
+@pytest.mark.parametrize("seed", range(8))
 def test_after_a_loss_all_copies_come_back_and_reads_go_on(kit: SimpleNamespace, seed: int) -> None:
     async def main() -> None:
         async with kit.Cluster(seed) as cluster:
@@ -67,7 +66,8 @@ def test_after_a_loss_all_copies_come_back_and_reads_go_on(kit: SimpleNamespace,
     kit.run(main)
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(8))
+@pytest.mark.slow_except("0", "1", "2", "3")
+@pytest.mark.parametrize("seed", range(8))
 def test_nodes_come_and_go_and_copies_follow(kit: SimpleNamespace, seed: int) -> None:
     async def main() -> None:
         async with kit.Cluster(seed) as cluster:
@@ -96,7 +96,8 @@ def test_nodes_come_and_go_and_copies_follow(kit: SimpleNamespace, seed: int) ->
     kit.run(main)
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(8))
+@pytest.mark.slow_except("0", "1", "2")
+@pytest.mark.parametrize("seed", range(8))
 def test_views_that_arrive_late_and_in_pieces_lose_nothing(kit: SimpleNamespace, seed: int) -> None:
     """Nodes act on different views for a while: each ring change is told to a part of them first."""
 
@@ -127,7 +128,8 @@ def test_views_that_arrive_late_and_in_pieces_lose_nothing(kit: SimpleNamespace,
     kit.run(main)
 
 
-@pytest.mark.parametrize("seed", seeds.a_third_of(30))
+@pytest.mark.slow_except("0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11")
+@pytest.mark.parametrize("seed", range(30))
 def test_a_node_that_comes_back_does_not_bring_back_what_was_deleted(kit: SimpleNamespace, seed: int) -> None:
     """Its repair copies old chunks to their owners while its collection finds that nothing references them."""
 

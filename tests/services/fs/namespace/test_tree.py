@@ -128,7 +128,6 @@ def test_recursive_removal_takes_pages_and_levels(kit: SimpleNamespace) -> None:
     asyncio.run(main())
 
 
-@pytest.mark.slow
 def test_a_deep_tree_is_removed_without_recursion(kit: SimpleNamespace) -> None:
     async def main() -> None:
         kv = kit.FakeKeyValue()

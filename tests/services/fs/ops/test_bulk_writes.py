@@ -79,6 +79,7 @@ def test_the_window_opens_only_for_fast_owners(kit, monkeypatch, delay_s, fails,
     assert max(widths) == window
 
 
+@pytest.mark.slow_for("receiver-kill", "owner-kill")
 @pytest.mark.parametrize("fault", ["kill", "power_cut"])
 @pytest.mark.parametrize("victim", ["receiver", "owner"])
 def test_a_bulk_write_survives_a_fault(monkeypatch, victim, fault):
@@ -156,7 +157,6 @@ def test_a_hash_that_ends_after_its_write_was_cancelled_does_no_harm(kit, monkey
 
 
 @pytest.mark.processes
-@pytest.mark.slow
 def test_real_nodes_hash_a_long_write_correctly():
     content = random.Random(1).randbytes(2 * write_path.BULK_FROM_BYTES + 5)
     with gs.launch(2) as cluster:
