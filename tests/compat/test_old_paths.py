@@ -62,8 +62,8 @@ class Importer:
             objects = []
             for path in (old, new):
                 module, name = path.split(":")
-                objects.append(getattr(__import__(module, fromlist=[name]), name, None))
-            if objects[0] is None or objects[0] != objects[1]:
+                objects.append(getattr(__import__(module, fromlist=[name]), name, LookupError))
+            if objects[0] is LookupError or objects[0] != objects[1]:
                 wrong.append(old)
         return wrong
 

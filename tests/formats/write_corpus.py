@@ -2,6 +2,7 @@
 
 Run it with the interpreter of that release, and pass ``postN``. It writes only missing files, as a stored result never
 changes. A program is a function whose name begins with ``program_``; the ``repr`` of its value is its result.
+One that begins with ``program_keys_of_`` returns a list of keys, to which a later release may add.
 """
 
 from __future__ import annotations
