@@ -1,4 +1,4 @@
-# Every stage of .ci/run in full, with the tests in shards, and the README's commands on three systems.
+# For each change: .ci/run, all tutorials, and the README's commands on three systems. Every night: all other stages too.
 name: tests
 
 on:
@@ -6,11 +6,16 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 3 * * 0"
+    - cron: "17 3 * * *"
   workflow_dispatch:
 
 permissions:
   contents: read
+
+# A new commit cancels the outdated run of its pull request. Every commit of main keeps its run.
+concurrency:
+  group: ${{ github.workflow }}-${{ github.event.pull_request.number || github.run_id }}
+  cancel-in-progress: true
 
 jobs:
   portable:
@@ -31,30 +36,40 @@ jobs:
       - run: python run.py demo
       - run: python run.py test
 
-  # The stage `changes` is left out, because the shards have every test.
-  stages:
+  # The next two jobs run as root, because the tests with network namespaces or other users would be skipped otherwise.
+  commit:
     strategy:
       fail-fast: false
       matrix:
-        job:
-          - tests --shard 1/8
-          - tests --shard 2/8
-          - tests --shard 3/8
-          - tests --shard 4/8
-          - tests --shard 5/8
-          - tests --shard 6/8
-          - tests --shard 7/8
-          - tests --shard 8/8
-          - quick
-          - static
-          - website
-          - commands
-          - pythons
-          - platforms
-          - tab
-          - labs
-          - contributor
+        command:
+          - .ci/run
+          - .ci/run 'notebooks TESTS=notebooks'
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # the package's version counts the commits
+      - run: sudo env "PATH=$PATH" ${{ matrix.command }}
+
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        target:
+          - slow
+          - notebooks
           - sweeps
+          - proofs
+          - commands
+          - contributor
+          - pythons
+          - windows
+          - macos
+          - spawn
+          - try-site
+          - try-tab ALL=1
     runs-on: ubuntu-latest
     timeout-minutes: 360
     steps:
@@ -62,6 +77,4 @@ jobs:
         with:
           fetch-depth: 0 # the package's version counts the commits
       - uses: mamba-org/setup-micromamba@v2
-      - if: matrix.job == 'platforms'
-        run: sudo apt-get update && sudo apt-get install -y --no-install-recommends wine wine64 wine64-preloader binutils-mingw-w64-x86-64
-      - run: .ci/run --all system ${{ matrix.job }}
+      - run: sudo env "PATH=$PATH" .ci/run '${{ matrix.target }}'

@@ -1,6 +1,6 @@
 """Five hosts: a small MTU that nobody is told of, a client behind a firewall, a cut cable, a dead member.
 
-Slow: `make test-all` of an ordinary user leaves it out, and could not run it; `.ci/run` does, as root.
+The namespaces need root, so CI runs `make slow` as root.
 """
 
 from __future__ import annotations

@@ -33,6 +33,7 @@ def labs() -> list[Any]:
 
 
 @pytest.mark.parametrize("lab", labs())
+@pytest.mark.slow_for("02_exactly_once", "14_byzantine_broadcast")
 def test_a_solution_gets_full_marks_in_a_process_of_its_own(lab: Lab) -> None:
     result = grade(lab, read_submission(lab.reference), seeds=1)
     assert result.points == lab.points_max, result

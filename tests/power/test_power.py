@@ -26,10 +26,9 @@ MORE_SEEDS = 40
 
 
 QUICK = 20
-"""Each so many-th bug is hunted in `make test-all`, all of them in `make slow`."""
+"""One in so many bugs is hunted at every commit, and the others in `make slow`."""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=[pytest.mark.slow] if i % QUICK else []) for i, name in enumerate(FOUND)]
 )

@@ -23,7 +23,7 @@ OWN_WORK = {
 }
 """What the contributor does in the steps that name no command."""
 
-SETTINGS_OF_CI = re.compile(r"UV_CONSTRAINT|LEDGER|TURN|REQUIRE_\w+|CI_\w+|MAKE\w+|VIRTUAL_ENV")
+SETTINGS_OF_CI = re.compile(r"UV_CONSTRAINT|STRICT|REQUIRE_\w+|MAKE\w+|VIRTUAL_ENV")
 
 
 def commands_of(page):

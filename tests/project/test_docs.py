@@ -27,7 +27,7 @@ PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "gostore" / "README.md", *manual_pag
 MATERIALS = sorted([*ROOT.glob("labs/*/README.md"), *ROOT.glob("labs/*/*.ipynb"), *ROOT.glob("notebooks/*.ipynb")])
 
 QUICK = ("README.md", "calls.md", "protocols.md", "simulation.md")
-"""The pages whose examples ``make test-all`` runs. ``make slow`` runs those of all other pages."""
+"""The pages whose examples run at every commit. ``make slow`` runs those of all other pages."""
 
 SHELL = """
 set -euo pipefail

@@ -29,7 +29,7 @@ def _banner(request, tmp_path, monkeypatch):
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
 
 
-@pytest.mark.slow_except("line-fork")
+@pytest.mark.slow_except("line-fork" if LINUX else "line-spawn")
 @pytest.mark.processes
 @pytest.mark.usefixtures("_banner")
 @pytest.mark.parametrize("method", ["fork", "spawn"] if LINUX else ["spawn"])
