@@ -151,7 +151,9 @@ class Node(StoppableNode):
         self.cls.drains.append(self._wait_drained)
         self.cls.on_left = self._on_left
         self.db = DbService(env, self.endpoint, self.cls, self.wal, self.groups, config, saved)
-        self.fs = FsService(env, self.endpoint, self.cls, self.db.database, self.blobs, config, local=self.db.local)
+        self.fs = FsService(
+            env, self.endpoint, self.cls, self.db.database, self.blobs, config, local=self.db.local, shards=self.db
+        )
         self.rest = RestServer(env, self.fs, config)
         self.admin = AdminService(
             env, self.endpoint, config, membership=self.cls, db=self.db, fs=self.fs, locator=self.fs,

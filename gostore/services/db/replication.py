@@ -100,6 +100,9 @@ class ShardStatus:
 class Replication(Protocol):
     """The interface that a replication policy implements for one replica of a shard (the extension point
     ``replication``).
+
+    A class whose reads always see every acknowledged write may declare ``is_linearizable = True`` in its own body.
+    The file system then trusts its scans, and frees space even while a member is down.
     """
 
     def __init__(self, group: Group) -> None: ...

@@ -26,7 +26,7 @@ from gostore.services.db.policy_selection import check_log_policy, policy_of
 from gostore.services.db.raft import GROUPS_FROM, RaftReplication
 from gostore.services.db.replication import Replication
 from gostore.services.db.router import Router
-from gostore.services.db.shard import Shard, ShardContext
+from gostore.services.db.shard import Shard, ShardContext, display_name
 from gostore.services.db.shared_polls import SharedPolls
 from gostore.services.db.watches import Polls
 from gostore.storage.wal import Wal
@@ -93,6 +93,10 @@ class ShardHost:
         self._is_leaderless = issubclass(policy, Quorum)
         """Whether the replication policy is leaderless, so that every replica serves reads and writes."""
         self._is_raft = policy is RaftReplication
+        # The declaration is not inherited, because a subclass may have changed the very rule that made it true.
+        self.is_linearizable = self._is_raft or vars(policy).get("is_linearizable") is True
+        self._has_fixed_replicas = self.is_linearizable or issubclass(policy, RaftReplication)
+        self._copies_min = config.db.write_quorum if self._is_leaderless else config.ring.replicas // 2 + 1
         self._lease_support = LeaseSupport(endpoint, lambda: cls.view)
         self._router = Router(endpoint, self._candidates, self._serve, self._read_confirmation)
         self.database = Database(env, self._router, config.db, f"{env.name}.{endpoint.incarnation}")
@@ -280,6 +284,28 @@ class ShardHost:
         reply = await self._endpoint.call(to, "db", "replicate", number, message, data=data, timeout_s=timeout_s)
         # Convert to bytes, because user-defined policies concatenate and compare the data.
         return reply if isinstance(reply.data, bytes) else Reply(reply.value, bytes(reply.data))
+
+    def may_hide_writes(self, nodes_away: int) -> bool:
+        """Return whether substitutes may serve a shard without its data while so many members are not online."""
+        return not self._has_fixed_replicas and nodes_away >= self._copies_min
+
+    def local_objects(self, containers: Sequence[str]) -> list[tuple[str, list[tuple[str, str, bytes]]]]:
+        """Return, for each shard, the local replica's role and its (container, key, packed value) in ``containers``.
+
+        This includes the writes of prepared transactions. It also includes all containers of the same name, which
+        nodes may have created independently while the catalogue's replicas were down.
+        """
+        replicas = []
+        for shard in self._shards:
+            store = shard.machine.store
+            physical = [name for name in store.containers() if display_name(name) in containers]
+            objects = [(display_name(name), row.key, row.packed) for name in physical for row in store.rows(name)]
+            for transaction in shard.machine.prepared.values():
+                for (name, key), packed in transaction.values.items():
+                    if packed is not None and display_name(name) in containers:
+                        objects.append((display_name(name), key, packed))
+            replicas.append((shard.replication.role, objects))
+        return replicas
 
     def local(self, container: str, key: str) -> VersionedValue | None:
         """Read an object from the local replica.

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, Protocol
 
+from gostore.cluster.member_state import NodeState
 from gostore.cluster.view import View
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Reply
@@ -38,6 +39,20 @@ class Peers(Protocol):
         timeout_s: float | None = None,
     ) -> Reply: ...
     def cast(self, to: str, service: str, function: str, *args: Any) -> None: ...
+
+
+class LocalShards(Protocol):
+    """The interface of this node's replicas of db (:class:`gostore.services.db.shard_host.ShardHost`)."""
+
+    is_linearizable: bool
+
+    def may_hide_writes(self, nodes_away: int) -> bool: ...
+    def local_objects(self, containers: Sequence[str]) -> list[tuple[str, list[tuple[str, str, bytes]]]]: ...
+
+
+def members_away(view: View) -> list[str]:
+    """Return the members that are not online, and whose disks may still hold data."""
+    return [name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT]
 
 
 def owners_of(view: View, key: str) -> tuple[str, ...]:

@@ -47,7 +47,7 @@ from gostore.core.keyvalue import LocalKeyValue, VersionedValue
 from gostore.core.ring_tokens import token_of
 from gostore.env import Env
 from gostore.services.fs.attributes import ALWAYS, Attributes, Condition
-from gostore.services.fs.cluster_interfaces import ViewSource, gather_bounded, owners_of
+from gostore.services.fs.cluster_interfaces import LocalShards, ViewSource, gather_bounded, members_away, owners_of
 from gostore.services.fs.content.chunks import KEYS_MAX, Blobs, ChunkService, LocalChunks
 from gostore.services.fs.content.intents import Intents
 from gostore.services.fs.content.replicas import Replicas, group_by_holders
@@ -79,7 +79,7 @@ class FileSystem:
     """The file system on one node: connects the namespace, chunk storage, repair and garbage collection.
 
     It registers the ``chunks`` service with the endpoint. ``kv`` is the in-process interface to db. ``local`` reads
-    this node's own replicas of db's shards, for local reads.
+    this node's own replicas of db's shards, for local reads. Without ``shards``, ``kv`` must be linearizable.
     """
 
     def __init__(
@@ -92,10 +92,12 @@ class FileSystem:
         config: NodeConfig,
         *,
         local: LocalReplica | None = None,
+        shards: LocalShards | None = None,
     ) -> None:
         self._env = env
         self._cls = cls
         self._local = local
+        self._shards = shards
         self._config = config.fs
         # Request IDs must differ between the incarnations of a node.
         self._transactions = Transactions(env, kv, f"{env.name}.{endpoint.incarnation}.fs", config.db.shards)
@@ -105,7 +107,7 @@ class FileSystem:
         self.holder = LocalChunks(env, blobs, lambda: cls.view.epoch)
         self.replicas = Replicas(env, endpoint, cls, self.holder)
         self.intents = Intents(env.name, kv, self._transactions)
-        self.collector = Collector(env, endpoint, cls, kv, self.tree, self._transactions)
+        self.collector = Collector(env, endpoint, cls, kv, self.tree, self._transactions, shards)
         in_flight_max = config.fs.repairs_in_flight_max
         self.healer = Healer(env, self.holder, self.replicas)
         self.holder.on_corrupt = self.healer.heal
@@ -156,6 +158,7 @@ class FileSystem:
     def _view_changed(self, old: View, new: View, _changes: Sequence[MemberChange]) -> None:
         me = self._env.name
         self.repair.view_changed()
+        self.collector.view_changed()
         # A view may skip the epoch in which a node was offline, and then shows the node with another incarnation.
         stayed = [name for name in old.online if name in new.online and _life(old, name) == _life(new, name)]
         if me not in stayed:
@@ -258,7 +261,16 @@ class FileSystem:
             raise IsADirectory(f"{header.path} is a directory; list it")
         return _version(header, version) if version else header
 
+    def listing_doubt(self) -> str:
+        """Return the reason why a directory's listing may now lack entries that exist, or an empty string."""
+        away = members_away(self._cls.view)
+        if self._shards is None or not self._shards.may_hide_writes(len(away)):
+            return ""
+        return f"with this replication policy, entries may exist only on {', '.join(away)}; start or remove these nodes"
+
     async def remove(self, path: str, *, recursive: bool = False, condition: Condition = ALWAYS) -> RemovalProgress:
+        if (doubt := self.listing_doubt()) and (await self.tree.find(path)).is_directory:
+            raise Unavailable(f"{path} was not deleted: {doubt}")
         removed = RemovalProgress()
         try:
             await self.tree.remove(path, recursive=recursive, removed=removed, condition=condition)

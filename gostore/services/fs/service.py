@@ -424,6 +424,18 @@ class FsService(FileSystem):
         return (await self.collector.collect()).to_wire()
 
     @remote
+    async def references(self, call: Call, keys: list[str]) -> Any:
+        """Return which of these chunks or intents each local replica names; see :meth:`.ReplicaSurvey.answer`."""
+        if self.collector.survey is None:
+            raise BadRequest("this node's replication policy is linearizable, so its replicas need no survey")
+        return await self.collector.survey.answer(keys)
+
+    @remote
+    async def doubt(self, call: Call) -> str:
+        """Return the reason why listings may now be incomplete, or an empty string."""
+        return self.listing_doubt()
+
+    @remote
     async def check(self, call: Call) -> dict[str, Any]:
         """Check the consistency of the file system; see :meth:`gostore.services.fs.maintenance.gc.Collector.check`."""
         return await self.collector.check()

@@ -53,6 +53,7 @@ from typing import Any, Final
 
 from xxhash import xxh3_64_intdigest
 
+from gostore.cluster.member_state import GLOBAL_RING, NodeState
 from gostore.cluster.view import View
 from gostore.comm import Reply
 from gostore.core.errors import BadRequest, GoStoreError, NotOwner, Timeout, TooLarge, Unavailable
@@ -506,11 +507,18 @@ class Quorum:
         Return whether this succeeded.
         """
         held = self._log.vector
-        owners = self._owners
+        view = self._group.view()
         online = self._online
         if not online or not await self._exchange_all(online):
             return False
-        if self._owners != owners or self._log.vector != held:
+        # A node that is about to come online keeps its copy while the ring has too few nodes for full replication.
+        is_returning = self._group.name in view.in_states(NodeState.OFFLINE, NodeState.CONNECTING)
+        if is_returning and len(online) < view.rings[GLOBAL_RING].replicas:
+            return False
+        for name in online:
+            if not await self._keeps(name, held):
+                return False
+        if self._group.view().version != view.version or self._log.vector != held:
             return False
         self._log = TimestampedLog()
         self._new_origin()
@@ -521,6 +529,18 @@ class Quorum:
         wal.truncate_prefix(self._number, wal.last_index(self._number) + 1)
         await wal.sync()
         return True
+
+    async def _keeps(self, name: str, held: Vector) -> bool:
+        """Return whether a replica serves the shard, and has synced the entries ``held``.
+
+        With different views, two nodes could otherwise each take the other for an owner, and both delete their copies.
+        """
+        try:
+            await self._send([], name)
+            theirs = await self._pull(name, "read")
+        except GoStoreError:
+            return False
+        return all(theirs.get(origin, 0) >= number for origin, number in held.items())
 
     # Status for the live view and other parts of the node
 

@@ -17,7 +17,7 @@ Chunks are referenced by *headers* and by *intents* (writers announce chunks bef
 
 1. Take a *mark* on each online node that has the same view. Then list the chunks that each holds or is storing.
 2. Read all intents, and delete those of failed writers. Their headers can then no longer be committed.
-3. Read all headers. A chunk is referenced if a header or a remaining intent names it. All reads are linearizable.
+3. Read all headers. A chunk is referenced if a header or a remaining intent names it.
 4. If the view is unchanged, request each node to remove those of its listed chunks that are unreferenced and were
    not touched since the mark. A node with another view rejects the request.
 
@@ -26,6 +26,9 @@ copy. If that was before step 2, the collection saw the chunk in the intent or e
 replaces the intent with the header in one transaction and headers are read after intents. If it was later, the writer
 touched the chunk after the mark, and step 4 keeps it. A crash can only leave unreferenced chunks, which the next
 collection removes. No step reads a clock, and several collections may run concurrently.
+
+This argument needs linearizable reads. Under any other replication policy, all replicas must confirm each deletion
+(:mod:`gostore.services.fs.maintenance.replica_survey`), and the sweep is *postponed* until they can.
 
 Some unreferenced chunks cannot be removed at once, so the collection is retried:
 
@@ -53,13 +56,21 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from gostore.core.errors import Conflict, Corrupt, Fenced, GoStoreError, TooLarge
+from gostore.core.errors import Conflict, Corrupt, Fenced, GoStoreError, NotFound, TooLarge
 from gostore.core.keyvalue import Entry, KeyValue, PointRead, Write
 from gostore.env import Env
-from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of
+from gostore.services.fs.cluster_interfaces import (
+    LocalShards,
+    Peers,
+    ViewSource,
+    gather_bounded,
+    members_away,
+    owners_of,
+)
 from gostore.services.fs.content.chunks import KEYS_MAX, CollectionMark
 from gostore.services.fs.header import Chunk, Header, chunks_from_value
 from gostore.services.fs.maintenance.lost_files import LostFile, lost_files
+from gostore.services.fs.maintenance.replica_survey import IncompleteKnowledge, ReplicaSurvey
 from gostore.services.fs.namespace.lookup import MOVED
 from gostore.services.fs.namespace.sharding import ENTRIES, INTENTS
 from gostore.services.fs.namespace.transactions import Transactions
@@ -93,6 +104,8 @@ COLLECT_ATTEMPTS_MAX: Final = 8
 
 A collection is incomplete if it did not reach every node or had to keep an unreferenced chunk.
 """
+POSTPONED_ATTEMPTS_MAX: Final = 4
+"""Number of attempts (about four seconds) for which a sweep that waits for replicas to catch up counts as running."""
 COLLECT_RETRY_S: Final = (0.5, 8.0)
 """Initial and maximum backoff, in seconds, between retries of an incomplete garbage collection.
 
@@ -103,8 +116,8 @@ COLLECT_REST_S: Final = 60.0
 ABANDONED_S: Final = 15.0
 """Seconds after which a follow-up garbage collection runs when a chunk put was abandoned.
 
-This exceeds the timeouts of calls between nodes. A request sent after this delay marks the earlier ones as abandoned,
-so their receiver drops them.
+A request that is sent after all earlier calls have ended marks them as abandoned, so their receiver drops them. This
+delay exceeds the fixed timeouts of calls between nodes. A slow transfer may outlast it, and restarts it when it ends.
 """
 NAMED_MAX: Final = 20
 """Maximum number of lost chunks, and of orphaned chunks, that a check lists by key. All are still counted."""
@@ -138,6 +151,7 @@ class CollectionResult:
 
     ``kept`` counts unreferenced chunks that were stored or used during the collection, and chunks that moved to other
     nodes. ``unreached`` lists the nodes that did not take part. ``work`` is the time that db and the nodes spent on it.
+    ``postponed`` is the reason why chunks that seem unreferenced were not removed, if any.
     """
 
     chunks: int = 0
@@ -146,6 +160,7 @@ class CollectionResult:
     intents: int = 0
     unreached: list[str] = field(default_factory=list)
     work: WorkTimer = field(default_factory=WorkTimer)
+    postponed: str = ""
 
     def to_wire(self) -> dict[str, Any]:
         return {
@@ -154,6 +169,7 @@ class CollectionResult:
             "kept": self.kept,
             "intents": self.intents,
             "unreached": self.unreached,
+            **({"postponed": self.postponed} if self.postponed else {}),
         }
 
 
@@ -164,7 +180,14 @@ class Collector:
     """
 
     def __init__(
-        self, env: Env, peers: Peers, cls: ViewSource, kv: KeyValue, tree: Tree, transactions: Transactions
+        self,
+        env: Env,
+        peers: Peers,
+        cls: ViewSource,
+        kv: KeyValue,
+        tree: Tree,
+        transactions: Transactions,
+        shards: LocalShards | None = None,
     ) -> None:
         self._env = env
         self._peers = peers
@@ -175,7 +198,12 @@ class Collector:
         self._wanted = asyncio.Event()
         self._late: asyncio.TimerHandle | None = None
         self._running = False
+        self._is_unfinished = False
         self.collections = 0
+        self.survey: ReplicaSurvey | None = None
+        """Confirms deletions with all replicas. It is None if db is linearizable, so that a scan is proof enough."""
+        if shards is not None and not shards.is_linearizable:
+            self.survey = ReplicaSurvey(peers, cls, shards, _object_chunks)
 
     @property
     def idle(self) -> bool:
@@ -185,6 +213,11 @@ class Collector:
     def want(self) -> None:
         """Schedule a garbage collection, because some chunks may no longer be referenced."""
         self._wanted.set()
+
+    def view_changed(self) -> None:
+        """Resume a postponed sweep, because the members that it waits for may have returned or left."""
+        if self.survey is not None and (self._is_unfinished or self._running):
+            self.want()
 
     def want_twice(self) -> None:
         """Schedule a garbage collection now, and another once abandoned chunk writes can no longer arrive."""
@@ -209,12 +242,15 @@ class Collector:
             result = CollectionResult()
             try:
                 await self.collect(result)
-                unfinished = bool(result.unreached or result.kept)
+                unfinished = bool(result.unreached or result.kept or result.postponed)
             except GoStoreError as error:
                 self._env.log.info("collection: %s", error)
                 unfinished = True
             attempt = min(attempt + 1, COLLECT_ATTEMPTS_MAX) if unfinished else 0
-            self._running = 0 < attempt < COLLECT_ATTEMPTS_MAX
+            if unfinished and self.survey is not None and members_away(self._cls.view):
+                attempt = COLLECT_ATTEMPTS_MAX  # quick retries are useless before the next view
+            self._is_unfinished = unfinished
+            self._running = 0 < attempt < (POSTPONED_ATTEMPTS_MAX if result.postponed else COLLECT_ATTEMPTS_MAX)
             await asyncio.sleep(result.work.seconds * COLLECT_SHARE)
 
     async def _wished_within(self, pause_s: float) -> bool:
@@ -234,19 +270,22 @@ class Collector:
         chunk was removed.
         """
         done = CollectionResult() if done is None else done
-        await self._tree.ready()
+        if self.survey is None:  # Otherwise this might create a second, empty file system on substitute replicas.
+            await self._tree.ready()
         view = self._cls.view
         marks = await self._ask_all(view.online, self._mark, done)
         held = await self._ask_all(tuple(marks), lambda node, work: self._names(node, work, arriving=True), done)
         intents = await self._intents(done.work)
-        remaining = await self._reap(intents)
+        remaining = await self._reap(intents, done)
         done.intents = len(intents) - len(remaining)
         if any(held.values()):
             referenced = await self._referenced(remaining, done.work)
+            loose = sorted({key for keys in held.values() for key in keys} - referenced)
+            spared = referenced | await self._disputed(loose, done)
             if self._cls.view.version != view.version:
                 raise Fenced("the view changed during the collection; nothing was removed")
             for node, keys in held.items():
-                await self._sweep(node, marks[node], [key for key in keys if key not in referenced], done)
+                await self._sweep(node, marks[node], [key for key in keys if key not in spared], done)
         # If a chunk moved, the new holder may have been listed before the copy arrived, and the old one after it was
         # removed.
         reached = [node for node in marks if node not in done.unreached]
@@ -255,6 +294,20 @@ class Collector:
             done.kept += now.moved - before.moved if now.incarnation == before.incarnation else 1
         self.collections += 1
         return done
+
+    async def _disputed(self, loose: list[str], done: CollectionResult) -> frozenset[str]:
+        """Return the chunks that must stay although the scan found no reference, and note the reason in ``done``."""
+        if self.survey is None:
+            return frozenset()
+        try:
+            with done.work.question():
+                disputed = await self.survey.referenced(loose)
+        except IncompleteKnowledge as error:
+            done.postponed = error.message
+            return frozenset(loose)
+        if disputed:
+            done.postponed = f"some replicas still reference {len(disputed)} chunks"
+        return disputed
 
     async def _ask_all(
         self, nodes: Sequence[str], ask: Callable[[str, WorkTimer], Awaitable[T]], done: CollectionResult
@@ -329,7 +382,7 @@ class Collector:
             keys += [chunk.key for chunk in _entry_chunks(entry)]
         return frozenset(keys)
 
-    async def _reap(self, intents: Sequence[Entry]) -> list[Entry]:
+    async def _reap(self, intents: Sequence[Entry], done: CollectionResult) -> list[Entry]:
         """Delete the intents (db records of unfinished writes) whose writers have failed, and return the remaining
         ones.
         """
@@ -343,19 +396,24 @@ class Collector:
                 batch = entries[first : first + KEYS_MAX]
                 alive = await self._alive(node, [entry.key for entry in batch])
                 for entry, in_progress in zip(batch, alive, strict=True):
-                    if in_progress or not await self._delete(entry):
+                    if in_progress or not await self._delete(entry, done):
                         remaining.append(entry)
         return remaining
 
-    async def _delete(self, intent: Entry) -> bool:
+    async def _delete(self, intent: Entry, done: CollectionResult) -> bool:
         """Delete an intent (the record of an unfinished write) from db, and return whether it was deleted.
 
-        Returns False if its writer has removed or extended it since it was read.
+        Returns False if its writer has removed or extended it since it was read, or may have.
         """
         read = PointRead(INTENTS, intent.key, intent.version)
         write = Write("delete", INTENTS, intent.key)
         try:
+            if self.survey is not None and not await self.survey.is_undisputed(intent.key):
+                raise IncompleteKnowledge("the replicas disagree about an unfinished write")
             await self._transactions.commit([read], [write])
+        except IncompleteKnowledge as error:
+            done.postponed = error.message
+            return False
         except Conflict:
             return False
         return True
@@ -419,6 +477,10 @@ class Collector:
             try:
                 with work.question():
                     page = await self._kv.scan(container, start=start, limit=limit)
+            except NotFound:
+                if self.survey is None:
+                    raise
+                return  # No file was written yet, or the catalogue's replicas are away. The survey tells these apart.
             except TooLarge:
                 if limit == 1:
                     raise
@@ -530,6 +592,10 @@ class EntryCounter:
             "corrupt": self._corrupt,
             "dangling": dangling,
         }
+
+
+def _object_chunks(container: str, entry: Entry) -> tuple[Chunk, ...]:
+    return _intent_chunks(entry) if container == INTENTS else _entry_chunks(entry)
 
 
 def _entry_chunks(entry: Entry) -> tuple[Chunk, ...]:

@@ -1,0 +1,85 @@
+"""Nothing is deleted while a replication policy may hide metadata, and space is freed once it cannot."""
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import Unavailable
+from gostore.services.db.raft import RaftReplication
+
+FILES = {f"/folder{number}/data": f"content {number} ".encode() * 1000 for number in range(12)}
+
+
+class ReadsAnywhere(RaftReplication):
+    """Even a node without a replica answers reads while it knows no leader."""
+
+    async def read_barrier(self, deadline_s):
+        if self.primary in self._shard.view().online:
+            await super().read_barrier(deadline_s)
+
+
+class Declared(RaftReplication):
+    is_linearizable = True
+
+
+class Inherited(Declared):
+    pass
+
+
+def simulate(nodes, policy, shards=4):
+    if isinstance(policy, str):
+        return gs.simulate(nodes, seed=1, db={"replication": policy, "shards": shards})
+    return gs.simulate(nodes, seed=1, db={"shards": shards}, policies={"replication": policy})
+
+
+def kill_a_shard(cluster):
+    """Write the files, and kill all replicas of a shard, but not the masters' majority."""
+    for path, content in FILES.items():
+        cluster.fs.write_sync(path, content)
+    cluster.wait_settled_sync()
+    masters, *shards = (set(group["voters"]) for group in cluster.snapshot_sync()["groups"])
+    away = sorted(min(shards, key=lambda nodes: len(nodes & masters)))
+    for node in away:
+        cluster.faults.kill_sync(node)
+    cluster.sleep_sync(15)
+    return away
+
+
+@pytest.mark.slow_except("quorum")
+@pytest.mark.parametrize("policy", ["quorum", "primary_backup", "raft", ReadsAnywhere])
+def test_files_survive_an_outage_of_all_replicas_of_a_shard(policy):
+    with simulate(9, policy) as cluster:
+        for node in kill_a_shard(cluster):
+            cluster.faults.restart_sync(node)
+        cluster.wait_settled_sync()
+        assert not cluster.events.of_kind("chunk_collected")
+        assert {path: cluster.fs.read_sync(path) for path in FILES} == FILES
+
+
+def test_no_directory_is_deleted_while_a_write_quorum_is_away():
+    with simulate(5, "quorum", shards=2) as cluster:
+        cluster.fs.mkdir_many_sync(["/a", "/b"])
+        cluster.faults.kill_sync("n5")
+        cluster.wait_settled_sync()
+        cluster.fs.delete_sync("/a")
+        cluster.faults.kill_sync("n4")
+        cluster.wait_settled_sync()
+        with pytest.raises(Unavailable, match="n4, n5"):
+            cluster.fs.delete_sync("/b", recursive=True)
+
+
+@pytest.mark.parametrize(
+    ("policy", "is_trusted"),
+    [("raft", True), (Declared, True), (Inherited, False), ("quorum", False), ("primary_backup", False)],
+)
+def test_only_a_linearizable_policy_frees_space_while_a_node_is_down(policy, is_trusted):
+    with simulate(5, policy, shards=2) as cluster:
+        cluster.fs.write_sync("/a", bytes(20_000))
+        cluster.faults.kill_sync("n5")
+        cluster.wait_settled_sync()
+        cluster.fs.delete_sync("/a")
+        cluster.wait_settled_sync(timeout_s=3)
+        assert cluster.fs.check_sync()["orphans"] == (0 if is_trusted else 1)
+        assert is_trusted or "n5" in cluster.fs.collect_sync()["postponed"]
+        cluster.faults.restart_sync("n5")
+        cluster.wait_settled_sync()
+        assert cluster.fs.check_sync()["orphans"] == 0
