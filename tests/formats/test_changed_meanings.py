@@ -95,13 +95,12 @@ def test_a_timeout_that_skips_an_override_of_when_uncertain_warns(protocol, time
         assert cluster.ask_sync("n2", "commit") == "abort"
 
 
-def test_the_headlines_of_shared_frames_warn_unless_they_were_chosen():
+def test_the_headlines_of_shared_frames_cause_no_warning():
     with gs.simulate(gs.algorithms.Echo, 4, seed=1, latency=0.01) as cluster:
         cluster.wait_settled_sync()
         view = cluster.view()
         with warned("", times=0):
             shared, single = (view.film(every_step=choice).headlines for choice in (False, True))
-        with warned("every_step=True"):
             assert view.film().headlines == shared
     assert len(shared) < len(single)
 

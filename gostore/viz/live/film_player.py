@@ -39,8 +39,6 @@ class FilmPlayer(PictureView, FinishedResult):
     can_take_over = traitlets.Bool().tag(sync=True)
     _taken_over: tuple[Any, Any] | None = None
     """The live view that the button "Take over" has opened, and its cluster."""
-    _warns_of_shared_frames = False
-    """Whether the program may expect a frame for each step, as ``view.film()`` had in the first releases."""
 
     def __init__(self, film: Film) -> None:
         self._film = film
@@ -95,10 +93,6 @@ class FilmPlayer(PictureView, FinishedResult):
     @property
     def headlines(self) -> list[str]:
         """The caption, or else the headline, of each frame."""
-        if self._warns_of_shared_frames and any(frame.draw is not None for frame in self._film.frames):
-            self._warns_of_shared_frames = False
-            text = "Simultaneous steps share a headline. Pass every_step=True for one each, or False to keep them so."
-            warnings.warn(text, RuntimeWarning, stacklevel=2)
         return [shot.frame.picture["caption"] or shot.frame.picture["story"]["head"] for shot in self._shots]
 
     def caption(
