@@ -13,6 +13,7 @@ import click
 from gostore.cli.common import client, on_cluster, print_json, say, shown_size, table
 from gostore.client.status import health
 from gostore.core.errors import GoStoreError
+from gostore.core.health import AVAILABLE
 
 PASSING_S: Final = 6.0
 """How long a transient problem, such as an election, may last before it is reported, in seconds."""
@@ -88,12 +89,20 @@ async def _look(c: Any) -> dict[str, Any]:
             break
         await asyncio.sleep(PAUSE_S)
     snapshot["complete"] = health.complete(problems)
-    if any(status["repair"].get("lost") for status in answers.values()):
-        problems += health.losses(await c.fs.lost())
+    if snapshot["health"]["chunks"]["lost"]:
+        problems += await _losses(c, snapshot["health"]["shards"])
     snapshot["problems"] = list(map(str, problems))
     snapshot["notes"] = health.notes(answers)
     await asyncio.gather(*(_add_version(c, node) for node in snapshot["nodes"]))
     return snapshot
+
+
+async def _losses(c: Any, shards: list[dict[str, Any]]) -> list[health.Problem]:
+    """Return a problem for each lost file, or one for all if their names cannot be read."""
+    if all(shard["state"] in AVAILABLE for shard in shards):
+        with suppress(GoStoreError):
+            return health.losses(await c.fs.lost())
+    return [health.Problem("lost", "chunks of files are lost", "`gostore fs scrub` names the files once db answers")]
 
 
 async def _add_version(c: Any, node: dict[str, Any]) -> None:

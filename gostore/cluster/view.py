@@ -25,7 +25,9 @@ from gostore.cluster.member_state import (
 )
 from gostore.cluster.ring import CheckedPlacement, HashRing, Placement
 from gostore.core.errors import NotFound, NotSupported, PolicyError, Unavailable
+from gostore.core.health import copies_wanted
 from gostore.core.policy_slots import PolicySource
+from gostore.core.ring_tokens import shard_key
 from gostore.usercode.runtime.loader import load_policy
 
 K = TypeVar("K")
@@ -229,6 +231,11 @@ class View:
             replicas = self._memo["replicas"] = {name: member.replica for name, member in self.members.items()}
         return replicas
 
+    @property
+    def copies_wanted(self) -> int:
+        """The number of copies that each shard and chunk should have."""
+        return copies_wanted(self.rings[GLOBAL_RING].replicas, (member.state for member in self.members.values()))
+
     def in_states(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, member in self.members.items() if member.state in states)
 
@@ -344,14 +351,6 @@ def changes_between(old: View, new: View) -> tuple[MemberChange, ...]:
         for name, member in new.members.items()
         if old.members.get(name) != member
     )
-
-
-def shard_key(shard: int) -> bytes:
-    """Return the key under which a shard is placed on the hash ring.
-
-    The owners of this key hold the shard's replicas.
-    """
-    return b"shard:%d" % shard
 
 
 def initial_shard_members(view: View, shards: int) -> Founders:

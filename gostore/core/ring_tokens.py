@@ -19,4 +19,19 @@ def token_of(key: bytes) -> int:
 def shard_of(key: str, separator: str | None, shards: int) -> int:
     """Return the shard of ``key``, out of ``shards``. Keys with the same prefix before ``separator`` share a shard."""
     partition = key.partition(separator)[0] if separator else key
-    return token_of(partition.encode()) * shards >> 64
+    return shard_of_token(token_of(partition.encode()), shards)
+
+
+def shard_of_token(token: int, shards: int) -> int:
+    """Return the shard of the keys that hash to ``token``. The shards divide the range of hashes evenly."""
+    return token * shards >> 64
+
+
+def shard_key(shard: int) -> bytes:
+    """Return the key under which a shard is placed on the hash ring. Its owners should hold the shard's replicas."""
+    return b"shard:%d" % shard
+
+
+def shard_token(shard: int) -> str:
+    """Return a shard's position on the hash ring, as 16 hexadecimal digits."""
+    return f"{token_of(shard_key(shard)):016x}"

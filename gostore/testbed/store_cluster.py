@@ -25,7 +25,9 @@ from gostore.client.status.snapshot import NodeFacts, snapshot
 from gostore.client.status.wait_conditions import Missing, Statuses, successful_statuses
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout, TooLarge, Unavailable
 from gostore.core.events import Event, Events
+from gostore.core.health import chunk_health, shard_location
 from gostore.core.policy_slots import SERVICE_PREFIX
+from gostore.core.ring_tokens import shard_key, shard_of, shard_of_token
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.core.tab_completion import hidden_members
 from gostore.system.lazy_views import load_view
@@ -168,7 +170,8 @@ class Testbed(Cluster):
         """Wait until membership, replication and repair are stable.
 
         Then all members agree about which nodes are online, all replicas of every shard are in sync, and every chunk
-        has all its copies.
+        has all the copies that repair can make. A shard without a replica or a quorum prevents this. A lost file or a
+        tolerated crash does not; ``snapshot()["health"]`` reports them.
 
         Args:
             timeout_s: How long to wait before ``Timeout`` is raised. In a simulation, this is virtual time.
@@ -176,13 +179,14 @@ class Testbed(Cluster):
         Raises:
             Timeout: The cluster has not settled in time.
         """
+        not_counted = wait_conditions.not_counted()
 
         def missing(statuses: Statuses) -> Missing:
             down = (name for name in self.nodes if name not in statuses)
             unmet = wait_conditions.not_settled(statuses, down)
             if not unmet and not statuses:  # a cluster in which no node runs is not settled either
                 return self._why_each_ended(self.nodes)
-            return unmet
+            return [*wait_conditions.not_served(statuses), *unmet] or not_counted(statuses)
 
         await self.wait_until(missing, "the cluster is not settled", timeout_s)
 
@@ -300,7 +304,8 @@ class Testbed(Cluster):
         """Call a remote function like :meth:`call`, on the node that owns ``key`` on the consistent-hashing ring.
 
         If that node is down or refuses the call, the next owner is called. If it fails during the call, the error is
-        indefinite, and the call is not repeated.
+        indefinite, and the call is not repeated. The owner need not store an object or a file of that name;
+        :meth:`locate` with ``container=`` and :meth:`locate_file` name the nodes that do.
 
         Args:
             key: The key whose owner is called.
@@ -439,29 +444,58 @@ class Testbed(Cluster):
 
     install_sync = sync_twin(install)
 
-    async def locate(self, key: str | bytes) -> Report:
-        """Return a key's position (token) on the consistent-hashing ring, and the nodes that own it.
+    async def locate(self, key: str | bytes, *, container: str | None = None) -> Report:
+        """Return where an object of the database is stored or, without ``container``, look up a key on the ring.
+
+        An object is stored by the replicas of its shard, which are usually not the owners of its key on the ring.
 
         Args:
             key: Any key. No object needs to have it.
+            container: The container of the object.
 
         Returns:
-            A dictionary with the ``key``, its ``token`` as 16 hexadecimal digits, and the list of its ``owners``.
+            A dictionary with the ``key``, a ``token`` as 16 hexadecimal digits, and a list of ``owners``. Without a
+            container, these are the key's position on the ring and its preference list. With one, ``token`` is the
+            position of the ``shard``, and ``planned`` its preference list. ``holders`` and ``owners`` then list the
+            answering nodes that have a replica, ``leader`` is one of them or None, and ``health`` is the shard's state.
+
+        Raises:
+            NotFound: The container does not exist.
         """
+        if not isinstance(key, str | bytes):
+            raise BadRequest(f"key must be a string, got {key!r:.100}")
         text = key if isinstance(key, str) else key.decode()
-        reply = await self._connected().call("admin", "locate", text, repeatable=True)
-        return dict(reply.value)
+        if container is None:
+            return dict((await self._connected().call("admin", "locate", text, repeatable=True)).value)
+        separator, leaders = (await self._connected().call("db", "route", container, repeatable=True)).value
+        place = await self._locate_shard(shard_of(text, separator, len(leaders)))
+        return {"key": text, "container": container, **place}
 
     locate_sync = sync_twin(locate)
 
+    async def _locate_shard(self, shard: int) -> dict[str, Any]:
+        planned = (await self.locate(shard_key(shard)))["owners"]
+        return shard_location(shard, (await self._look())["health"]["shards"][shard], planned)
+
     async def locate_file(self, path: str) -> Report:
-        """Return which nodes should store a file's directory entry and chunks, and which hold the chunks now.
+        """Return which nodes hold a file's header and its chunks. The header of a small file includes its content.
 
         Args:
             path: The file's path in the cluster.
+
+        Returns:
+            The place of the header's shard, as from :meth:`locate` with a container, and a list of ``chunks``. Each has
+            its ``token``, the ``owners`` that should hold it, the nodes by which it is ``held``, and its ``health``.
         """
-        reply = await self._connected().call("admin", "locate_file", path, repeatable=True)
-        return dict(reply.value)
+        place = dict((await self._connected().call("admin", "locate_file", path, repeatable=True)).value)
+        if "shard" not in place:  # A node of an earlier release gives the hash of the directory's ID instead.
+            seen = await self._look()
+            place |= await self._locate_shard(shard_of_token(int(place["token"], 16), seen["shards"]))
+            away = any(node["stale"] for node in seen["nodes"])
+            for chunk in place["chunks"]:
+                chunk["held"] = list(dict.fromkeys(chunk["held"]))
+                chunk["health"] = chunk_health(len(chunk["held"]), seen["health"]["wanted"], away=away)
+        return place
 
     locate_file_sync = sync_twin(locate_file)
 

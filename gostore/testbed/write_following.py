@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.remote_keyvalue import RemoteKeyValue
+from gostore.client.status.data_health import is_leaderless
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, Timeout, Unavailable, Unreachable
 from gostore.core.events import EventId, current_cause
 from gostore.core.keyvalue import Write
@@ -97,7 +98,10 @@ async def follow_write(
     notes += [f"Steps at {node} may be missing: it {why}." for node, why in capture.unobserved.items()]
     down = [name for name in cluster.nodes if not cluster.process_state(name).answers]
     down_states = {name: str(cluster.process_state(name)) for name in down}
-    hops = hops_of(events, plan.subject, error, duration_s, down_states, shared_clock=cluster.shares_clock)
+    leaderless = any(map(is_leaderless, cluster._statuses.values()))
+    hops = hops_of(
+        events, plan.subject, error, duration_s, down_states, shared_clock=cluster.shares_clock, leaderless=leaderless
+    )
     return FollowedWrite(plan.subject, hops, error, tuple(notes))
 
 

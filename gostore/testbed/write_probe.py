@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
+from gostore.core.health import UNKNOWN
 
 CONTENT: Final = b"written alone"
 """The content of the file that ``try_write`` writes."""
@@ -32,14 +33,24 @@ class WriteOutcome:
 def describe_failed_write(node: str, error: GoStoreError, seen: Mapping[str, Any]) -> WriteOutcome:
     """Return the :class:`WriteOutcome` of a test write through ``node`` that failed with ``error``.
 
-    ``written`` is False if the error is definite, and None if the write may have taken effect. The summary counts the
-    nodes to which ``node`` has no blocked link, itself included, whether or not they vote or are running. ``seen`` is a
-    snapshot of the cluster's status.
+    ``written`` is False if the error is definite, and None if the write may have taken effect. ``seen`` is a snapshot
+    of the cluster's status, from which the summary names the shards whose quorum ``node`` does not reach.
     """
-    voters = len(seen["nodes"])
-    blocked = sum(link["blocked"] for link in seen["links"] if link["from"] == node)
-    reached = voters - blocked
-    refusal = f"{node} refuses the write: it reaches {reached} of {voters} voters, itself included."
+    cut = [link for link in seen["links"] if link["blocked"]]
+    beyond = {link["to"] for link in cut if link["from"] == node} | {link["from"] for link in cut if link["to"] == node}
+    shortages = []
+    for shard in seen["health"]["shards"]:
+        reached = sum(holder not in beyond for holder in shard["holders"])
+        if reached < shard["needed"] and shard["state"] != UNKNOWN:
+            voters = len(shard["voters"]) or seen["health"]["wanted"]
+            noun = "replicas" if shard["leaderless"] else "voters"
+            shortages.append(f"{reached} of {voters} {noun} of shard {shard['shard']}, and needs {shard['needed']}")
+    if shortages:
+        refusal = f"{node} refuses the write: it reaches {shortages[0]}."
+        if len(shortages) > 1:
+            refusal += f" It lacks a quorum in {len(shortages)} of the {seen['shards']} shards."
+    else:
+        refusal = f"{node} does not complete the write: {error.message.rstrip('.')}."
     if error.definite:
         return WriteOutcome(False, f"{refusal} Nothing was written.")
     return WriteOutcome(None, f"{refusal} It is unknown whether the file was written.")

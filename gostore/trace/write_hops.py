@@ -67,12 +67,14 @@ def hops_of(
     silent: Mapping[str, str],
     *,
     shared_clock: bool,
+    leaderless: bool = False,
 ) -> tuple[Hop, ...]:
     """Return the hops of a write that ended after ``duration_s`` with ``error``, or with an acknowledgement.
 
-    ``silent`` maps the nodes that do not run to their states, such as ``killed``.
+    ``silent`` maps the nodes that do not run to their states, such as ``killed``. ``leaderless`` says that the
+    replication policy lets any replica serve a shard.
     """
-    narrator = _Narrator(events, subject, silent, shared_clock)
+    narrator = _Narrator(events, subject, silent, shared_clock, leaderless)
     hops = list(narrator.hops())
     counts = Counter(hop.caption for hop in hops)
     merged: list[Hop] = []
@@ -88,7 +90,11 @@ def hops_of(
 class _Narrator:
     """Derives hops from the events of one write."""
 
-    def __init__(self, events: WriteEvents, subject: str, silent: Mapping[str, str], shared_clock: bool) -> None:
+    def __init__(
+        self, events: WriteEvents, subject: str, silent: Mapping[str, str], shared_clock: bool, leaderless: bool
+    ) -> None:
+        self._leaderless = leaderless
+        self._server = "replica" if leaderless else "leader"  # the role of the node that serves a shard
         self._events = events
         self._own = events.own
         self._subject = subject
@@ -201,10 +207,10 @@ class _Narrator:
         shards = sorted({read.asked.data["shard"] for read in reads})
         caption = (
             f"{node} first looks up where the write belongs: it reads {_counted('shard', shards)} "
-            f"at the {'leader' if len(leaders) == 1 else 'leaders'} {_join(leaders)}."
+            f"at the {self._server}{'' if len(leaders) == 1 else 's'} {_join(leaders)}."
         )
         arrows = [Arrow(node, leader, "request") for leader in leaders]
-        roles = dict.fromkeys(leaders, "leader") | {node: "coordinator"}
+        roles = dict.fromkeys(leaders, self._server) | {node: "coordinator"}
         return self._hop("lookup", caption, arrows, roles, *(read.asked for read in reads))
 
     def _shard(self, attempt: _Attempt, position: int) -> Iterator[Hop]:
@@ -223,11 +229,11 @@ class _Narrator:
         error = attempt.answered.data["error"] if attempt.answered else ""
         reached = node == leader or bool(attempt.at_leader("recv"))
         answered = any(event.data["frame"] in ("response", "error") for event in attempt.at_leader("send"))
-        asks = f"{node} holds a replica of {shard} itself" if node == leader else f"{node} asks {leader} for {shard}"
+        asks = f"{node} tries to serve {shard} itself" if node == leader else f"{node} asks {leader} for {shard}"
         if not leader:
             caption = f"{node} knows no online replica of {shard}."
         elif error == "NotOwner":
-            caption = f"{asks}, but {leader} is not the shard's leader."
+            caption = f"{asks}, but {leader} is not the shard's {self._server}."
         elif not reached:
             caption = f"{node} asks {self._named([leader])} for {shard}, and gets no answer."
         elif error == "Unavailable":
@@ -248,18 +254,20 @@ class _Narrator:
         what = "a note that new chunks are coming, so that nobody deletes them as unused"
         if commit is None or commit.data["container"] != INTENTS:
             what = "a change that prepares the write"
-        caption = f"{node} commits {what}, in {attempt.shard} (leader {leader})."
+        caption = f"{node} commits {what}, in {attempt.shard} ({self._server} {leader})."
         arrows = [Arrow(node, leader, "request"), *(Arrow(leader, name, "copy") for name in followers)]
-        roles = dict.fromkeys(followers, "follower") | {leader: "leader", node: "coordinator"}
+        roles = dict.fromkeys(followers, "follower") | {leader: self._server, node: "coordinator"}
         return self._hop("prepare", caption, arrows, roles, attempt.asked, proposal, commit, attempt.answered)
 
     def _commit(self, attempt: _Attempt, has_chunks: bool) -> Iterator[Hop]:
         node = attempt.node
         leader = attempt.leader
         shard = attempt.shard
-        roles = {node: "coordinator", leader: "leader"}
+        roles = {node: "coordinator", leader: self._server}
         what = "the file's header, which lists the chunks," if has_chunks else "the change"
-        if node == leader:
+        if self._leaderless:
+            caption = f"{what.capitalize()} belongs in {shard}. Any of its replicas can serve it, and {leader} does."
+        elif node == leader:
             caption = f"{what.capitalize()} belongs in {shard}, which {node} leads itself."
         else:
             caption = f"{node} sends {what} to {leader}, the leader of {shard}."
@@ -272,7 +280,7 @@ class _Narrator:
             )
             arrows = [Arrow(leader, event.data["to"], "request") for event in prepares]
             voters = {event.data["to"]: "participant" for event in prepares}
-            yield self._hop("vote", caption, arrows, voters | {leader: "leader"}, *prepares)
+            yield self._hop("vote", caption, arrows, voters | {leader: self._server}, *prepares)
         if (proposal := attempt.proposal) is not None:
             yield from self._consensus(proposal)
         else:
@@ -324,7 +332,7 @@ class _Narrator:
             return
         replicas = list(dict.fromkeys(event.data["to"] for event in sends))
         reached = {event.data["to"] for event in sends if event.id in self._caused}
-        roles = dict.fromkeys(replicas, "replica") | {leader: "leader"}
+        roles = dict.fromkeys(replicas, "replica") | {leader: self._server}
         arrows = [Arrow(leader, name, "copy" if name in reached else "lost") for name in replicas]
         caption = f"{leader} sends the change to the other replicas of {attempt.shard}: {self._named(replicas)}."
         yield self._hop("replicate", caption, arrows, roles, *sends)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -110,9 +111,9 @@ def test_a_partition_is_seen_and_heals(cluster: Testbed) -> None:
     snapshot = cluster.snapshot_sync()
     assert sum(link["blocked"] for link in snapshot["links"]) == 6
     alone = cluster.try_write_sync("n4")
-    assert (alone.written, repr(alone)) == (
-        False,
-        "n4 refuses the write: it reaches 1 of 4 voters, itself included. Nothing was written.",
+    assert alone.written is False
+    assert re.fullmatch(
+        r"n4 refuses the write: it reaches [01] of 3 voters of shard 0.* Nothing was written\.", repr(alone)
     )
     assert cluster.try_write_sync("n1")
     cluster.faults.heal_sync()

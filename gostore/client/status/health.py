@@ -6,7 +6,9 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from gostore.client.status.data_health import data_health, newest_census
 from gostore.client.status.membership_reports import newest_reporter
+from gostore.core.health import AVAILABLE, LOST, UNDER_REPLICATED, UNKNOWN
 
 Status = Mapping[str, Any]
 
@@ -69,12 +71,14 @@ def problems(
         for name in dict.fromkeys([*about["members"], *silent])
         if (name in offline or name in silent) and name not in running and name not in answers
     ]
+    health = data_health(answers, running)
     return [
         *_members(answers, about, silent, running),
         *_newcomers(answers, about),
-        *_leaders(answers, about, down, joining=bool(running) or not about["members"]),
+        *shard_problems(health["shards"], down),
         *_masters(answers, down),
-        *_copies(answers),
+        *_copies(answers, health),
+        *_chunks(answers, health["chunks"], down),
         *_capacity(answers),
     ]
 
@@ -139,21 +143,29 @@ def _is_new(status: Status | None, member: Mapping[str, Any]) -> bool:
     return status is not None and member["incarnation"] < status["incarnation"]
 
 
-def _leaders(answers: Mapping[str, Status], about: Status, down: list[str], *, joining: bool) -> list[Problem]:
-    """Return the health problem, if any, of shards without a leader.
-
-    ``joining``: some running node's replicas are not known yet, so none can be called lost.
-    """
-    led = {shard for status in answers.values() for shard in status["shards"]}
-    without = [shard for shard in range(about["shard_count"]) if shard not in led]
-    if not without:
-        return []
-    reason = f"{_shards(without)} of {about['shard_count']} {'has' if len(without) == 1 else 'have'} no leader"
-    held = [sum(shard in status["shards_held"] for status in answers.values()) for shard in without]
-    lost = not joining and min(held) <= about["replicas"] // 2
-    if lost and down:
-        reason += ", because a majority of the replicas is down"
-    return [Problem("leaders", reason, _leaderless_remedy(down, lost=lost), passing=True)]
+def shard_problems(shards: Sequence[Mapping[str, Any]], down: list[str]) -> list[Problem]:
+    """Return the health problems of the shards that accept no writes. ``down`` lists the members that do not run."""
+    by_cause: dict[tuple[str, str], list[int]] = {}
+    for shard in shards:
+        if shard["state"] in AVAILABLE or shard["leader"]:
+            continue
+        lack = "no write quorum" if shard["leaderless"] else "no leader"
+        action = _leaderless_remedy(down)
+        if shard["state"] == LOST:
+            lack = lack if shard["holders"] else "no replica"
+            action = _leaderless_remedy([], lost=True)
+        elif shard["state"] == UNKNOWN:
+            lack += " among the nodes that answer"
+        elif not shard["holders"]:
+            lack = f"no replica among the nodes that answer, and so {lack}"
+        elif down and len(shard["holders"]) < shard["needed"]:
+            lack += ", because a majority of the replicas is down"
+        by_cause.setdefault((lack, action), []).append(shard["shard"])
+    detected = []
+    for (lack, action), numbers in by_cause.items():
+        reason = f"{_shards(numbers)} of {len(shards)} {'has' if len(numbers) == 1 else 'have'} {lack}"
+        detected.append(Problem("leaders", reason, action, passing=True))
+    return detected
 
 
 def _leaderless_remedy(down: list[str], *, lost: bool = False) -> str:
@@ -183,14 +195,31 @@ def _masters(answers: Mapping[str, Status], down: list[str]) -> list[Problem]:
     return [Problem("masters", "the group of masters is being changed", UNTIL_COMPLETE, passing=True)]
 
 
-def _copies(answers: Mapping[str, Status]) -> list[Problem]:
-    shards = sorted(
+def _chunks(answers: Mapping[str, Status], chunks: Mapping[str, Any], down: list[str]) -> list[Problem]:
+    """Return the problem, if any, of chunks that are unreachable or not counted. :func:`losses` has the lost ones."""
+    if chunks["unreachable"]:
+        reason = f"no reachable node holds {chunks['unreachable']} of the chunks of files"
+        action = f"start {' and '.join(down)} again" if down else "check the network between the nodes"
+        return [Problem("unreachable", reason, action, passing=not down)]
+    if not chunks["exact"] and newest_census(answers) is not None:
+        return [Problem("census", "the copies of files have not been counted yet", UNTIL_COMPLETE, passing=True)]
+    return []
+
+
+def _copies(answers: Mapping[str, Status], health: Mapping[str, Any]) -> list[Problem]:
+    """Return the problem, if any, of missing copies that can be restored. Other problems explain the rest."""
+    possible = min(health["wanted"], len(answers))
+    short = [shard for shard in health["shards"] if shard["state"] == UNDER_REPLICATED]
+    numbers = {shard["shard"] for shard in short if health["wanted"] - shard["missing"] < possible}
+    numbers.update(
         int(entry[len(COPIES) :].partition(" ")[0])
         for status in answers.values()
         for entry in status["unsettled"]
         if entry.startswith(COPIES)
     )
-    chunks = sum(status["repair"]["missing"] for status in answers.values())
+    shards = sorted(numbers)
+    census = newest_census(answers)
+    chunks = health["chunks"]["missing"] if census is None else census["restorable"]
     parts = [f"of {_shards(shards)}"] if shards else []
     parts += [f"of {chunks} chunks"] if chunks else []
     if parts:
@@ -239,6 +268,8 @@ def losses(files: Sequence[Mapping[str, Any]]) -> list[Problem]:
 def notes(answers: Mapping[str, Status]) -> list[str]:
     """Return non-urgent warnings about a cluster: settings that differ between nodes, and disks that corrupt data."""
     warnings = []
+    if newest_census(answers) is None and any("census" not in status for status in answers.values()):
+        warnings.append("missing chunks are not counted until all nodes are upgraded; `gostore fs check` finds them")
     for name, status in answers.items():
         if healed := status["repair"].get("healed"):
             what = "1 damaged piece" if healed == 1 else f"{healed} damaged pieces"

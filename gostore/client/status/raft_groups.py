@@ -7,13 +7,16 @@ report is used only if the leader does not know the position.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
+
+from gostore.core import health
 
 LEADER: Final = "leader"
 STANDING: Final = ("pre-candidate", "candidate")
 
 LED: Final = "led"
+SERVING: Final = "serving"
 ELECTION: Final = "election"
 LEADERLESS: Final = "leaderless"
 NO_QUORUM: Final = "no quorum"
@@ -36,6 +39,44 @@ def merged_groups(told: Told, *, fresh: Collection[str], alive: Collection[str])
         for group in answer["groups"]:
             groups.setdefault(group["name"], {})[node] = group
     return [_merged(name, groups[name], fresh, alive) for name in sorted(groups, key=_natural)]
+
+
+def with_health(
+    groups: Sequence[Mapping[str, Any]], shards: Sequence[Mapping[str, Any]], policy: str | None
+) -> list[Mapping[str, Any]]:
+    """Return the groups with the state and leader that the ``shards``' health implies. Unreported shards are added."""
+    by_name = {group["name"]: group for group in groups}
+    for shard in shards:
+        name = f"shard {shard['shard']}"
+        group = by_name.get(name) or _unreported(name, policy)
+        leader = shard["leader"]
+        if shard["state"] in health.AVAILABLE or leader is not None:
+            state = SERVING if shard["leaderless"] else LED
+        elif shard["state"] == health.UNKNOWN:
+            state = UNKNOWN
+        elif shard["reached"] < shard["needed"] or shard["leaderless"]:
+            state = NO_QUORUM
+        else:
+            state = ELECTION if group["state"] == ELECTION else LEADERLESS
+        group = {**group, "state": state, "leader": leader, "health": shard["state"]}
+        if shard["leaderless"]:
+            group["replicas"] = {node: {**replica, "role": "replica"} for node, replica in group["replicas"].items()}
+        by_name[name] = group
+    return [by_name[name] for name in sorted(by_name, key=_natural)]
+
+
+def _unreported(name: str, policy: str | None) -> dict[str, Any]:
+    """Describe a group that no node has mentioned."""
+    return {
+        "name": name,
+        "kind": policy,
+        "state": UNKNOWN,
+        "quiet": False,
+        "replicas": {},
+        **dict.fromkeys(("term", "last", "committed"), 0),
+        **dict.fromkeys(("decides_alone", "objects")),
+        **{members: [] for members in ("voters", "learners", "outgoing")},
+    }
 
 
 def with_leader(group: dict[str, Any], leader: str, term: int) -> dict[str, Any]:
@@ -68,15 +109,18 @@ def _merged(name: str, reports: Told, fresh: Collection[str], alive: Collection[
     members = dict.fromkeys([*best["voters"], *best["learners"], *best["outgoing"]])
     # A former member is shown as long as it reports that it holds a replica.
     nodes = [*members, *(node for node in fresh_reports if node not in members)]
+    # A voter that answers without mentioning the group has lost its disk, and with it its vote.
+    able = [node for node in alive if node in fresh_reports or node not in fresh]
     return {
         "name": name,
         "kind": best["kind"],
-        "state": _state(fresh_reports, leader, best["voters"], alive),
+        "state": _state(fresh_reports, leader, best["voters"], able),
         "leader": leader,
         "term": max(report["term"] for report in usable_reports.values()) if leader is None else best["term"],
         "quiet": bool(best["quiet"]),
         "last": best["last"],
         "committed": best["committed"],
+        "objects": best.get("objects"),
         "voters": list(best["voters"]),
         "learners": list(best["learners"]),
         "outgoing": list(best["outgoing"]),

@@ -9,7 +9,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from gostore.client.status.data_health import data_health, is_leaderless
 from gostore.client.status.membership_reports import newest_reporter
+from gostore.client.status.raft_groups import with_health
 from gostore.core.adaptive_timeouts import ADVICE
 
 SCHEMA_VERSION = 2
@@ -59,6 +61,9 @@ def snapshot(
     newest_node = newest_reporter(answered or known)
     about: Mapping[str, Any] = known[newest_node] if newest_node is not None else {}
     repairs = [status["repair"] for status in fresh]
+    silent = [fact.name for fact in facts if fact.stale and fact.alive and not fact.paused]
+    cut = {(link["from"], link["to"]) for link in links if link["blocked"]}
+    health = data_health(answered, silent, known, cut)
     return {
         "version": SCHEMA_VERSION,
         "name": name,
@@ -76,13 +81,21 @@ def snapshot(
         "links": list(links),
         "overload": overload(fresh),
         "replication": replication,
-        "groups": list(groups),
+        "groups": with_health(groups, health["shards"], replication),
+        "health": health,
+        "beliefs": {name: _beliefs(status) for name, status in answered.items()},
         "repair": {
             "active": any(repair["active"] for repair in repairs),
-            "missing": sum(repair["missing"] for repair in repairs),
+            "missing": health["chunks"]["missing"],
             "copied": sum(repair["copied"] for repair in repairs),
         },
     }
+
+
+def _beliefs(status: Mapping[str, Any]) -> dict[str, str]:
+    """Return what a node believes about each member: ``suspect``, or its state in the node's view."""
+    states = {name: member["state"] for name, member in status["members"].items()}
+    return states | dict.fromkeys(status["suspect"], "suspect")
 
 
 def overload(statuses: Iterable[Mapping[str, Any]]) -> str | None:
@@ -112,7 +125,7 @@ def _node(
         "address": fact.address,
         "rest": fact.rest,
         "pid": fact.pid,
-        "shards": status.get("shards", []) if fact.alive else [],
+        "shards": status.get("shards", []) if fact.alive and not is_leaderless(status) else [],
         "shards_held": status.get("shards_held", []) if fact.alive else [],
         "chunks": status.get("chunks", 0),
         "bytes": status.get("bytes", 0),

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from gostore.client.status.data_health import data_health, newest_census
+from gostore.client.status.health import shard_problems
 from gostore.client.status.membership_reports import newest_reporter
 from gostore.core.errors import GoStoreError
 
@@ -91,6 +93,38 @@ def not_settled(statuses: Statuses, gone: Iterable[str]) -> Missing:
         missing += [(name, f"still sees {other} as online") for other in gone if _state_seen(status, other) == "online"]
         missing += [(name, reason) for reason in status["unsettled"]]
     return _with_quorum_loss(missing, statuses)
+
+
+def not_served(statuses: Statuses) -> Missing:
+    """Return the reasons why shards accept no writes, such as that they have no replica."""
+    replies = successful_statuses(statuses)
+    reporter = newest_reporter(replies)
+    if reporter is None:
+        return []
+    down = [name for name in replies[reporter]["members"] if name not in statuses]
+    down = [name for name in down if _state_seen(replies[reporter], name) != "left"]
+    shards = data_health(replies, [name for name, _ in silent(statuses)])["shards"]
+    return [(reporter, f"finds that {problem}") for problem in shard_problems(shards, down)]
+
+
+def not_counted() -> Condition:
+    """Return a wait condition that holds once the census of chunks has caught up with a finished repair.
+
+    A census that still misses something after a whole further round is up to date too.
+    """
+    first_rounds: dict[tuple[object, ...], int] = {}
+
+    def missing(statuses: Statuses) -> Missing:
+        replies = successful_statuses(statuses)
+        census = newest_census(replies)
+        if census is None or (census["exact"] and not census["restorable"]):
+            return []
+        first = first_rounds.setdefault(tuple(census["nodes"].items()), census["rounds"])
+        if census["rounds"] > first + 1:
+            return []
+        return [(name, "counts the copies of chunks") for name, status in replies.items() if status.get("census")]
+
+    return missing
 
 
 def not_seen_as(node: str, state: str) -> Condition:

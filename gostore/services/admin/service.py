@@ -56,6 +56,7 @@ class Database(StatusSource, Protocol):
     """
 
     def counters(self) -> dict[str, int]: ...
+    def count_unserved(self, suspected: list[str]) -> int: ...
     def own_shards(self) -> list[dict[str, Any]]: ...
 
 
@@ -170,6 +171,9 @@ class AdminService(ControlService):
             "limits": self._limits,
             "shards": db["leads"],
             "shards_held": db["holds"],
+            "shard_replicas": db["replicas"],
+            "leaderless": db["leaderless"],
+            "census": fs.get("census"),
             "chunks": fs["chunks"],
             "bytes": fs["bytes"],
             "repair": fs["repair"],
@@ -233,11 +237,15 @@ class AdminService(ControlService):
         states = [member.state for member in view.members.values()]
         free = fs["disk"]["free_bytes"]
         memory = self._env.memory_bytes()
+        unserved = self._db.count_unserved(self._membership.suspected())
+        census = fs.get("census") or {"missing": 0, "unreachable": 0, "exact": True}  # One node reports for all.
         metrics: dict[str, tuple[str, float, str]] = {
             "members_online": ("gauge", len(view.online), "Members that are online, according to this node."),
             "members_offline": ("gauge", states.count(NodeState.OFFLINE), "Members that are offline."),
-            "shards_without_leader": ("gauge", db["leaderless"], "Shards on this node whose leader it does not know."),
-            "copies_missing": ("gauge", fs["repair"]["missing"], "Missing chunk copies that this node must create."),
+            "shards_without_leader": ("gauge", unserved, "Shards for which this node misses a leader with a quorum."),
+            "copies_missing": ("gauge", census["missing"], "Missing chunk copies, on the node that takes the census."),
+            "chunks_unreachable": ("gauge", census["unreachable"], "Chunks that only absent members can hold."),
+            "census_incomplete": ("gauge", not census["exact"], "1 while chunks may be lost without being counted."),
             "copies_damaged_total": (
                 "counter",
                 fs["repair"]["damaged"],
@@ -246,7 +254,7 @@ class AdminService(ControlService):
             "chunks_lost": (
                 "gauge",
                 fs["repair"]["lost"],
-                "Chunks damaged on this node, with no intact copy anywhere.",
+                "Chunks that this node knows to have no intact copy anywhere.",
             ),
             "disk_refuses_files": ("gauge", bool(fs["disk"]["refuses"]), "1 when the disk is too full for new files."),
             "memory_refuses_objects": (
@@ -282,6 +290,7 @@ class AdminService(ControlService):
         The reply has the keys ``replication`` (the shards' policy) and ``groups``. Each group has:
 
         - ``name``, ``kind`` (``raft`` or the policy's name), ``role``, ``term``, ``leader`` and ``quiet``;
+        - for a shard, the number of its ``objects``;
         - the log indices ``last``, ``committed``, ``applied`` and ``snapshot`` (the latest snapshot);
         - ``installed`` (snapshots received from a leader) and ``size_bytes`` (approximate size of a snapshot);
         - ``voters``, ``learners`` and ``outgoing``;
@@ -294,10 +303,12 @@ class AdminService(ControlService):
         policy = self._config.policies.get("replication")
         replication = PolicySource.from_wire(policy).name if policy else self._config.db.replication
         groups = [{"kind": "raft", **group} for group in self._consensus.described()]
-        known = {group["name"] for group in groups}
+        known = {group["name"]: group for group in groups}
         for shard in self._db.own_shards():
             name = f"shard {shard['shard']}"
-            if name not in known and shard["role"] != "idle" and len(groups) < GROUPS_MAX:
+            if name in known:
+                known[name]["objects"] = shard["objects"]
+            elif shard["role"] != "idle" and len(groups) < GROUPS_MAX:
                 groups.append({"kind": replication, "name": name, **_as_group(shard)})
         return {"replication": replication, "groups": groups}
 
@@ -353,6 +364,7 @@ def _as_group(shard: dict[str, Any]) -> dict[str, Any]:
         "snapshot": 0,
         "installed": 0,
         "size_bytes": shard.get("size_bytes", 0),
+        "objects": shard["objects"],
         "voters": shard["replicas"],
         "learners": [],
         "outgoing": [],

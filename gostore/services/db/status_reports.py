@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Any, Final, cast
 
+from gostore.cluster.member_state import LIVE, NodeState
 from gostore.core.errors import GoStoreError
+from gostore.core.health import AVAILABLE, HEALTHY, ReplicaReport, shard_health, shard_location
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.shard_host import ShardHost
 
@@ -14,6 +17,19 @@ DESCRIBE_TIMEOUT_S: Final = 1.0
 def _authority(report: dict[str, Any]) -> tuple[bool, int]:
     """Return the sort key of a replica's status report: a leader outranks a follower, then the later generation."""
     return report["role"] == "primary", report["generation"]
+
+
+def _holds(status: Mapping[str, Any]) -> bool:
+    """Return whether a replica has its shard's data. A ``substitute`` serves the shard without them."""
+    return status["role"] != "idle" and not status.get("substitute")
+
+
+def _replica_report(status: Mapping[str, Any]) -> ReplicaReport:
+    """Condense a replica's status. A policy that states no quorum and tracks no followers is trusted to serve alone."""
+    voters = status["replicas"] or status["planned"]
+    needed = status.get("write_quorum", len(voters) // 2 + 1 if "behind" in status else 1)
+    serves = status["role"] == "primary"
+    return ReplicaReport(serves, status["generation"], status["committed"], voters, needed, status.get("behind", []))
 
 
 class ReportingShardHost(ShardHost):
@@ -28,33 +44,61 @@ class ReportingShardHost(ShardHost):
         """Return one status per shard of the cluster.
 
         It comes from the shard's leader, from another replica, or else from the membership view (with role unknown).
+        ``health`` and ``holders`` are as this node observes them. ``primary`` is None unless the shard can commit.
         """
-        numbers = range(len(self._shards))
-        candidates = {name for number in numbers for name in self._candidates(number)}
-        primaries = {self._primary(number) or "" for number in numbers}
-        nodes = [name for name in sorted(candidates | primaries) if name in self._cls.view.online]
-        answers = await gather_tasks(self._env, "db-describe", map(self._ask, nodes))
+        answers = await self._survey(range(len(self._shards)))
         statuses = []
-        for number in numbers:
-            reports = [answer[number] for answer in answers if answer and answer[number]["role"] != "idle"]
-            statuses.append(max(reports, key=_authority, default=self._unknown_status(number)))
+        for number in range(len(self._shards)):
+            health = self._health(number, answers)
+            reports = {name: answer[number] for name, answer in answers.items() if _holds(answer[number])}
+            best = max(reports.values(), key=_authority, default=self._unknown_status(number))
+            status = reports.get(health["leader"], best)
+            status |= {"health": health["state"], "holders": health["holders"], "leader": health["leader"]}
+            if health["state"] not in AVAILABLE:
+                status |= {"primary": None, "settled": False}
+            statuses.append(status)
         return statuses
+
+    async def locate(self, number: int) -> dict[str, Any]:
+        """Return where a shard is: the owners to which requests are routed, its holders, its leader and its health."""
+        health = self._health(number, await self._survey([number]))
+        return shard_location(number, health, self._owners(self._cls.view, number))
+
+    async def _survey(self, numbers: Sequence[int]) -> dict[str, list[Any]]:
+        """Return the statuses of shards by node. All members are asked unless the owners prove these shards healthy."""
+        live = self._cls.view.in_states(*LIVE)
+        candidates = {name for number in numbers for name in self._candidates(number)}
+        likely = [name for name in live if name in candidates]
+        others = [name for name in live if name not in candidates]
+        answers: dict[str, list[Any]] = {}
+        for names in (likely, others):
+            replies = await gather_tasks(self._env, "db-describe", map(self._ask, names))
+            answers |= {name: reply for name, reply in zip(names, replies, strict=True) if reply}
+            if all(self._health(number, answers)["state"] == HEALTHY for number in numbers):
+                break
+        return answers
+
+    def _health(self, number: int, answers: Mapping[str, list[Any]]) -> dict[str, Any]:
+        view = self._cls.view
+        members = [name for name, member in view.members.items() if member.state != NodeState.LEFT]
+        away = [name for name in members if name not in answers or name not in view.online]
+        reports = {name: _replica_report(answer[number]) for name, answer in answers.items() if _holds(answer[number])}
+        return shard_health(reports, view.copies_wanted, members=members, away=away, leaderless=self._is_leaderless)
 
     def _unknown_status(self, number: int) -> dict[str, Any]:
         """Return the status of a shard for which no replica has answered."""
         planned = list(self._owners(self._cls.view, number))
-        primary = self._primary(number)
         return {
             "shard": number,
             "role": "unknown",
-            "primary": primary,
+            "primary": None,
             "generation": 0,
             "replicas": [],
             "planned": planned,
             "last_index": 0,
             "committed": 0,
             "settled": False,
-            "node": primary,
+            "node": None,
         }
 
     async def _ask(self, name: str) -> list[Any]:
@@ -70,7 +114,8 @@ class ReportingShardHost(ShardHost):
     def status(self) -> dict[str, Any]:
         """Return this node's database status, without sending any message.
 
-        ``leads`` and ``holds`` list shard numbers. ``unsettled`` describes problems that should be transient.
+        ``leads`` and ``holds`` list shard numbers. ``unsettled`` describes problems that should be transient. Each item
+        of ``replicas`` is a shard's number, followed by the fields of a :class:`ReplicaReport`.
         """
         statuses = [shard.replication.status() for shard in self._shards if shard.replication.role != "idle"]
         leads = [status.shard for status in statuses if status.role == "primary"]
@@ -91,7 +136,31 @@ class ReportingShardHost(ShardHost):
             elif status.role == "backup" and self._env.name not in status.planned:
                 unsettled.append(f"still holds shard {status.shard}")
         short = bool(self._memory.short([self._env.name]))
-        return {"leads": leads, "holds": holds, "unsettled": unsettled, "short_of_memory": short}
+        described = (status.to_wire() for status in statuses)
+        return {
+            "leads": leads,
+            "holds": holds,
+            "replicas": [[status["shard"], *_replica_report(status)] for status in described if _holds(status)],
+            "leaderless": self._is_leaderless,
+            "unsettled": unsettled,
+            "short_of_memory": short,
+        }
+
+    def count_unserved(self, suspected: Sequence[str]) -> int:
+        """Count the shards that this node holds or should hold, and of which it knows no leader with a quorum."""
+        view = self._cls.view
+        reachable = [name for name in view.in_states(*LIVE) if name not in suspected]
+        count = 0
+        for shard in self._shards:
+            status = shard.replication.status().to_wire()
+            if _holds(status):
+                report = _replica_report(status)
+                reached = sum(voter in reachable for voter in report.voters)
+                count += shard.replication.primary not in reachable or reached < report.needed
+            else:
+                owners = self._owners(view, shard.number)
+                count += self._env.name in owners or not any(owner in reachable for owner in owners)
+        return count
 
     def counters(self) -> dict[str, int]:
         """Return the ``commits``, ``conflicts`` and ``retries`` since the start, and the ``leaderless`` shards.

@@ -95,7 +95,9 @@ def test_a_node_that_runs_is_never_to_be_started_or_removed() -> None:
             assert told(reports, {"n2": incarnation}) == f"n2 has not joined yet: {health.UNTIL_COMPLETE}"
     assert told(answers, {"n2": known}).startswith("n2 runs, but the other nodes count it as offline")
     assert not health.complete(health.problems(answers, ["n2"], {"n2": None}))
-    leaderless = {name: {**status, "shards": [], "shards_held": []} for name, status in answers.items()}
+    leaderless = {
+        name: {**status, "shards": [], "shards_held": [], "shard_replicas": []} for name, status in answers.items()
+    }
     assert "start n2 again" in told(leaderless, {})
     assert "no leader" in (advice := told(leaderless, {"n2": None}))
     assert "start" not in advice
@@ -167,7 +169,7 @@ def test_all_is_well_only_after_a_look_without_a_problem(
             return self
 
         async def snapshot(self) -> dict[str, Any]:
-            return {"nodes": []}
+            return {"nodes": [], "health": {"chunks": {"lost": 0}}}
 
         def statuses(self) -> dict[str, Any]:
             return {}

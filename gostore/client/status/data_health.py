@@ -1,0 +1,106 @@
+"""Derives the health of a cluster's shards and chunks (:mod:`gostore.core.health`) from the nodes' statuses. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from gostore.client.status.membership_reports import Status, newest_reporter
+from gostore.core.health import UNKNOWN, ReplicaReport, chunk_summary, copies_wanted, shard_health, worst
+
+Statuses = Mapping[str, Status]
+
+
+def data_health(
+    answers: Statuses,
+    silent: Collection[str] = (),
+    earlier: Statuses | None = None,
+    cut: Collection[tuple[str, str]] = (),
+) -> dict[str, Any]:
+    """Return the entry ``health`` of a snapshot; :mod:`gostore.viz.cluster.networkx_graph` has the schema.
+
+    ``answers`` are the current statuses, and ``earlier`` the last known ones. ``silent`` lists the nodes that are
+    believed to run but have not answered, and ``cut`` the links that are known to be blocked.
+    """
+    known = {**(earlier or {}), **answers}
+    about = known.get(newest_reporter(answers or known) or "", {})
+    members = {name: member["state"] for name, member in about.get("members", {}).items() if member["state"] != "left"}
+    wanted = copies_wanted(about.get("replicas", 0), members.values())
+    # A node with an older view may not have learned yet which shards it holds.
+    away = [name for name in members if name not in answers or answers[name]["epoch"] < about["epoch"]]
+    suspected = {name for status in answers.values() for name in status["suspect"]}
+    silent = [name for name in silent if members.get(name) == "online" and name not in suspected]
+    is_observed = any(status["state"] == "online" for status in answers.values())
+    leaderless = is_leaderless(about)
+
+    def reaches(source: str, target: str) -> bool:
+        if source == target:
+            return True
+        if (source, target) in cut or (target, source) in cut:
+            return False
+        state = answers[source]["members"].get(target, {}).get("state")
+        return state != "offline" and target not in answers[source]["suspect"]
+
+    shards = []
+    for number, reports in enumerate(_replica_reports(answers, about.get("shard_count", 0), wanted, away)):
+        shard = shard_health(
+            reports, wanted, members=members, away=away, leaderless=leaderless, silent=silent, reaches=reaches
+        )
+        shards.append({**shard, "shard": number, "state": shard["state"] if is_observed else UNKNOWN})
+    has_headers = is_observed and all(shard["holders"] for shard in shards)
+    chunks = _chunks(answers, known, silent, cut, has_headers=has_headers)
+    state = worst(part["state"] for part in (chunks, *shards))
+    return {"state": state, "wanted": wanted, "shards": shards, "chunks": chunks}
+
+
+def is_leaderless(status: Status) -> bool:
+    """Return whether a node's replication policy has no leaders. An earlier release reports only the setting."""
+    return bool(status.get("leaderless", status.get("settings", {}).get("db.replication") == "quorum"))
+
+
+def _replica_reports(answers: Statuses, shards: int, wanted: int, away: list[str]) -> list[dict[str, ReplicaReport]]:
+    """Return the reports on each shard, by node."""
+    reports: dict[int, dict[str, ReplicaReport]] = {}
+    for name, status in answers.items():
+        if "shard_replicas" in status:
+            for shard, *fields in status["shard_replicas"]:
+                reports.setdefault(shard, {})[name] = ReplicaReport(*fields)
+            continue
+        # An earlier release does not name the voters, so any holder and any absent member may be one.
+        for shard in status.get("shards_held", ()):
+            voters = [other for other in answers if shard in answers[other]["shards_held"]]
+            voters += [other for other in away if other not in answers and len(voters) < wanted]
+            report = ReplicaReport(shard in status["shards"], 0, 0, voters, wanted // 2 + 1, ())
+            reports.setdefault(shard, {})[name] = report
+    return [reports.get(shard, {}) for shard in range(shards)]
+
+
+def newest_census(statuses: Statuses) -> Mapping[str, Any] | None:
+    """Return the census of chunks that has the newest view and covers the most nodes, or None if there is none."""
+    takers = [status for status in statuses.values() if status.get("census")]
+    taker = max(takers, key=lambda status: (status["epoch"], len(status["census"]["nodes"])), default=None)
+    return None if taker is None else taker["census"]
+
+
+def _chunks(
+    answers: Statuses, known: Statuses, silent: Collection[str], cut: Collection[tuple[str, str]], *, has_headers: bool
+) -> dict[str, Any]:
+    """Return the health of the chunks. It is exact only while the census covers the nodes that answer."""
+    repairs = [status["repair"] for status in answers.values()]
+    copies = sum(status["chunks"] for status in answers.values())
+    lost = max((repair.get("lost", 0) for repair in repairs), default=0)  # Several nodes may report the same chunk.
+    census = newest_census(answers) or newest_census(known)
+    if census is None:
+        queued = sum(repair["missing"] for repair in repairs)
+        return chunk_summary(copies=copies, missing=queued, unreachable=0, lost=lost, exact=False)
+    counted = census["nodes"]
+    gone = [name for name in counted if answers.get(name, {}).get("incarnation") != counted[name]]
+    is_split = any(source in counted and target in counted for source, target in cut)
+    dead = [name for name in gone if name in known and name not in answers and name not in silent]
+    return chunk_summary(
+        copies=copies,
+        missing=census["missing"] + sum(known[name]["chunks"] for name in dead),
+        unreachable=census["unreachable"],
+        lost=lost,
+        exact=census["exact"] and has_headers and not gone and not is_split,
+    )

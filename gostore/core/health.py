@@ -1,0 +1,145 @@
+"""The one definition of health: the copies that should exist, compared with those that nodes report. Pure.
+
+Data is *healthy* with all its copies, and *under-replicated* if it is usable with fewer. It is *unreachable* if it is
+not usable now, but may be after an election or when members return. It is *lost* if no member's return can help. Its
+state is *unknown* if that depends on a report that is missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from gostore.core.ring_tokens import shard_token
+
+HEALTHY: Final = "healthy"
+UNDER_REPLICATED: Final = "under-replicated"
+UNKNOWN: Final = "unknown"
+UNREACHABLE: Final = "unreachable"
+LOST: Final = "lost"
+
+STATES: Final = (HEALTHY, UNDER_REPLICATED, UNKNOWN, UNREACHABLE, LOST)
+"""The states of health, from best to worst."""
+AVAILABLE: Final = (HEALTHY, UNDER_REPLICATED)
+
+
+def worst(states: Iterable[str]) -> str:
+    """Return the worst of these states of health."""
+    return max(states, key=STATES.index, default=HEALTHY)
+
+
+def copies_wanted(replicas: int, member_states: Iterable[str]) -> int:
+    """Return how many copies should exist: the replication factor, unless fewer members stay in the cluster."""
+    return min(replicas, sum(state not in ("leaving", "left") for state in member_states))
+
+
+def chunk_health(copies: int, wanted: int, *, away: bool, silent: bool = False) -> str:
+    """Classify a chunk of which the answering nodes hold ``copies``.
+
+    ``away`` says that some member is down or cut off, and ``silent`` that a node that should answer has not.
+    """
+    if copies >= max(wanted, 1):
+        return HEALTHY
+    if silent:
+        return UNKNOWN
+    if copies:
+        return UNDER_REPLICATED
+    return UNREACHABLE if away else LOST
+
+
+def chunk_summary(*, copies: int, missing: int, unreachable: int, lost: int, exact: bool) -> dict[str, Any]:
+    """Return the health of all chunks. The first two arguments count copies, and the next two count chunks."""
+    findings = {UNDER_REPLICATED: missing, UNKNOWN: not exact, UNREACHABLE: unreachable, LOST: lost}
+    return {
+        "state": worst(state for state, applies in findings.items() if applies),
+        "copies": copies,
+        "missing": missing,
+        "unreachable": unreachable,
+        "lost": lost,
+        "exact": exact,
+    }
+
+
+class ReplicaReport(NamedTuple):
+    """A node's report on its replica of a shard.
+
+    A voter whose disk was replaced has a name that matches no member. ``needed`` is the size of a write quorum, and
+    ``behind`` lists the voters that a leader knows to be catching up.
+    """
+
+    serves: bool
+    generation: int
+    committed: int
+    voters: Sequence[str]
+    needed: int
+    behind: Sequence[str]
+
+
+def shard_health(
+    reports: Mapping[str, ReplicaReport],
+    wanted: int,
+    *,
+    members: Collection[str],
+    away: Collection[str],
+    leaderless: bool,
+    silent: Collection[str] = (),
+    reaches: Callable[[str, str], bool] = lambda source, target: True,
+) -> dict[str, Any]:
+    """Classify a shard by the ``reports`` of the nodes that hold a replica, and name its leader and holders.
+
+    ``away`` are the ``members`` without a current report, and ``silent`` those of them that should have answered.
+    ``leaderless`` says that the replication policy has no leaders.
+    """
+
+    def contacts(node: str) -> list[str]:
+        return [voter for voter in reports[node].voters if voter in reports and reaches(node, voter)]
+
+    def can_commit(node: str) -> bool:
+        # An idle leader does not notice that it has lost its quorum, so its claim alone proves nothing.
+        return reports[node].serves and len(contacts(node)) >= reports[node].needed
+
+    def authority(node: str) -> tuple[int, ...]:
+        return can_commit(node), reports[node].generation, reports[node].committed, len(contacts(node))
+
+    witness = max(reports, key=authority, default=None)
+    voters = [] if witness is None else list(reports[witness].voters)
+    needed = wanted // 2 + 1 if witness is None else reports[witness].needed
+    holders = [voter for voter in voters if voter in reports]
+    copies = len(holders)
+    leader = None
+    if witness is None:
+        state = UNREACHABLE if away else LOST
+    elif can_commit(witness):
+        leader = None if leaderless else witness
+        copies = sum(voter not in reports[witness].behind for voter in contacts(witness))
+        state = HEALTHY if copies >= wanted else UNDER_REPLICATED
+    else:
+        # The witness may be outdated, so enough absent members could form a quorum of which it knows nothing.
+        can_recover = leaderless or sum(voter in members for voter in voters) >= needed or len(away) >= needed
+        state = UNREACHABLE if can_recover else LOST
+    if state != HEALTHY and any(node in voters or not voters for node in silent):
+        state = UNKNOWN
+    return {
+        "state": state,
+        "leader": leader,
+        "holders": holders,
+        "voters": voters,
+        "reached": max((sum(voter in voters for voter in contacts(node)) for node in holders), default=0),
+        "needed": needed,
+        "missing": max(wanted - copies, 0),
+        "leaderless": leaderless,
+    }
+
+
+def shard_location(shard: int, health: Mapping[str, Any], planned: Sequence[str]) -> dict[str, Any]:
+    """Return the answer to "where?" for a shard. ``planned`` are its owners on the ring, which order the holders."""
+    holders = [node for node in dict.fromkeys([*planned, *health["holders"]]) if node in health["holders"]]
+    return {
+        "shard": shard,
+        "token": shard_token(shard),
+        "planned": list(planned),
+        "owners": holders,
+        "holders": list(holders),
+        "leader": health["leader"],
+        "health": health["state"],
+    }
