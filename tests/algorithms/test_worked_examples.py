@@ -5,6 +5,9 @@ import asyncio
 import pytest
 
 import gostore as gs
+from gostore.algorithms.bracha_broadcast import Equivocator, Ready
+from gostore.algorithms.perfect_links import DirectLinks
+from gostore.algorithms.ricart_agrawala import Claim, Permission
 from gostore.algorithms.two_phase_commit import state_of
 from gostore.core.errors import RequestFailed, Timeout
 
@@ -183,6 +186,60 @@ def test_two_quorums_of_echoes_share_a_correct_node_as_in_bracha_s_proof(size):
     faulty = (size - 1) // 3
     assert 2 * quorum - size > faulty
     assert quorum <= size - faulty
+
+
+@pytest.mark.parametrize("faulty", [1, 2, 3])
+@pytest.mark.parametrize("is_enough", [False, True])
+def test_bracha_s_broadcast_delivers_only_after_2f_plus_1_readies(faulty, is_enough):
+    """With fewer, the Byzantine nodes could make one correct node deliver a value for which no other gets ready."""
+
+    class ReadyAtOneNode(Equivocator):
+        def on_start(self):
+            if self.me.name in senders:
+                self.below.links.send("n1", Ready("n2", 1, "a"))
+
+    peers = [f"n{number}" for number in range(2, 3 * faulty + 2)]
+    senders = peers[: 2 * faulty if is_enough else 2 * faulty - 1]  # n1 adds its own Ready after f + 1 of them
+    roles = {"n1": gs.role(gs.algorithms.BrachaBroadcast, links=DirectLinks, group="all")}
+    roles |= dict.fromkeys(peers, gs.role(ReadyAtOneNode, group="all"))
+    with gs.simulate(roles, seed=1) as cluster:
+        cluster.wait_settled_sync()
+        assert bool(cluster.instances()["n1"].delivered) == is_enough
+
+
+@pytest.mark.parametrize(("holder", "rival"), [("n1", "n2"), ("n2", "n1")])
+@pytest.mark.parametrize("earlier_visits", [0, 2])
+def test_a_later_claim_waits_for_the_holder_of_ricart_and_agrawala_s_lock(holder, rival, earlier_visits):
+    with gs.simulate(gs.algorithms.RicartAgrawala, 3, seed=1) as cluster:
+        for request in ["enter", "leave"] * earlier_visits + ["enter"]:
+            cluster.ask_sync(holder, request)
+        with pytest.raises(Timeout):
+            cluster.ask_sync(rival, "enter", timeout_s=1)
+
+
+def test_a_delayed_claim_does_not_lower_ricart_and_agrawala_s_highest_number():
+    class Claimant:
+        def __init__(self, me):
+            self.me = me
+
+        def on_request(self, request):
+            self.me.send("n1", Claim(*request.args))
+            request.reply()
+
+        def on_message(self, sender, message):
+            if isinstance(message, Claim):
+                self.me.send(sender, Permission())
+
+    roles = {"n1": gs.role(gs.algorithms.RicartAgrawala, group="all")}
+    roles |= dict.fromkeys(["n2", "n3"], gs.role(Claimant, group="all"))
+    with gs.simulate(roles, seed=1) as cluster:
+        for node, number in [("n2", 5), ("n3", 1)]:
+            cluster.ask_sync(node, "claim", number)
+            cluster.wait_settled_sync()
+        for expected in (6, 7):
+            cluster.ask_sync("n1", "enter")
+            assert cluster.instances()["n1"].claim == expected
+            cluster.ask_sync("n1", "leave")
 
 
 def test_a_new_leader_fills_a_gap_with_a_no_op_as_in_paxos_made_simple():
