@@ -5,8 +5,9 @@ from __future__ import annotations
 import cmath
 import importlib.util
 import math
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from itertools import islice
+from itertools import islice, product
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.check.models import freeze, show_value
@@ -16,7 +17,7 @@ from gostore.core.errors import NotSupported
 from gostore.problems.problem import Picture, Problem
 from gostore.system.extras import how_to_install
 from gostore.viz import palette
-from gostore.viz.protocol_state.node_layout import NodeLayout
+from gostore.viz.protocol_state.node_layout import NodeLayout, has_positions
 from gostore.viz.svg_colors import printable
 
 if TYPE_CHECKING:
@@ -26,6 +27,8 @@ Edge = tuple[str, str]
 Positions = Mapping[str, complex]
 
 LABELLED_NODES_MAX: Final = 100
+LABEL_CELL_POINTS: Final = 12
+"""The side of a cell in the grid that finds the boxes near a label. It is about the height of a label."""
 ARROWS_MAX: Final = 300
 """More edges are drawn as plain lines, because their arrowheads would hide the nodes."""
 LINKS_MAX: Final = 20_000
@@ -103,7 +106,7 @@ def _positions(view: RunView, picture: Picture, layout: Any) -> tuple[Positions,
     if layout is None and (ring := _ring_in(view.names, links) or _ring_in(view.names, picture.edges)):
         return _on_circle(ring), True
     is_tree = len(picture.edges) == len(view.names) - 1 > 0
-    if layout is None and picture.edges and (topology is None or (is_tree and not _has_places(view))):
+    if layout is None and picture.edges and (topology is None or (is_tree and not has_positions(topology))):
         # The result is easier to read if it decides the layout, and not the links that it leaves out.
         topology = None
         layout = "spring"
@@ -111,11 +114,6 @@ def _positions(view: RunView, picture: Picture, layout: Any) -> tuple[Positions,
     if not points:
         return _on_circle(view.names), True
     return {node: complex(x, -y) for node, (x, y) in points.items()}, shape != "free"
-
-
-def _has_places(view: RunView) -> bool:
-    """Return whether the graph gives its nodes positions, as a grid or a map does."""
-    return NodeLayout(None).place(view.names, view.cluster.topology, []).shape == "map"
 
 
 def _ring_in(names: Sequence[str], edges: Collection[Edge]) -> list[str]:
@@ -219,11 +217,14 @@ def _draw_labels(
         node: complex(*ax.transData.transform((at.real, at.imag))) * 72 / figure.dpi for node, at in positions.items()
     }
     middle = sum(centres.values()) / len(centres)
-    taken = [_Box(centres[node], 2 * radius, 2 * radius) for node in labels]
+    taken = _BoxGrid()
+    for node in labels:
+        taken.add(_Box(centres[node], 2 * radius, 2 * radius))
     for source, target in islice(edges, ARROWS_MAX):
         direction = centres[target] - centres[source]
         for end, step in ((centres[source], direction), (centres[target], -direction)):
-            taken += [_Box(end + step / (abs(step) or 1) * (radius + away), 3, 3) for away in (3, 7, 11)]
+            for away in (3, 7, 11):
+                taken.add(_Box(end + step / (abs(step) or 1) * (radius + away), 3, 3))
     for node, text in labels.items():
         offset = _free_side(_Box(centres[node], 0.58 * len(text) * size + 2, size + 2), radius, middle, taken)
         ax.annotate(
@@ -254,8 +255,34 @@ class _Box(NamedTuple):
         height = min((self.height + other.height) / 2 - abs(apart.imag), self.height, other.height)
         return max(width, 0) * max(height, 0)
 
+    def cells(self) -> Iterable[tuple[int, int]]:
+        half = complex(self.width + 1, self.height + 1) / 2  # the margin covers rounding errors
+        low = (self.centre - half) / LABEL_CELL_POINTS
+        high = (self.centre + half) / LABEL_CELL_POINTS
+        columns = range(math.floor(low.real), math.ceil(high.real))
+        rows = range(math.floor(low.imag), math.ceil(high.imag))
+        return product(columns, rows)
 
-def _free_side(label: _Box, radius: float, middle: complex, taken: list[_Box]) -> complex:
+
+class _BoxGrid:
+    """A spatial hash of boxes, with which a label is compared only with the boxes near it."""
+
+    def __init__(self) -> None:
+        self._boxes: list[_Box] = []
+        self._numbers_in: defaultdict[tuple[int, int], list[int]] = defaultdict(list)
+
+    def add(self, box: _Box) -> None:
+        for cell in box.cells():
+            self._numbers_in[cell].append(len(self._boxes))
+        self._boxes.append(box)
+
+    def area_under(self, label: _Box) -> float:
+        """Sum the overlaps in the order of insertion, so that the grid cannot affect the rounding, and thus a tie."""
+        near = {number for cell in label.cells() for number in self._numbers_in[cell]}
+        return sum(label.overlap(self._boxes[number]) for number in sorted(near))
+
+
+def _free_side(label: _Box, radius: float, middle: complex, taken: _BoxGrid) -> complex:
     """Return the offset from its node at which a label covers the least, preferably outwards, and take that place."""
     outwards = label.centre - middle
     directions = sorted(_DIRECTIONS, key=lambda direction: -(direction * outwards.conjugate()).real)
@@ -265,8 +292,8 @@ def _free_side(label: _Box, radius: float, middle: complex, taken: list[_Box]) -
         y_sign = round(direction.imag)
         offset = direction * (radius + 1) + complex(x_sign * label.width / 2, y_sign * label.height / 2)
         candidates.append(label._replace(centre=label.centre + offset))
-    best = min(candidates, key=lambda candidate: sum(map(candidate.overlap, taken)))
-    taken.append(best)
+    best = min(candidates, key=taken.area_under)
+    taken.add(best)
     return best.centre - label.centre
 
 

@@ -99,6 +99,11 @@ def place_by_attribute(names: Sequence[str], fields: Mapping[str, Field]) -> Nod
     return NodePositions("ring", dict(zip(order, circle(len(order)), strict=True)))
 
 
+def has_positions(topology: Topology) -> bool:
+    """Return whether the graph gives its nodes positions, as a grid or a map does."""
+    return bool(_graph_positions(topology))
+
+
 def _call_networkx(function: Any, names: Sequence[str], topology: Topology | None, edges: Sequence[Pair]) -> Any:
     import networkx as nx
 
