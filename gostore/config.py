@@ -420,6 +420,25 @@ class NodeConfig(Section):
             except ValueError as error:
                 raise ConfigError(f"policies.{slot}: {error}") from None
 
+    @property
+    def log_class(self) -> str:
+        """The name of the protocol class whose replicated log runs the shards, or "" with any other policy."""
+        policy = self.policies.get("replication", {})
+        return str(policy["name"]) if "request" in policy else ""
+
+    @classmethod
+    def from_dict(cls, values: Mapping[str, Any], where: str = "") -> Self:
+        """Build the settings from nested mappings. A store on a :attr:`log_class` has two other defaults."""
+        config = super().from_dict(values, where)
+        if not config.log_class:
+            return config
+        if config.db.replication != "raft":
+            raise ConfigError(f"db.replication: {config.log_class} replicates the shards; leave the setting out")
+        # Each shard runs an instance of the class, and its log has no room for the contents of files.
+        db = {"shards": 1, **values.get("db", {})}
+        fs = {"inline_size_bytes_max": 256, **values.get("fs", {})}
+        return super().from_dict({**values, "db": db, "fs": fs}, where)
+
     def _check_sizes(self) -> None:
         """Check that the largest object fits in a message and a log record, so that it can be read and copied."""
         db = self.db

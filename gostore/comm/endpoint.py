@@ -31,7 +31,7 @@ from gostore.comm.peers import Peer
 from gostore.comm.receive_path import Receiver
 from gostore.comm.rpc_client import RpcClient
 from gostore.comm.rpc_server import RpcServer
-from gostore.comm.send_path import RECONNECT_WAIT_S, Outbox, look_up
+from gostore.comm.send_path import RECONNECT_WAIT_S, FrameDescriber, Outbox, look_up
 from gostore.comm.service_decorators import Reply, current_call
 from gostore.comm.wire import (
     BACK,
@@ -106,6 +106,8 @@ class Endpoint:
         if incarnation < 1:
             raise ConfigError(f"incarnation must be at least 1, got {incarnation}")
         self.env = env
+        self.describers: dict[bytes, FrameDescriber] = {}
+        """For a route that carries another protocol's messages, the function that names them in events."""
         self.entry_counters: dict[bytes, Callable[[bytes], int]] = {}
         """For a route, the function that reads the field ``entries`` of a ``recv`` event from the frame's body."""
         self.name = env.name
@@ -180,6 +182,7 @@ class Endpoint:
             env, self._codec, self.links, config.udp_size_bytes_max, config.udp_remote_size_bytes_max,
             self._directory.address_of, self._on_local, self._on_opened, self.pace, client=self._client,
         )  # fmt: skip
+        self._outbox.describers = self.describers
         self._requests = RpcClient(
             env,
             self._limits,
@@ -671,7 +674,7 @@ class Endpoint:
 
     def _publish(self, peer: Peer, frame: Frame, stamp: int, transport: str) -> EventId:
         """Publish the ``recv`` event for a frame, linked to the sender's ``send`` event, and return its id."""
-        service, _, function = frame.route.decode(errors="replace").partition(".")
+        service, function, _ = self._outbox.describe(frame)
         # A service may have registered a function that counts the entries in its messages.
         count_entries = self.entry_counters.get(frame.route)
         entries = {} if count_entries is None else {"entries": count_entries(frame.body)}

@@ -34,6 +34,8 @@ LOOK_UP_AGAIN_S: Final = 1.0
 HOSTS_CACHED_MAX: Final = 4096
 LOOPBACK: Final = ("127.0.0.1", "localhost", "::1")
 
+FrameDescriber = Callable[[Frame], tuple[str, str, bytes | str]]
+
 
 class Outbox:
     """Batches, encrypts and sends the messages (frames) of one RPC endpoint.
@@ -56,6 +58,7 @@ class Outbox:
         *,
         client: bool = False,
     ) -> None:
+        self.describers: dict[bytes, FrameDescriber] = {}
         self._pace = pace
         self._env = env
         self._codec = codec
@@ -169,8 +172,15 @@ class Outbox:
         """Return the id of the event that recorded the latest sending of this RPC message."""
         return (self._env.name, -frame.cause)
 
-    def _publish(self, peer: Peer, frame: Frame, transport: str) -> None:
+    def describe(self, frame: Frame) -> tuple[str, str, bytes | str]:
+        """Return the ``service``, ``function`` and ``content`` of a frame's events."""
+        if frame.route in self.describers:
+            return self.describers[frame.route](frame)
         service, _, function = frame.route.decode(errors="replace").partition(".")
+        return service, function, ""
+
+    def _publish(self, peer: Peer, frame: Frame, transport: str) -> None:
+        service, function, content = self.describe(frame)
         kind = "redirect" if frame.origin and frame.kind == REQUEST else KIND_NAMES[frame.kind]
         self._env.events.publish(
             "send",
@@ -184,7 +194,7 @@ class Outbox:
             request=frame.id,
             bytes=frame.size_bytes,
             transport=transport,
-            content="",
+            content=content,
         )
 
     def _later(self, delay_s: float, peer: Peer, frame: Frame, stream: bool) -> int:

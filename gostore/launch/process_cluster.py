@@ -636,8 +636,8 @@ class ProcessCluster(ProcessClusterBase, Testbed):
 
     async def _came_up(self) -> None:
         for slot, policy in self._to_install.items():
-            if slot.startswith("service:"):
-                continue  # The nodes were started with this service.
+            if slot.startswith("service:") or slot == "replication":
+                continue  # The nodes were started with this class.
             await self.install(slot, policy, self.start_timeout_s)
         await super()._came_up()
 

@@ -203,7 +203,7 @@ class Driver:
 
     ``clock`` provides the node's clocks, in seconds since the cluster's start. ``names`` is the set of all node names,
     which the nodes share when many of them run in this process. ``actions_per_s_max`` replaces the default limit of
-    :meth:`_check_flood`.
+    :meth:`_check_flood`. ``directory`` is where on the node's disk the saved state is kept.
     """
 
     on_save: Callable[[str], object] | None = None
@@ -225,6 +225,7 @@ class Driver:
         names: set[str] | None = None,
         postmark: MessageStamper | None = None,
         actions_per_s_max: float | None = None,
+        directory: str = "",
     ) -> None:
         self.figures = figures or NodeCounters()
         self.life = life
@@ -233,6 +234,8 @@ class Driver:
         self.core: Core
         self.after_callback: Callable[[], None] | None = None
         """An observer that is called after every callback, or None."""
+        self.output_env = env
+        """The environment whose events get the text that the protocol prints."""
         self._env = env
         self._program = program
         self._wire = wire
@@ -255,7 +258,7 @@ class Driver:
         """The count of client requests, and the time, at the last flood check."""
         self._requests: dict[int, tuple[int, str]] = {}
         """The unanswered requests, as :meth:`open_requests` returns them."""
-        self._saved = SavedValue(env.disk)
+        self._saved = SavedValue(env.disk, directory)
         self._delay_limit_s = math.inf
         """The shortest delay on which an object of this node relies. A slower message is reported."""
         self._started_s = self._loop.time()
@@ -589,7 +592,7 @@ class Driver:
     def _note(self, text: str) -> None:
         """Publish text that the protocol printed as a ``note`` event. This may happen while the class is loading."""
         with attributed_to(None):  # a subscriber prints the note, which must not become another one
-            self._env.events.publish("note", text=text[:NOTE_CHARACTERS])
+            self.output_env.events.publish("note", text=text[:NOTE_CHARACTERS])
 
     def _fail(self, failed: Failed) -> None:
         """Terminate the node: cancel its timers, publish ``node_failed`` with the user's line, and tell the wire."""

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from gostore.core.policy_slots import PolicySource
+from gostore.protocol.roles import Role
 from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.loader import load_policy
 
@@ -28,7 +29,17 @@ def checked_policies(policies: Mapping[str, type]) -> dict[str, Any]:
 
     Returns the serialized classes by slot name. Raises a :class:`PolicyError` that names the faulty line.
     """
-    return {slot: checked_policy(slot, policy).to_wire() for slot, policy in policies.items()}
+    return {slot: _serialized(slot, policy) for slot, policy in policies.items()}
+
+
+def _serialized(slot: str, policy: Any) -> dict[str, Any]:
+    # A protocol class takes requests. One that also has a read barrier implements the slot's own interface.
+    is_protocol = hasattr(policy, "on_request") and not hasattr(policy, "read_barrier")
+    if slot == "replication" and (is_protocol or isinstance(policy, Role)):
+        from gostore.testbed.log_validation import checked_log  # Other stores need none of the protocols' code.
+
+        return checked_log(policy)
+    return checked_policy(slot, policy).to_wire()
 
 
 def checked_policy(slot: str, cls: type) -> PolicySource:

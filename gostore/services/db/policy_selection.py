@@ -20,6 +20,9 @@ POLICIES: Final[dict[str, type]] = {"raft": RaftReplication, "primary_backup": P
 LOGS_FROM: Final = {"raft": GROUPS_FROM, "primary_backup": GROUPS_FROM, "quorum": QUORUM_FROM}
 """For each replication policy, the group id of its first shard in the node's write-ahead log."""
 
+CLAIMS_FROM: Final = 1 << 19
+"""The group id of the first shard's records if a user's log replicates it (:mod:`.lessons.protocol_log`)."""
+
 FORMER_GROUPS: Final = range(1, 1025)
 """The log group ids that earlier releases used for ``primary_backup`` shards; see
 :mod:`gostore.recovery.migrate_primary_backup`.
@@ -37,13 +40,34 @@ def holds(wal: Wal, group: int) -> bool:
 def policy_of(config: NodeConfig, env: Env) -> type:
     """Return the configured replication policy class, user-defined or built-in. Raises ``PolicyError``."""
     source = config.policies.get("replication")
+    if source is not None and config.log_class:
+        # Other nodes start faster without the code that runs protocols.
+        from gostore.protocol.class_loading import Program
+        from gostore.services.db.lessons.protocol_log import ProtocolLog
+
+        program = Program(PolicySource.from_wire(source))
+        members = {"program": program, "request_kind": source["request"], "first_wal_group": CLAIMS_FROM}
+        return type(config.log_class, (ProtocolLog,), members)
     if source is not None:
         return load_policy("replication", PolicySource.from_wire(source), env.python())
     return POLICIES[config.db.replication]
 
 
-def check_log_policy(wal: Wal, config: NodeConfig, node: str) -> None:
-    """Raise ``ConfigError`` if another replication policy wrote the log, since the database would look empty."""
+def check_log_policy(wal: Wal, config: NodeConfig, node: str, has_shards: bool = False) -> None:
+    """Raise ``ConfigError`` if another replication policy wrote the log, since the database would look empty.
+
+    ``has_shards`` says whether the node has belonged to a cluster whose shards were founded.
+    """
+    if holds(wal, CLAIMS_FROM) and not config.log_class:
+        raise ConfigError(
+            f"the data of {node} were written by a replicated log of your own; "
+            "pass its class as policies={'replication': ...}, or start with an empty data_dir"
+        )
+    if config.log_class and has_shards and not holds(wal, CLAIMS_FROM):
+        raise ConfigError(
+            f"the data of {node} were written by another replication policy than {config.log_class}; "
+            "use that policy, or start with an empty data_dir"
+        )
     configured = config.db.replication
     has_legacy_log = any(holds(wal, group) for group in wal.groups() if group in FORMER_GROUPS)
     if has_legacy_log and configured == "primary_backup":

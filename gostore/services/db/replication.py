@@ -43,7 +43,7 @@ class Group:
     holds the node's Raft groups. The semaphore ``moves`` is held while a shard's members change, and limits how many
     shards do so at once. ``read_quorum`` and ``write_quorum`` are R and W of the policy ``quorum``. ``incarnation`` is
     unique to this run of the node. ``compaction`` determines when ``raft`` replaces the log with a snapshot.
-    ``on_leader`` is called with the name of a new leader.
+    ``on_leader`` is called with the name of a new leader. ``cast(to, message, data)`` is a ``send`` without a reply.
     """
 
     env: Env
@@ -61,6 +61,7 @@ class Group:
     incarnation: int
     compaction: Compaction
     on_leader: Callable[[str], None] = lambda name: None
+    cast: Callable[[str, list[Any], bytes], None] = lambda to, message, data: None
 
 
 @dataclass(slots=True)

@@ -256,8 +256,8 @@ class DbService(ReportingShardHost):
 
     @remote
     async def lease_grant(self, call: Call, lease: str, ttl_s: float, request_id: list[Any], repeated: bool) -> None:
-        """Create a lease that expires unless it is renewed within ``ttl_s`` seconds. It needs the policy ``raft``."""
-        if not self._is_raft:
+        """Create a lease that expires unless it is renewed within ``ttl_s`` seconds. It needs consensus."""
+        if not (self._is_raft or self._is_on_users_log):
             raise NotSupported("leases need db.replication = 'raft': with other policies they could expire early")
         await self._lease_support.require()
         await self.database.leases.grant(lease, ttl_s, RequestId.from_wire(request_id), repeated)

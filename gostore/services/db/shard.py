@@ -126,6 +126,7 @@ class ShardContext:
     compaction: Compaction
     value_size_bytes_max: int
     pins: Pins
+    cast: Callable[..., None] = lambda shard, to, message, data: None
 
 
 class Shard:
@@ -160,6 +161,7 @@ class Shard:
                 moves=context.moves,
                 machine=self,
                 send=self._send,
+                cast=lambda to, message, data: context.cast(number, to, message, data),
                 view=context.view,
                 owners=lambda view: context.owners(view, number),
                 read_quorum=context.read_quorum,

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Sequence
 from typing import Any, Final, Protocol, cast
 
+from gostore.cluster.member_state import node_of
 from gostore.cluster.view import View, shard_key
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint, Reply
@@ -92,7 +93,12 @@ class ShardHost:
         policy = policy_of(config, env)
         self._is_leaderless = issubclass(policy, Quorum)
         """Whether the replication policy is leaderless, so that every replica serves reads and writes."""
+        self._is_on_users_log = bool(config.log_class)
         self._is_raft = policy is RaftReplication
+        if self._is_on_users_log:
+            from gostore.services.db.lessons.log_driver import describe_frame  # loaded only with that policy
+
+            endpoint.describers[b"db.replicate"] = describe_frame
         # The declaration is not inherited, because a subclass may have changed the very rule that made it true.
         self.is_linearizable = self._is_raft or vars(policy).get("is_linearizable") is True
         self._has_fixed_replicas = self.is_linearizable or issubclass(policy, RaftReplication)
@@ -116,8 +122,9 @@ class ShardHost:
             compaction=Compaction(entries=config.db.snapshot_entries),
             value_size_bytes_max=config.db.value_size_bytes_max,
             pins=self._pins,
+            cast=lambda shard, to, message, data: endpoint.cast(to, "db", "replicate", shard, message, data=data),
         )
-        check_log_policy(wal, config, env.name)
+        check_log_policy(wal, config, env.name, has_shards=saved is not None and bool(saved.founders))
         self._shards = [Shard(context, number) for number in range(config.db.shards)]
         self._polls = Polls(env, self._shards, self._ask_shard)
         self._shared_polls = SharedPolls(env.name, self._polls)
@@ -167,6 +174,8 @@ class ShardHost:
 
     def _owners(self, view: View, shard: int) -> tuple[str, ...]:
         """Return a shard's owners on the ring in order of preference, or none if a user's placement policy fails."""
+        if self._is_on_users_log:  # Its replicas never move.
+            return tuple(map(node_of, view.founders[shard])) if view.founders else ()
         try:
             return view.ring().owners(shard_key(shard))
         except PolicyError as error:

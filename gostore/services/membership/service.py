@@ -353,6 +353,12 @@ class MembershipService:
         """Decommission a member and return whether it has left yet. See
         :mod:`gostore.services.membership.decommission`.
         """
+        member = self.view.members.get(name)
+        if self.config.log_class and member and any(member.replica in founders for founders in self.view.founders):
+            raise BadRequest(
+                f"{name} cannot be removed: it holds a replica of the log {self.config.log_class}, which cannot move "
+                "to another node. Kill the node instead, or use the built-in Raft"
+            )
         return await decommission.retire(self._state, name, expel=self.expel, leave=self._retire)
 
     @remote
