@@ -30,6 +30,7 @@ from gostore.recovery.copy_detection import refuse_copy
 from gostore.recovery.data_dir_owner import refuse_other_owner
 from gostore.recovery.removed_marker import format_rejoin_advice, mark_left, refuse_removed, set_aside
 from gostore.services.admin import AdminService
+from gostore.services.admin.inventory import Inventory
 from gostore.services.db import DbService
 from gostore.services.fs import FsService
 from gostore.services.fs.rest import RestServer
@@ -159,6 +160,9 @@ class Node(StoppableNode):
             env, self.endpoint, config, membership=self.cls, db=self.db, fs=self.fs, locator=self.fs,
             consensus=self.groups, figures={"wal": self.wal, "blobs": self.blobs}, stop=self.request_stop,
         )  # fmt: skip
+        self.admin.contents = Inventory(
+            f"{env.name}.{incarnation}", lambda: self.cls.view, self.blobs, self.fs.healer.damaged, self.db.replicas
+        )
         self.rest.alarms = self.admin.alarms
         self.user = UserServices(env, self.endpoint, config, self.cls)
         self.admin.hosted = self.user.host

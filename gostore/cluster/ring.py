@@ -32,6 +32,7 @@ from gostore.cluster.member_state import WEIGHT_MAX
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource, Slot, declare_slot
 from gostore.core.ring_tokens import hash_key, token_of
+from gostore.system.lazy_views import load_view
 from gostore.usercode.runtime.error_reports import describe_failure
 
 TOKENS: Final = 1 << 64
@@ -159,6 +160,10 @@ class HashRing:
             for start, end, owners in zip(starts, ends, self._owners, strict=True)
             if start < end
         ]
+
+    def _repr_svg_(self) -> str:
+        """Draw the ring with its nodes in a notebook."""
+        return str(load_view("placement_svg", "display")(self))
 
 
 def _preference_lists(holders: list[str], length: int) -> list[tuple[str, ...]]:

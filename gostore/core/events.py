@@ -192,6 +192,22 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "index": ("number", "index of the entry in the shard's log"),
         },
     ),
+    "transaction": (
+        "transaction",
+        "A replica has applied a step of a user's transaction across shards. A live view receives this event, and the "
+        "journal does not keep it.",
+        {
+            "transaction": ("name", "id of the transaction"),
+            "shard": ("number", "the shard"),
+            "phase": ("word", "prepare; decide, in the coordinating shard; or finish, in each of the others"),
+            "outcome": ("word", "locked or refused after prepare, otherwise commit or abort"),
+            "container": ("name", "container of the first key"),
+            "keys": ("keys", "the first keys that are locked or released, or the key that has caused a refusal"),
+            "reason": ("text", "why the shard has refused; otherwise empty"),
+            "index": ("number", "index of the entry in the shard's log"),
+            "leads": ("flag", "whether this replica is the shard's leader"),
+        },
+    ),
     "transaction_recovered": (
         "db",
         "The node has completed a transaction across shards that was interrupted, for instance by a change of leader.",
@@ -468,7 +484,7 @@ _FIELDS: Final = {kind: (category, frozenset(fields)) for kind, (category, field
 
 CATEGORIES: Final[tuple[str, ...]] = ("message", "cls", "storage", "db", "fs", "repair", "fault", "policy", "protocol")
 
-ON_REQUEST: Final[tuple[str, ...]] = ("write", "reason")
+ON_REQUEST: Final[tuple[str, ...]] = ("write", "reason", "transaction")
 """Further categories, which a subscriber gets only by naming them. Earlier releases reject their events."""
 
 _CALLBACK_KEY: Final = "callback number"
@@ -553,8 +569,8 @@ class CallbackCounter(Protocol):
 class Events:
     """The event bus of one node. ``publish`` calls the subscribers directly, in order; they must not block.
 
-    ``active``: there is a subscriber; ``messages`` and ``writes``: there is one for the category ``message`` or
-    ``write``. Frequently executed code tests these flags before it builds the fields of an event.
+    ``active``: there is a subscriber; ``messages``, ``writes`` and ``transactions``: there is one for that category.
+    Frequently executed code tests these flags before it builds the fields of an event.
 
     On a protocol node, ``counter`` numbers the callbacks. ``issuer`` is an earlier callback whose actions have waited
     for a save and are being performed, or 0. ``reason_listeners`` is empty unless somebody reads ``me.explain``.
@@ -573,6 +589,7 @@ class Events:
         "node",
         "reason_listeners",
         "time_s",
+        "transactions",
         "writes",
     )
 
@@ -581,6 +598,7 @@ class Events:
         self.active = False
         self.messages = False
         self.writes = False
+        self.transactions = False
         self.counter: CallbackCounter | None = None
         self.issuer = 0
         self.reason_listeners: list[ReasonListener] = []
@@ -624,6 +642,7 @@ class Events:
         self.active = bool(self._subscribers)
         self.messages = "message" in self._wanted
         self.writes = "write" in self._wanted
+        self.transactions = "transaction" in self._wanted
         # The node's core shares the list, so it is changed in place.
         if self._publish_reason in self.reason_listeners:
             self.reason_listeners.remove(self._publish_reason)

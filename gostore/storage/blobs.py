@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
+from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from hashlib import sha256
 from typing import Final, Self
@@ -23,6 +24,9 @@ from gostore.storage.disk_failure_advice import FULL, advise_after_disk_error
 
 # Maximum number of blobs that are written concurrently; further puts wait in FIFO order. This bounds the number of open
 # files. Far fewer writes are enough to saturate a disk.
+CHANGES_MAX: Final = 4096
+"""The number of changes that are remembered. An observer that has missed more must list all keys again."""
+
 PUTS_IN_FLIGHT_MAX: Final = 64
 
 FANS_FEW: Final = 64
@@ -121,6 +125,8 @@ class BlobStore:
         self._directory = directory
         self._sizes: dict[str, int] = {}  # the index: the size of each durable blob, by key
         self._hashes: dict[str, int] = {}  # fast checksums of large blobs whose SHA-256 has been verified
+        self.changed_keys: deque[str] = deque(maxlen=CHANGES_MAX)  # the keys of the latest puts and removals
+        self.change_count = 0
         self._bytes = 0
         self._unwritten = 0  # bytes of puts in flight that the disk's free space does not reflect yet
         self._busy: dict[str, asyncio.Future[None]] = {}  # keys with a put or remove in progress
@@ -204,10 +210,15 @@ class BlobStore:
             replaced_bytes = self._sizes.get(key, 0)  # of a corrupt copy
             self._bytes += len(data) - replaced_bytes
             self._sizes[key] = len(data)
+            self._record_change(key)
             self._cache_checksum(key, data)
             self._statistics["puts"] += 1
             self._statistics["put_bytes"] += len(data)
         return True
+
+    def _record_change(self, key: str) -> None:
+        self.changed_keys.append(key)
+        self.change_count += 1
 
     def _record_rejection(self) -> None:
         """Remember that the disk had no room for a blob, so that :meth:`refuses` reports it as full for a while."""
@@ -283,6 +294,7 @@ class BlobStore:
             size = self._sizes.pop(key, None)
             if size is None:
                 return False
+            self._record_change(key)
             self._bytes -= size
             self._hashes.pop(key, None)
             try:

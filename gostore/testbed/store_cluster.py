@@ -33,6 +33,7 @@ from gostore.core.tab_completion import hidden_members
 from gostore.system.lazy_views import load_view
 from gostore.testbed import write_following
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX, Cluster
+from gostore.testbed.inventory_requests import ask_inventories
 from gostore.testbed.run_records import show_note
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.testbed.write_following import NO_VALUE, WRITE_TIMEOUT_S
@@ -43,7 +44,10 @@ from gostore.usercode.capture.from_object import policy_source
 from gostore.usercode.runtime.error_reports import note_failure
 
 if TYPE_CHECKING:
-    from gostore.public_types import Diagram, DiagramOptions, Report
+    import networkx as nx
+    from matplotlib.axes import Axes
+
+    from gostore.public_types import Diagram, DiagramOptions, PlotOptions, Report
     from gostore.testbed.service_client import ServiceClient
 
 SETTLED_TIMEOUT_S: Final = 120.0
@@ -586,6 +590,43 @@ class Testbed(Cluster):
 
     rest_url_sync = sync_twin(rest_url)
 
+    # graphs
+
+    def graph(self, kind: str | None = None, *, plain: bool = False) -> nx.DiGraph:
+        """Return the cluster as a networkx graph. Each of its nodes has a position ``pos`` and a ``color``.
+
+        Args:
+            kind: ``"ring"`` for the tokens in their order, ``"replicas"`` for the files, chunks and shards with their
+                holders, or ``"gossip"`` for what each node believes about every other. By default, the graph has the
+                nodes and their links.
+            plain: If true, all attributes are numbers or strings, so that the graph can be saved with
+                ``networkx.write_graphml``, ``write_gexf`` or ``write_gml``.
+
+        Raises:
+            BadRequest: The kind does not exist.
+            Unavailable: A kind is given, but the cluster does not run.
+        """
+        if kind is None:
+            return super().graph(plain=plain)
+        return load_view("store_graph", "graph")(self, kind, plain=plain)
+
+    def plot(self, kind: str | None = None, **options: Unpack[PlotOptions]) -> Axes:
+        """Draw the cluster's nodes and its token ring, or one of its graphs, and return the matplotlib axes.
+
+        Args:
+            kind: ``"ring"``, ``"replicas"`` or ``"gossip"`` draws that :meth:`graph`.
+            **options: ``ax`` draws into existing axes. Without a kind, ``file``, or ``key`` with its ``container``,
+                marks the replicas. With ``"replicas"``, ``file`` leaves out all other data.
+
+        Raises:
+            BadRequest: The kind does not exist, or an option does not fit it.
+            NotSupported: The notebook packages are not installed.
+        """
+        if kind is None:
+            return super().plot(**options)
+        axes: Axes = load_view("plot_store_graph", "plot")(self, kind, **options)
+        return axes
+
     # snapshots
 
     async def _look_closely(self) -> dict[str, Any]:
@@ -646,6 +687,10 @@ class Testbed(Cluster):
             self._arcs_version = version
         except GoStoreError:
             pass  # the node did not respond, or its placement policy raised; the next snapshot retries
+
+    def _ask_inventories(self, question: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Call ``admin.inventory`` at some nodes, each with its argument, and wait for those that answer."""
+        return self.run(ask_inventories(self._connected(), question, arguments))
 
     async def _ask_arcs(self, name: str) -> list[Any]:
         """Ask a node for the token ranges of the ring and their owners."""

@@ -18,6 +18,7 @@ from gostore.core.limits import TRANSACTION_SIZE_BYTES_MAX, Limits
 from gostore.core.policy_slots import PolicySource
 from gostore.core.ring_tokens import token_of
 from gostore.env import Env
+from gostore.services.admin.inventory import Inventory
 from gostore.services.admin.testbed_operations import ControlService
 
 ARCS_MAX: Final = 4_096
@@ -93,6 +94,7 @@ class AdminService(ControlService):
     """
 
     startup_categories = ("cls", "protocol", "fault")  # with the output and the failures of users' services
+    contents: Inventory
 
     def __init__(
         self,
@@ -330,6 +332,11 @@ class AdminService(ControlService):
     async def locate_file(self, call: Call, path: str) -> dict[str, Any]:
         """Return where a file's directory entry and chunks belong, and which nodes currently hold them."""
         return await self._locator.locate(path)
+
+    @remote
+    async def inventory(self, call: Call, question: str, argument: Any) -> Any:
+        """Tell the store's index what this node holds; see :mod:`gostore.services.admin.inventory`."""
+        return self.contents.answer(question, argument)
 
     @remote
     async def install(self, call: Call, slot: str, policy: dict[str, Any] | None) -> dict[str, int]:

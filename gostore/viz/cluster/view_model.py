@@ -19,6 +19,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.plural import plural
+from gostore.viz.cluster.crowded_graphs import thin_out
 from gostore.viz.cluster.explanations import build_explanations
 from gostore.viz.cluster.headline import news_of, story_of
 from gostore.viz.cluster.networkx_graph import circle, turn_of, width_of
@@ -131,7 +132,7 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
     ]
     edges = list(graph.edges(data=True))
     tint_of = dict(zip(names, tints, strict=True))
-    return {
+    picture = {
         "mode": "graph",
         "title": title or str(graph.graph.get("name", "")) or "Graph",
         "name": "",
@@ -152,6 +153,9 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
         "mark": None,
         "note": "" if len(edges) <= NODE_EDGES_MAX else f"the first {NODE_EDGES_MAX} of {len(edges)} edges",
     }
+    if graph.graph.get("store_graph") in ("ring", "replicas"):
+        thin_out(picture)
+    return picture
 
 
 def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[list[float]]:

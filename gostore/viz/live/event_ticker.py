@@ -14,7 +14,9 @@ from typing import Any, Final
 
 from gostore.core.events import KINDS, Event
 from gostore.core.hlc import stamp_wall_ms
+from gostore.core.inventory_pages import is_users_container
 from gostore.core.plural import plural
+from gostore.protocol.values import short
 from gostore.viz.cluster.fault_labels import fault_words
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.recent_events import format_clock
@@ -39,7 +41,6 @@ SILENT: Final = (
     "recv",
     "drop",
     "wal_sync",
-    "commit",
     "chunk_stored",
     "chunk_copied",
     "chunk_collected",
@@ -94,6 +95,11 @@ class Ticker:
         # A partition produces one fault event, plus a link fault at every node. Only the former gets a line; the link
         # faults are drawn.
         if event.kind in SILENT or (event.kind == "fault" and event.data["fault"] == "link"):
+            return
+        # A file's header has the line of its write, and a transaction that of its coordinator's decision.
+        if event.kind == "commit" and not is_users_container(event.data["container"]):
+            return
+        if event.kind == "transaction" and not (event.data["leads"] and event.data["phase"] == "decide"):
             return
         at_ms = stamp_wall_ms(event.stamp)
         if self.started_ms is None:
@@ -153,7 +159,7 @@ class Ticker:
         }
         if isinstance(line, StateLine):
             return when | {"mark": line.mark, "tag": "state", "topic": "state", "text": line.text, "nodes": [line.node]}
-        category = line.event.category
+        category = "db" if line.event.kind == "transaction" else line.event.category
         return when | {
             "mark": mark_of(line.event),
             "tag": category,
@@ -198,6 +204,8 @@ def mark_of(event: Event) -> str:
 
 
 _FREQUENT: Final = {
+    "commit": "commit",
+    "transaction": "transaction",
     "conflict": "abort",
     "fs_write": "write",
     "fs_delete": "deletion",
@@ -255,6 +263,10 @@ def _some(names: Sequence[str]) -> str:
     return names_of(names, 5) if names else "no node"
 
 
+def _keys(keys: Sequence[str]) -> str:
+    return ", ".join(short(key, 24) for key in keys[:3]) + (" and more keys" if len(keys) > 3 else "")
+
+
 def _group(data: Mapping[str, Any]) -> str:
     return "the masters' group" if data["group"] == "masters" else str(data["group"])
 
@@ -289,6 +301,8 @@ _WORDS: Final[dict[str, _Words]] = {
         + (f", and dropped an incomplete one of {format_bytes(d['torn_bytes'])}" if d["torn_bytes"] else "")
     ),
     "disk_failed": lambda d, n, *_: f"the disk of {n} has failed at {d['what']}: {d['error']}",
+    "commit": lambda d, n, *_: f"{n} wrote {_keys(d['keys'])} in {d['container']}, shard {d['shard']}",
+    "transaction": lambda d, n, *_: f"{n} decides to {d['outcome']} transaction {d['transaction']} across shards",
     "conflict": lambda d, n, *_: f"{n} aborted a transaction, as {d['key']} in {d['container']} had changed",
     "shard_primary": lambda d, n, *_: f"{n} serves shard {d['shard']}, whose replicas are on {_some(d['replicas'])}",
     "shard_synced": lambda d, n, *_: f"{n} copied shard {d['shard']} from {d['source']} ({format_bytes(d['bytes'])})",

@@ -62,7 +62,11 @@ class Healer:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(KNOWN_S):
                 await self._asked.wait()
-        return sorted(filter(self._holder.has, self._damaged)) if every else self.lost()
+        return self.damaged() if every else self.lost()
+
+    def damaged(self) -> list[str]:
+        """Return the keys of the chunks that are known to be corrupt here."""
+        return sorted(filter(self._holder.has, self._damaged))
 
     def is_lost(self, key: str) -> bool:
         return self._damaged.get(key, False)

@@ -1,0 +1,179 @@
+"""Derives the steps of recent transactions, rumours and repairs from events, since they are too short for snapshots."""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Collection
+from itertools import islice
+from typing import Final
+
+from gostore.core.errors import NotFound
+from gostore.core.events import Event
+from gostore.core.hlc import stamp_wall_ms
+from gostore.core.inventory_pages import is_users_container
+from gostore.testbed.index.records import Repair, RepairCopy, Transaction, TransactionStep
+from gostore.trace.followed_write import seconds_between
+from gostore.trace.rumour import Rumour, find_rumour
+
+SERVICE_OF: Final = {
+    **dict.fromkeys(("fs_write", "fs_delete", "fs_move", "repair_started", "chunk_copied"), "fs"),
+    **dict.fromkeys(("commit", "conflict", "transaction"), "db"),
+    **dict.fromkeys(("member", "view", "suspect", "refute"), "cls"),
+}
+"""The kinds of events that count as activity, each with its service."""
+
+EVENTS_MAX: Final = 2000
+"""The number of events that are kept of each service."""
+
+
+class Activity:
+    """The recent events of the three services. ``counts`` grow with them, and ``latest`` names the last to act."""
+
+    def __init__(self, *, shared_clock: bool = False) -> None:
+        self.counts = {"fs": 0, "db": 0, "cls": 0}
+        self.latest: str | None = None
+        self.started_ms = 0
+        self._shared_clock = shared_clock
+        self._lock = threading.Lock()
+        self._writes: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._news: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._copies: list[Event] = []
+        self._copy_count = 0
+        self._repair_epoch = 0
+        self._epochs: dict[str, int] = {}
+
+    def add(self, event: Event) -> None:
+        """Take note of an event of any kind, in constant time."""
+        service = SERVICE_OF.get(event.kind)
+        if service is None or (service == "db" and not is_users_container(event.data["container"])):
+            return
+        with self._lock:
+            if service == "db":
+                self._writes.append(event)
+            elif service == "cls":
+                self._news.append(event)
+            if event.kind == "view":
+                self._epochs[event.node] = event.data["epoch"]
+            elif event.kind == "chunk_copied":
+                self._add_copy(event)
+            if event.data.get("leads", True):  # A follower may only be replaying its log.
+                self.counts = {**self.counts, service: self.counts[service] + 1}
+                self.latest = service
+
+    def _add_copy(self, event: Event) -> None:
+        """Add a copy to the latest repair. The first copy after a change of the membership begins a new repair."""
+        epoch = max(self._epochs.get(event.node, 0), self._epochs.get(event.data["source"], 0))
+        if epoch > self._repair_epoch:
+            self._repair_epoch = epoch
+            self._copies = []
+            self._copy_count = 0
+        self._copy_count += 1
+        if len(self._copies) < EVENTS_MAX:
+            self._copies.append(event)
+
+    def repair(self) -> Repair | None:
+        """Return the copies of the latest repair in order of time, or None if there has been none."""
+        with self._lock:
+            events = sorted(self._copies, key=self._order)
+        if not events:
+            return None
+        copies = tuple(
+            RepairCopy(self._between(events[0], event), event.data["chunk"], event.data["source"], event.node)
+            for event in events
+        )
+        return Repair(self._repair_epoch, self._time_of(events[0]), self._copy_count, copies)
+
+    def rumour(self, node: str | None = None) -> Rumour | None:
+        """Return the spread of the latest membership change, of this node if given, or None if none was observed."""
+        with self._lock:
+            events = list(self._news)
+        try:
+            return find_rumour(events, node, shared_clock=self._shared_clock)
+        except NotFound:
+            return None
+
+    def beliefs_during(self, rumour: Rumour) -> list[dict[str, str]]:
+        """Return, for each arrival of a rumour, what each node then believed about its subject."""
+        with self._lock:
+            events = [event for event in self._news if event.data.get("member") == rumour.member]
+        pending = deque(sorted(events, key=self._order))
+        observers = [*(arrival.node for arrival in rumour.arrivals), *rumour.uninformed]
+        beliefs = dict.fromkeys(observers, "unknown")
+        informed = {}
+        steps = []
+        for arrival in rumour.arrivals:
+            while pending and self._order(pending[0]) <= self._order(arrival.event):
+                event = pending.popleft()
+                if event.kind != "member":
+                    beliefs[event.node] = "suspect" if event.kind == "suspect" else "online"
+                elif event.data["epoch"] < rumour.epoch:
+                    beliefs[event.node] = event.data["state"]
+            informed[arrival.node] = rumour.state
+            steps.append({name: beliefs[name] for name in observers} | informed)
+        return steps
+
+    def transactions(self, keys: Collection[str] = (), limit: int = 1) -> list[Transaction]:
+        """Return the user's latest transactions that have all of these keys, newest first."""
+        with self._lock:
+            events = sorted(self._writes, key=self._order)
+        groups: dict[object, list[Event]] = {}
+        steps = {(event.node, event.seq): event for event in events if event.kind == "transaction"}
+        for event in events:
+            if event.kind == "transaction":
+                groups.setdefault(event.data["transaction"], []).append(event)
+            elif not _repeats(event, steps.get((event.node, event.seq - 1))):
+                groups[event.node, event.stamp, event.seq] = [event]
+        led = (group for group in reversed(groups.values()) if any(e.data.get("leads", True) for e in group))
+        matching = (group for group in led if set(keys) <= {key for event in group for key in _keys_of(event)})
+        return [self._transaction(group) for group in islice(matching, limit)]
+
+    def _transaction(self, events: list[Event]) -> Transaction:
+        first = events[0]
+        entries: dict[tuple[int, str], list[Event]] = {}
+        for event in events:
+            entries.setdefault((event.data["shard"], event.data.get("phase", "write")), []).append(event)
+        steps = tuple(self._step(first, replicas) for replicas in entries.values())
+        outcome = next((step.outcome for step in steps if step.phase != "prepare"), "pending")
+        keys = {step.shard: step.keys for step in steps}
+        name = first.data.get("transaction", "")
+        return Transaction(name, self._time_of(first), outcome, keys, first.data["container"], steps)
+
+    def _step(self, first: Event, replicas: list[Event]) -> TransactionStep:
+        """Merge the events in which the replicas of a shard report one log entry."""
+        event = next((event for event in replicas if event.data.get("leads")), replicas[0])
+        data = event.data
+        is_conflict = event.kind == "conflict"
+        return TransactionStep(
+            phase=data.get("phase", "write"),
+            shard=data["shard"],
+            node=event.node,
+            offset_s=self._between(first, event),
+            outcome=data.get("outcome", "abort" if is_conflict else "commit"),
+            keys=_keys_of(event),
+            reason=f"{data['key']} has changed or is locked" if is_conflict else data.get("reason", ""),
+            # A replica that restarts applies the entry again, so its first report counts.
+            applied={replica.node: self._between(first, replica) for replica in reversed(replicas)},
+        )
+
+    def _order(self, event: Event) -> float:
+        return event.time_s if self._shared_clock else event.stamp
+
+    def _between(self, first: Event, event: Event) -> float:
+        return seconds_between(first, event, shared_clock=self._shared_clock)
+
+    def _time_of(self, event: Event) -> float:
+        return (stamp_wall_ms(event.stamp) - self.started_ms) / 1000
+
+
+def _repeats(event: Event, step: Event | None) -> bool:
+    """Return whether a leader's ``commit`` or ``conflict`` is of the same log entry as its preceding step."""
+    if step is None or step.data["shard"] != event.data["shard"]:
+        return False
+    if event.kind == "conflict":
+        return bool(step.data["outcome"] == "refused")
+    return bool(step.data["index"] == event.data["index"])
+
+
+def _keys_of(event: Event) -> tuple[str, ...]:
+    return (event.data["key"],) if event.kind == "conflict" else tuple(event.data["keys"])

@@ -1,0 +1,317 @@
+"""Compares what a store should hold with what its nodes hold, and answers the questions of a picture without I/O.
+
+A chunk is assessed again only when its files or copies change, and all chunks when a node or the ring does. A query
+therefore takes time for its result and for the damaged data, but not for the healthy rest.
+"""
+
+from __future__ import annotations
+
+import copy
+import threading
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain, islice
+from typing import Any, Final, NamedTuple
+
+from gostore.core.health import (
+    HEALTHY,
+    LOST,
+    STATES,
+    UNDER_REPLICATED,
+    UNKNOWN,
+    UNREACHABLE,
+    chunk_health,
+    chunk_summary,
+    worst,
+)
+from gostore.core.ring_tokens import shard_key, token_of
+from gostore.testbed.index.activity import Activity
+from gostore.testbed.index.contents import FileTree, Listing
+from gostore.testbed.index.records import Chunk, File, KeyPlace, NodeSummary, RepairCopy, Shard, Totals
+
+BINS: Final = 120
+DOTS_MAX: Final = 300
+"""More chunks would cover the ring, so then none gets a dot of its own."""
+FILE_CHUNKS_MAX: Final = 64
+SHORT: Final = (UNDER_REPLICATED, UNREACHABLE, LOST)
+
+
+class _Assessment(NamedTuple):
+    """A chunk's place on the ring, its health, the number of copies that it lacks, and the owners without one."""
+
+    bin: int
+    health: str
+    missing: int
+    lacking: tuple[str, ...]
+
+
+class StoreIndex:
+    """The files, chunks, shards and beliefs of a store. Any thread may call its methods.
+
+    This class knows only what snapshots say. :class:`~gostore.testbed.index.reader.ClusterIndex` adds the inventories.
+    """
+
+    def __init__(self, *, shared_clock: bool = False) -> None:
+        self.activity = Activity(shared_clock=shared_clock)
+        self.is_complete = False
+        """Whether the inventories of all nodes that answer have been read."""
+        self._lock = threading.RLock()
+        self._snapshot: Mapping[str, Any] = {"nodes": []}
+        self._tree = FileTree()
+        self._headers: defaultdict[int, Listing] = defaultdict(Listing)
+        self._disks: defaultdict[str, Listing] = defaultdict(Listing)
+        self._unusable: defaultdict[str, set[str]] = defaultdict(set)  # the corrupt chunks of each node
+        self._owners: dict[str, Sequence[str]] = {}
+        self._planned: dict[int, Sequence[str]] = {}  # the owners of each shard
+        self._absent: set[str] = set()  # the chunks that had no copy before their headers were last read
+        self._states: dict[str, str] = {}  # whether each node's chunks are "up", "down" or "unknown"
+        self._offline: set[str] = set()  # The copies of such a node do not count, even if it answers this program.
+        self._wanted = 0
+        self._shards: list[Shard] = []
+        self._assessments: dict[str, _Assessment] = {}
+        self._troubled: dict[str, _Assessment] = {}
+        self._bins: Counter[int] = Counter()
+        self._short_files: dict[str, str] | None = None
+
+    def follow(self) -> None:
+        """Collect the steps of transactions from now on, if there are nodes to ask."""
+
+    def refresh(self, snapshot: Mapping[str, Any]) -> bool:
+        """Take a snapshot, and read the next pages of the inventories, if any. Return whether more are waiting."""
+        self.update(snapshot)
+        return False
+
+    def find_key(self, key: str) -> list[KeyPlace]:
+        """Return a key's shard in each of the user's containers, beginning with those that have the key."""
+        return []
+
+    def update(self, snapshot: Mapping[str, Any]) -> None:
+        """Take the shards, the beliefs and the nodes' states from a snapshot."""
+        with self._lock:
+            self._snapshot = snapshot
+            self.activity.started_ms = snapshot.get("started_ms") or 0
+            health = snapshot.get("health", {})
+            groups = {group["name"]: group for group in snapshot.get("groups", ())}
+            shards = [self._shard(one, groups.get(f"shard {one['shard']}", {})) for one in health.get("shards", ())]
+            if [shard.health for shard in shards] != [shard.health for shard in self._shards]:
+                self._short_files = None
+            self._shards = shards
+            states = {node["name"]: self._state_of(node) for node in snapshot["nodes"] if node["state"] != "left"}
+            wanted = health.get("wanted", 0)
+            offline = {node["name"] for node in snapshot["nodes"] if node["state"] == "offline"}
+            if (states, offline, wanted) != (self._states, self._offline, self._wanted):
+                self._offline = offline
+                self._states = states
+                self._wanted = wanted
+                self._assess(self._tree.users)
+
+    def _state_of(self, node: Mapping[str, Any]) -> str:
+        disk = self._disks[node["name"]]
+        is_read = disk.is_complete and disk.version == node.get("incarnation")
+        state = reachability(node)
+        return UNKNOWN if state == "up" and not is_read else state
+
+    def _shard(self, health: Mapping[str, Any], group: Mapping[str, Any]) -> Shard:
+        number = health["shard"]
+        states = {node["name"]: reachability(node) for node in self._snapshot["nodes"]}
+        voters = [name for name in health["voters"] if states.get(name) != "up"]
+        copies = _copies(states, [*self._planned.get(number, ()), *voters], health["holders"])
+        replicas = group.get("replicas", {})
+        applied = {name: replicas.get(name, {}).get("applied", 0) for name in copies if copies[name] == "held"}
+        newest = max(applied.values(), default=0)
+        # Without a leader, the positions in the log are timestamps.
+        lag = {} if health["leaderless"] else {name: newest - index for name, index in applied.items()}
+        leader = health["leader"] if health["leader"] in applied else None
+        keys = group.get("objects") if applied else None
+        turn = _turn(shard_key(number))
+        return Shard(number, turn, keys, leader, group.get("term", 0), health["state"], copies, lag)
+
+    def _holders(self, key: str) -> list[str]:
+        return [name for name in self._states if key in self._disks[name].keys and key not in self._unusable[name]]
+
+    def _assess(self, keys: Iterable[str]) -> None:
+        """Bring the health of these chunks, and the counts, up to date."""
+        up = {name for name, state in self._states.items() if state == "up"} - self._offline
+        is_away = bool(self._offline) or "down" in self._states.values()
+        is_silent = UNKNOWN in self._states.values()
+        for key in keys:
+            self._short_files = None
+            self._troubled.pop(key, None)
+            if former := self._assessments.pop(key, None):
+                self._bins[former.bin] -= 1
+            if key not in self._tree.users:
+                self._owners.pop(key, None)
+                continue
+            holders = up.intersection(self._holders(key))
+            # A chunk without a copy may belong to a file that was deleted after its header was read.
+            is_unsure = is_silent or (not holders and not is_away and key not in self._absent)
+            health = chunk_health(len(holders), self._wanted, away=is_away, silent=is_unsure)
+            lacking = tuple(name for name in self._owners.get(key, ()) if name in up and name not in holders)
+            missing = max(self._wanted - len(holders), 0)
+            assessment = _Assessment(int(_turn(key.encode()) * BINS), health, missing, lacking)
+            self._assessments[key] = assessment
+            self._bins[assessment.bin] += 1
+            if lacking or health != HEALTHY:
+                self._troubled[key] = assessment
+
+    def _short_chunks(self) -> dict[str, _Assessment]:
+        return {key: chunk for key, chunk in self._troubled.items() if chunk.health in SHORT}
+
+    def _worst_files(self) -> dict[str, str]:
+        """Return the health of each file that lacks a copy of a chunk or of its header, worst first."""
+        if self._short_files is None:
+            files = self._tree.files
+            by_chunk = {key for chunk in self._short_chunks() for key in self._tree.users[chunk]}
+            by_header = (self._headers[shard.number].keys for shard in self._shards if shard.health in SHORT)
+            health = {key: self._health_of(key) for key in by_chunk.union(*by_header) if key in files}
+
+            def urgency(key: str) -> tuple[int, bool, int, str]:
+                return -STATES.index(health[key]), key not in by_chunk, -files[key].mtime, key
+
+            self._short_files = {key: health[key] for key in sorted(health, key=urgency) if health[key] in SHORT}
+        return self._short_files
+
+    def _health_of(self, key: str) -> str:
+        entry = self._tree.files[key]
+        header = self._shards[entry.shard].health if self._shards else UNKNOWN
+        return worst([header, *(self._assessments[chunk].health for chunk in entry.chunks)])
+
+    def totals(self) -> Totals:
+        """Return the numbers of files and chunks, and of those that lack a copy."""
+        with self._lock:
+            short = self._short_chunks()
+            return Totals(
+                files=len(self._tree.files),
+                chunks=len(self._assessments),
+                short_files=len(self._worst_files()),
+                short_chunks=len(short),
+                missing_copies=sum(chunk.missing for chunk in short.values()),
+                unread_shards=tuple(one.number for one in self._shards if not self._headers[one.number].is_complete),
+            )
+
+    def with_chunk_health(self, snapshot: dict[str, Any]) -> dict[str, Any]:
+        """Return a snapshot whose health of the chunks is that of the index, if the index knows all of them."""
+        with self._lock:
+            totals = self.totals()
+            counts = Counter(chunk.health for chunk in self._troubled.values())
+            if not self.is_complete or totals.unread_shards or counts[UNKNOWN] or "health" not in snapshot:
+                return snapshot
+            if any(link["blocked"] for link in snapshot["links"]):  # Only the nodes know which copies they can reach.
+                return snapshot
+            chunks = chunk_summary(
+                copies=sum(node.chunks for node in self.nodes().values() if node.is_up),
+                missing=totals.missing_copies,
+                unreachable=counts[UNREACHABLE],
+                lost=counts[LOST],
+                exact=True,
+            )
+            state = worst([chunks["state"], *(shard.health for shard in self._shards)])
+        health = {**snapshot["health"], "chunks": chunks, "state": state}
+        return {**snapshot, "health": health, "repair": {**snapshot["repair"], "missing": totals.missing_copies}}
+
+    def nodes(self) -> dict[str, NodeSummary]:
+        """Return the summary of each node. Its chunks include those that wait to be collected."""
+        with self._lock:
+            lacking = Counter(name for chunk in self._troubled.values() for name in chunk.lacking)
+            replicas = Counter(item for shard in self._shards for item in shard.copies.items())
+            leaders = Counter(shard.leader for shard in self._shards)
+            summaries = {}
+            for node in self._snapshot["nodes"]:
+                name = node["name"]
+                summaries[name] = NodeSummary(
+                    is_up=reachability(node) == "up",
+                    chunks=len(self._disks[name].keys) if self._states.get(name) == "up" else node.get("chunks", 0),
+                    chunks_missing=lacking[name],
+                    shards=replicas[name, "held"],
+                    shards_missing=replicas[name, "missing"],
+                    leads=leaders[name],
+                    epoch=node.get("epoch", 0),
+                )
+            return summaries
+
+    def bins(self) -> list[tuple[int, int, int]]:
+        """Return (number, chunks, chunks that lack a copy) for each of the ring's :data:`BINS` that has a chunk."""
+        with self._lock:
+            short = Counter(chunk.bin for chunk in self._short_chunks().values())
+            return [(number, count, short[number]) for number, count in sorted(self._bins.items()) if count]
+
+    def dots(self) -> list[list[Any]]:
+        """Return ``[turn, lacks a copy]`` for each chunk, or nothing if there are more than :data:`DOTS_MAX`."""
+        with self._lock:
+            chunks = self._assessments if len(self._assessments) <= DOTS_MAX else {}
+            return sorted([round(_turn(key.encode()), 5), chunk.health in SHORT] for key, chunk in chunks.items())
+
+    def files(self, limit: int | None, chunks_max: int | None = FILE_CHUNKS_MAX) -> list[File]:
+        """Return the files in the worst state, and then the newest. None stands for no limit."""
+        with self._lock:
+            short = self._worst_files()
+            others = (key for _, key in self._tree.newest_first if key not in short)
+            return [self._file(key, chunks_max) for key in islice(chain(short, others), limit)]
+
+    def file(self, path: str) -> File | None:
+        """Return the file with this path, or None if the index has none."""
+        with self._lock:
+            key = self._tree.key_of(path)
+            return self._file(key, FILE_CHUNKS_MAX) if key in self._tree.files else None
+
+    def _file(self, key: str, chunks_max: int | None) -> File:
+        entry = self._tree.files[key]
+        numbers = sorted(range(len(entry.chunks)), key=lambda number: entry.chunks[number] not in self._troubled)
+        chunks = tuple(self.chunk(entry.chunks[number], number) for number in sorted(numbers[:chunks_max]))
+        return File(self._tree.path_of(key), entry.size, entry.shard, self._health_of(key), len(entry.chunks), chunks)
+
+    def chunk(self, key: str, number: int = 0) -> Chunk:
+        """Return a chunk with its copies. Its health is unknown if no file refers to it."""
+        with self._lock:
+            health = self._assessments[key].health if key in self._assessments else UNKNOWN
+            copies = _copies(self._states, self._owners.get(key, ()), self._holders(key))
+            return Chunk(key, number, _turn(key.encode()), health, copies)
+
+    def path_of(self, chunk: str) -> str | None:
+        """Return the path of a file that refers to a chunk, or None."""
+        with self._lock:
+            users = self._tree.users.get(chunk)
+            return self._tree.path_of(min(users)) if users else None
+
+    def shards(self) -> list[Shard]:
+        """Return all shards, in the order of their numbers."""
+        return self._shards
+
+    def beliefs(self) -> dict[str, dict[str, str]]:
+        """Return what each node that answers believes about each member: its state, or ``suspect``."""
+        snapshot = self._snapshot
+        up = {node["name"] for node in snapshot["nodes"] if reachability(node) == "up"}
+        return {name: beliefs for name, beliefs in snapshot.get("beliefs", {}).items() if name in up}
+
+    def before(self, copies: Sequence[RepairCopy]) -> StoreIndex:
+        """Return a frozen index in which these copies of a repair have not arrived yet."""
+        past = StoreIndex()
+        with self._lock:
+            for name in vars(past).keys() - {"_lock", "activity"}:
+                setattr(past, name, copy.copy(getattr(self, name)))
+            past._disks.update({name: copy.copy(disk) for name, disk in self._disks.items()})
+            for disk in past._disks.values():
+                disk.keys = set(disk.keys)
+        past._lock = self._lock  # The listings of the headers are shared.
+        for arrival in copies:
+            past._disks[arrival.node].keys.discard(arrival.chunk)
+        past._assess(arrival.chunk for arrival in copies)
+        return past
+
+
+def reachability(node: Mapping[str, Any]) -> str:
+    """Return whether a node of a snapshot is ``up``, ``down``, or ``unknown`` because it should answer but has not."""
+    if not node.get("alive", True) or node.get("paused"):
+        return "down"
+    if node.get("stale"):
+        return "down" if node["state"] == "offline" else UNKNOWN
+    return "up"
+
+
+def _copies(states: Mapping[str, str], owners: Sequence[str], holders: Sequence[str]) -> dict[str, str]:
+    copies = dict.fromkeys(owners, "missing") | dict.fromkeys(holders, "held")
+    return {name: state if states[name] == "up" else states[name] for name, state in copies.items() if name in states}
+
+
+def _turn(key: bytes) -> float:
+    return (token_of(key) >> 12) / (1 << 52)  # The top bits fit a float, so that no token rounds up to a full turn.

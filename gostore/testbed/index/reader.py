@@ -1,0 +1,193 @@
+"""Fills a cluster's index from the inventories of its nodes (:mod:`gostore.services.admin.inventory`)."""
+
+from __future__ import annotations
+
+import threading
+import weakref
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from gostore.core.errors import GoStoreError, Unavailable
+from gostore.core.health import AVAILABLE
+from gostore.core.inventory_pages import PAGE_CHUNKS_MAX, InventoryPage, is_users_container
+from gostore.core.ring_tokens import shard_of
+from gostore.testbed.event_subscriptions import add_subscription
+from gostore.testbed.index.activity import EVENTS_MAX, SERVICE_OF
+from gostore.testbed.index.contents import chunks_named
+from gostore.testbed.index.queries import StoreIndex, reachability
+from gostore.testbed.index.records import KeyPlace
+from gostore.testbed.store_cluster import Testbed
+
+STEPS_MAX: Final = 1000
+"""The most pages that :meth:`ClusterIndex.read_all` requests from a node, enough for two million files."""
+
+_creating: Final = threading.Lock()
+_indexes: Final[weakref.WeakKeyDictionary[Testbed, ClusterIndex]] = weakref.WeakKeyDictionary()
+
+
+class _Replica(NamedTuple):
+    """The replica from which a shard's headers are read, and how far it has applied its log."""
+
+    node: str
+    incarnation: int
+    applied: int
+    last: int | None
+
+
+def store_index(source: object) -> StoreIndex:
+    """Return the one index of a store's cluster. Any other source of snapshots gets an index without inventories."""
+    return cluster_index(source) if isinstance(source, Testbed) else StoreIndex()
+
+
+def cluster_index(cluster: Testbed) -> ClusterIndex:
+    """Return the index of a cluster, which lives as long as the cluster does."""
+    with _creating:
+        if cluster not in _indexes:
+            _indexes[cluster] = ClusterIndex(cluster)
+        return _indexes[cluster]
+
+
+class ClusterIndex(StoreIndex):
+    """The index of a cluster whose nodes can be asked. The methods that ask block, and change nothing in the store."""
+
+    def __init__(self, cluster: Testbed) -> None:
+        super().__init__(shared_clock=cluster.shares_clock)
+        self._cluster: Testbed = weakref.proxy(cluster)
+        self._reading = threading.Lock()  # Queries take only the other lock, so they never wait for a node.
+        self._ring_version: object = None
+        for event in cluster.events.recent(10 * EVENTS_MAX, kinds=SERVICE_OF, wait=False):
+            self.activity.add(event)
+        cluster.events.subscribe(self.activity.add, SERVICE_OF)
+
+    def follow(self) -> None:
+        self._cluster.run(add_subscription(self._cluster, ["transaction"]))
+
+    def read_all(self) -> Mapping[str, Any]:
+        """Read the inventories to their ends, and return the last snapshot. Raises :class:`Unavailable`."""
+        for _ in range(STEPS_MAX):
+            snapshot = self._cluster.snapshot_sync()
+            if not self.refresh(snapshot):
+                return snapshot
+        raise Unavailable("the files change faster than they can be listed; try again with less load")
+
+    def refresh(self, snapshot: Mapping[str, Any]) -> bool:
+        with self._reading:
+            self.update(snapshot)
+            if not snapshot.get("running", True):
+                return False
+            has_more = self._read(snapshot, set())
+            with self._lock:
+                absent = {key for key in self._troubled if not self._holders(key)}
+                self._absent &= absent
+            if self.is_complete and absent != self._absent:
+                return self._read(snapshot, absent)
+            return has_more
+
+    def _read(self, snapshot: Mapping[str, Any], absent: set[str]) -> bool:
+        """Read one page from each node. The chunks ``absent`` are lost if the headers still refer to them."""
+        up = {node["name"]: node["incarnation"] for node in snapshot["nodes"] if reachability(node) == "up"}
+        sources = self._sources(snapshot)
+        requests: dict[str, list[Any]] = {}
+        due = set()
+        for shard, source in sources.items():
+            listing = self._headers[shard]
+            if absent or not listing.is_complete or listing.version != source:
+                requests.setdefault(source.node, []).append([shard, listing.cursor])
+                due.add(shard)
+        # A write stores its chunks before its header. In the opposite order, no new file seems to lack them.
+        replies = self._ask("headers", requests)
+        headers = {shard: InventoryPage(*page) for pages in replies.values() for shard, page in pages}
+        disks = self._ask("chunks", {name: self._disks[name].cursor for name in up})
+        named = {chunk for page in headers.values() for row in page.rows.values() for chunk in chunks_named(row)}
+        owners = self._read_owners(snapshot, named)
+        with self._lock:
+            self._owners.update(owners)
+            changed = {*owners, *absent}
+            for shard, page in headers.items():
+                self._headers[shard].version = sources[shard]
+                for key, outline in self._headers[shard].merge(page).items():
+                    changed |= self._tree.put(shard, key, outline)
+                    self._short_files = None
+            for name, incarnation in up.items():
+                self._disks[name].version = incarnation if name in disks else None
+            for name, (listed, damaged) in disks.items():
+                changed.update(self._disks[name].merge(InventoryPage(*listed)))
+                changed |= self._unusable[name].symmetric_difference(damaged)
+                self._unusable[name] = set(damaged)
+            unread = due - {shard for shard, page in headers.items() if page.is_complete}
+            if not unread:
+                self._absent |= absent
+            self._assess(changed)
+            self.update(self._snapshot)
+            has_more_chunks = not all(self._disks[name].is_complete for name in disks)
+            self.is_complete = not unread and not has_more_chunks and len(disks) == len(up)
+        # A node that has not answered is asked again with the next snapshot, but not at once.
+        return has_more_chunks or any(replies.get(sources[shard].node) for shard in unread)
+
+    def _sources(self, snapshot: Mapping[str, Any]) -> dict[int, _Replica]:
+        """Choose the replica to read for each shard that has one: its leader, or else the most advanced."""
+        incarnations = {node["name"]: node["incarnation"] for node in snapshot["nodes"]}
+        groups = {group["name"]: group["replicas"] for group in snapshot.get("groups", ())}
+        sources = {}
+        for shard in self._shards:
+            replicas = [
+                _Replica(name, incarnations[name], replica.get("applied", 0), replica["last"])
+                for name, replica in groups.get(f"shard {shard.number}", {}).items()
+                if shard.copies.get(name) == "held" and shard.leader in (name, None)
+            ]
+            best = max(replicas, key=lambda replica: replica.applied, default=None)
+            former = self._headers[shard.number].version
+            # A survivor that is behind, or has yet to replay its log, must not make files disappear.
+            is_served = shard.health in AVAILABLE and (shard.leader is not None or not shard.lag)
+            if best is not None and (is_served or best.applied >= (former.applied if former else 1)):
+                sources[shard.number] = best
+        return sources
+
+    def _read_owners(self, snapshot: Mapping[str, Any], named: set[str]) -> dict[str, Sequence[str]]:
+        """Ask for the owners of new chunks, or of all after a change of the ring. Only nodes run a user's placement."""
+        version = (snapshot["epoch"], snapshot["placement"])
+        is_new_ring = version != self._ring_version
+        keys = list(named.union(self._tree.users) if is_new_ring else named.difference(self._owners))
+        owners: dict[str, Sequence[str]] = {}
+        try:
+            if is_new_ring:
+                self._planned = dict(enumerate(self._ask_newest(snapshot, "planned", None)))
+            for start in range(0, len(keys), PAGE_CHUNKS_MAX):
+                page = keys[start : start + PAGE_CHUNKS_MAX]
+                owners.update(zip(page, self._ask_newest(snapshot, "owners", page), strict=True))
+            self._ring_version = version
+        except Unavailable:
+            self._ring_version = None
+        return owners
+
+    def tokens(self, snapshot: Mapping[str, Any]) -> list[Any]:
+        """Return the last token and the owners of each arc of the ring, ascending. Raises :class:`Unavailable`."""
+        return list(self._ask_newest(snapshot, "tokens", None))
+
+    def find_key(self, key: str) -> list[KeyPlace]:
+        sources = self._sources(self._snapshot)
+        replies = self._ask("key", {source.node: key for source in sources.values()})
+        found = {shard: replies[source.node][shard] for shard, source in sources.items() if source.node in replies}
+        records = {name: record for catalogue, _ in found.values() for name, record in catalogue.items()}
+        places = {}
+        for name, record in records.items():
+            shard = shard_of(key, record["separator"], len(self._shards))
+            places[name] = KeyPlace(name, shard, False if shard in found else None)
+        for shard, (_, containers) in found.items():  # These are known even if the catalogue's shard is down.
+            places |= {name: KeyPlace(name, shard, exists=True) for name in containers}
+        users_places = (place for place in places.values() if is_users_container(place.container))
+        return sorted(users_places, key=lambda place: (not place.exists, place.container))
+
+    def _ask_newest(self, snapshot: Mapping[str, Any], question: str, argument: Any) -> Any:
+        """Ask the node with the newest membership view. Raises :class:`Unavailable`."""
+        epochs = {node["name"]: node["epoch"] for node in snapshot["nodes"] if reachability(node) == "up"}
+        if epochs and (replies := self._ask(question, {max(epochs, key=epochs.__getitem__): argument})):
+            return next(iter(replies.values()))
+        raise Unavailable("no node can describe the ring; start a node, or correct the placement class")
+
+    def _ask(self, question: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Put a question to some nodes, each with its argument, and return the answers of those that give one."""
+        try:
+            return self._cluster._ask_inventories(question, arguments) if arguments else {}
+        except GoStoreError:  # The cluster has stopped.
+            return {}

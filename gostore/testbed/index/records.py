@@ -1,0 +1,117 @@
+"""The records that the store's index returns.
+
+``turn`` is a position on the ring, as a fraction of a turn. ``copies`` maps each node that has or should have a copy to
+``held``, ``missing``, ``down`` (the node does not answer) or ``unknown`` (its list is not read yet), owners first.
+``time_s`` counts from the cluster's start, and ``offset_s`` from the first step.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Chunk(NamedTuple):
+    """A chunk and its copies. ``number`` is its position in a file."""
+
+    key: str
+    number: int
+    turn: float
+    health: str
+    copies: dict[str, str]
+
+
+class File(NamedTuple):
+    """A file whose header is in ``shard``. Its health is the worst of that shard and its chunks."""
+
+    path: str
+    size: int
+    shard: int
+    health: str
+    chunk_count: int
+    chunks: tuple[Chunk, ...]
+
+
+class Shard(NamedTuple):
+    """A shard and its replicas. ``keys`` includes file headers, and ``lag`` counts the entries not yet applied."""
+
+    number: int
+    turn: float
+    keys: int | None
+    leader: str | None
+    term: int
+    health: str
+    copies: dict[str, str]
+    lag: dict[str, int]
+
+
+class Totals(NamedTuple):
+    """The numbers of files and chunks, and of those that lack a copy. ``unread_shards`` may have further files."""
+
+    files: int
+    chunks: int
+    short_files: int
+    short_chunks: int
+    missing_copies: int
+    unread_shards: tuple[int, ...]
+
+
+class NodeSummary(NamedTuple):
+    """The numbers of chunks and shards that a node holds, lacks and leads, and the epoch that it knows."""
+
+    is_up: bool
+    chunks: int
+    chunks_missing: int
+    shards: int
+    shards_missing: int
+    leads: int
+    epoch: int
+
+
+class KeyPlace(NamedTuple):
+    """The shard of a key in one container. ``exists`` is None if that shard cannot tell."""
+
+    container: str
+    shard: int
+    exists: bool | None
+
+
+class TransactionStep(NamedTuple):
+    """A transaction's log entry at the leader ``node``. ``applied`` has the offset at which each replica ran it."""
+
+    phase: str
+    shard: int
+    node: str
+    offset_s: float
+    outcome: str
+    keys: tuple[str, ...]
+    reason: str
+    applied: dict[str, float]
+
+
+class Transaction(NamedTuple):
+    """A transaction, whose outcome is ``commit``, ``abort`` or ``pending``. Within one shard, it has no ``id``."""
+
+    id: str
+    time_s: float
+    outcome: str
+    keys: dict[int, tuple[str, ...]]
+    container: str
+    steps: tuple[TransactionStep, ...]
+
+
+class RepairCopy(NamedTuple):
+    """The arrival of a chunk's copy at ``node``."""
+
+    offset_s: float
+    chunk: str
+    source: str
+    node: str
+
+
+class Repair(NamedTuple):
+    """The ``count`` copies that have followed a change of the membership, of which ``copies`` has the first ones."""
+
+    epoch: int
+    time_s: float
+    count: int  # type: ignore[assignment]  # tuple.count is not missed here
+    copies: tuple[RepairCopy, ...]

@@ -1,0 +1,33 @@
+"""Keeps the picture of a store's graph readable, whose positions have a meaning and may therefore be very close."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+DISC: Final = 0.022
+LINE_HEIGHT: Final = 0.075
+LETTER_WIDTH: Final = 0.036
+"""The radius of a node and the size of a label's letter, in a picture that spans -1..1."""
+LETTERS_MAX: Final = 16
+
+
+def thin_out(picture: dict[str, Any]) -> None:
+    """Make the discs small, shorten long labels, and omit those that would overlap. A node's facts keep its name."""
+    picture["disc"] = DISC
+    labelled: list[dict[str, Any]] = []
+    for node in picture["nodes"]:
+        node["facts"].insert(0, ["name", node["id"]])
+        node["state"] = ""
+        if len(node["label"]) > LETTERS_MAX:
+            node["label"] = f"…{node['label'][1 - LETTERS_MAX :]}"
+        if any(_overlap(node, other) for other in reversed(labelled)):
+            node["label"] = ""
+        else:
+            labelled.append(node)
+    for link in picture["links"]:
+        link["directed"] = False  # All edges lead clockwise, or to the right.
+
+
+def _overlap(a: dict[str, Any], b: dict[str, Any]) -> bool:
+    width = LETTER_WIDTH * (len(a["label"]) + len(b["label"]) + 2) / 2
+    return bool(abs(a["y"] - b["y"]) < LINE_HEIGHT and abs(a["x"] - b["x"]) < width)

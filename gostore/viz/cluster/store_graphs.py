@@ -1,0 +1,154 @@
+"""Builds the networkx graphs ``ring``, ``replicas`` and ``gossip`` from a store's index. Their y axis points up."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+import networkx as nx
+
+from gostore.core.errors import BadRequest, NotFound, Unavailable
+from gostore.core.health import HEALTHY
+from gostore.core.value_flattening import plain_fields
+from gostore.testbed import Testbed
+from gostore.testbed.index import StoreIndex, cluster_index
+from gostore.viz.cluster.networkx_graph import TOKENS, ClusterGraph, turn_of, width_of
+from gostore.viz.figures import plot
+from gostore.viz.palette import DROP, GONE, INK, MUTED
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
+KINDS: Final = ("ring", "replicas", "gossip")
+COLUMN_X: Final = 0.8
+"""The distance between the columns of the graph of replicas, which leaves room for the paths."""
+
+Members = dict[str, dict[str, Any]]
+
+
+def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGraph:
+    """Return one of a store's three graphs; see :meth:`gostore.testbed.Testbed.graph`."""
+    if kind not in KINDS:
+        raise BadRequest(f"kind must be one of {', '.join(KINDS)}, got {kind!r:.100}; or leave it out")
+    index = cluster_index(cluster)
+    snapshot = index.read_all() if kind == "replicas" else cluster.snapshot_sync()
+    if not snapshot["running"]:
+        raise Unavailable(f"the graph {kind!r} is read from the nodes; ask for it while the cluster runs")
+    members = {
+        name: {"kind": "node", "state": node["state"], "color": node["color"], "look": node["look"]}
+        for name, node in ClusterGraph(snapshot).nodes()
+    }
+    graph = nx.DiGraph(name=kind, store_graph=kind, epoch=snapshot["epoch"], time_s=snapshot["time_s"])
+    if kind == "ring":
+        _add_ring(graph, index.tokens(snapshot), members)
+    elif kind == "replicas":
+        _add_replicas(graph, index, members)
+    else:
+        cluster.events.catch_up()
+        index.update(snapshot)
+        _add_gossip(graph, index, members, snapshot)
+    return _plain(graph) if plain else graph
+
+
+def plot_store_graph(cluster: Testbed, kind: str, ax: Axes | None = None, **options: Any) -> Axes:
+    """Draw one of a store's three graphs; see :meth:`gostore.testbed.Testbed.plot`."""
+    graph = store_graph(cluster, kind)
+    path = options.pop("file", None) if kind == "replicas" else None
+    if options:
+        raise BadRequest(f"plot({kind!r}) does not take {next(iter(options))}=; leave out this option or the kind")
+    if path is not None:
+        file = cluster_index(cluster).file(str(path))
+        if file is None or file.path not in graph:
+            raise NotFound(f"the graph of replicas has no file {path!r:.200}; pass a file's path in the cluster")
+        graph.remove_nodes_from(set(graph) - nx.descendants(graph, file.path) - {file.path, *cluster.nodes})
+        _arrange_in_columns(graph)
+    return plot(graph, ax)
+
+
+def _add_ring(graph: nx.DiGraph, arcs: list[Any], members: Members) -> None:
+    tokens = {f"{token:016x}": list(owners) for token, owners in arcs}
+    if len(arcs) > 1 and list(arcs[-1]) == [TOKENS - 1, arcs[0][1]]:
+        tokens.popitem()  # The arc that ends at the top of the ring belongs to the first token.
+    order = list(tokens)
+    for number, (token, owners) in enumerate(tokens.items()):
+        turn = turn_of(token)
+        color = members.get(owners[0], {}).get("color", GONE)
+        share = width_of(order[number - 1], token)
+        graph.add_node(token, kind="token", node=owners[0], owners=owners, turn=turn, share=share)
+        graph.add_node(token, label=owners[0], color=color, pos=_on_circle(turn))
+    nx.add_cycle(graph, order)
+
+
+def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> None:
+    unread = index.totals().unread_shards
+    graph.graph.update(complete=index.is_complete and not unread, unread_shards=list(unread))
+    for name, member in members.items():
+        graph.add_node(name, **member, layer=2)
+
+    def add_data(name: str, kind: str, health: str, **fields: Any) -> None:
+        color = MUTED if health == HEALTHY else DROP
+        graph.add_node(name, kind=kind, health=health, color=color, layer=int(kind != "file"), **fields)
+
+    def add_copy(name: str, node: str, state: str, **fields: Any) -> None:
+        if node in members:
+            color = {"held": members[node]["color"], "missing": DROP}.get(state, GONE)
+            width = 2.0 if fields.get("leader") else 0.7
+            graph.add_edge(name, node, state=state, color=color, dashed=state != "held", width=width, **fields)
+
+    for file in sorted(index.files(None, None), key=lambda file: file.path):
+        add_data(file.path, "file", file.health, size=file.size, shard=file.shard)
+        graph.add_edge(file.path, f"shard {file.shard}", color=GONE)
+        for chunk in file.chunks:
+            name = f"chunk {chunk.key[:12]}"
+            add_data(name, "chunk", chunk.health, chunk=chunk.key, turn=chunk.turn, label=f"chunk {chunk.key[:4]}")
+            graph.add_edge(file.path, name, color=GONE)
+            for node, state in chunk.copies.items():
+                add_copy(name, node, state)
+    for shard in index.shards():
+        name = f"shard {shard.number}"
+        add_data(name, "shard", shard.health, shard=shard.number, turn=shard.turn, keys=shard.keys, leader=shard.leader)
+        for node, state in shard.copies.items():
+            add_copy(name, node, state, leader=node == shard.leader, lag=shard.lag.get(node))
+    _arrange_in_columns(graph)
+
+
+def _arrange_in_columns(graph: nx.DiGraph) -> None:
+    for layer in range(3):
+        column = [data for _, data in graph.nodes(data=True) if data["layer"] == layer]
+        for row, data in enumerate(column):
+            data["pos"] = (COLUMN_X * (layer - 1), 1 - (2 * row + 1) / len(column))
+
+
+def _add_gossip(graph: nx.DiGraph, index: StoreIndex, members: Members, snapshot: Mapping[str, Any]) -> None:
+    beliefs = index.beliefs()
+    for number, node in enumerate(snapshot["nodes"]):
+        name = node["name"]
+        epoch = node["epoch"] if name in beliefs else None
+        position = _on_circle(number / len(members))
+        graph.add_node(name, **members[name], epoch=epoch, heard_from=None, heard_after_s=None, pos=position)
+    rumour = index.activity.rumour()
+    graph.graph["news"] = None if rumour is None else rumour.news
+    for arrival in () if rumour is None else rumour.arrivals:
+        if arrival.node in members:
+            graph.add_node(arrival.node, heard_from=arrival.source, heard_after_s=arrival.time_s)
+    for observer, subjects in beliefs.items():
+        for subject, belief in subjects.items():
+            if subject != observer and members.keys() >= {subject, observer}:
+                color = {"online": GONE, "suspect": DROP}.get(belief, INK)
+                style = {"width": 0.7} if belief == "online" else {"width": 1.5, "label": belief}
+                graph.add_edge(observer, subject, belief=belief, color=color, **style)
+
+
+def _on_circle(turn: float) -> tuple[float, float]:
+    return math.sin(math.tau * turn), math.cos(math.tau * turn)
+
+
+def _plain(graph: nx.DiGraph) -> nx.DiGraph:
+    """Return a copy whose attributes are numbers or strings, with ``x`` and ``y`` instead of ``pos``."""
+    plain = nx.DiGraph(**plain_fields(graph.graph))
+    for name, data in graph.nodes(data=True):
+        x, y = data["pos"]
+        plain.add_node(name, **plain_fields({**data, "pos": None, "x": x, "y": y}))
+    plain.add_edges_from((a, b, plain_fields(data)) for a, b, data in graph.edges(data=True))
+    return plain
