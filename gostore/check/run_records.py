@@ -62,6 +62,8 @@ class RecordSource:
     """The cluster whose records these are, if the engine has one."""
     memory_version = 0
     """The number of changes of :attr:`memory`. Each may change the result of a property."""
+    values_in_other_states: dict[int, dict[str, object]] | None = None
+    """What the properties have kept in the other states of a search that merges runs. A single run has None."""
 
     @cached_property
     def memory(self) -> dict[Hashable, Any]:

@@ -21,7 +21,7 @@ from gostore.check.witnesses import witness_of
 from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.problems.declaration import describe_inheritance
-from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
+from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem, is_users
 from gostore.problems.run_copies import in_own_copy
 from gostore.protocol.assumptions import overridden_bounds
 from gostore.protocol.notices import caveat_bounds
@@ -180,7 +180,7 @@ class ProblemRun(SpecifiedRun):
         """Return the verdict on the run. Raises the exception of a property, if there was one."""
         self.raise_error()
         cluster = self.cluster
-        names = self._judging_properties()
+        names = self._judging_properties(counts_silence=self._may_forbid_deliveries())
         names += [describe_check(self.spec)] if self.spec.check is not None else []
         seen = {"operations": len(cluster.history), "deliveries": len(cluster.deliveries)}
         bounds = {"nodes": len(self.names), "runs": 1} | overridden_bounds(cluster) | caveat_bounds(cluster)
@@ -197,17 +197,28 @@ class ProblemRun(SpecifiedRun):
         if reason := self.unfinished or self._unchecked() or self.problem._unobserved(self.view(), is_idle=not names):
             return CheckResult("unknown", "", reason=reason, properties=subject, **common)
         extent = f"in one run of {plural(len(self.names), 'node')}"
+        if (
+            self._may_forbid_deliveries()
+            and not any(seen.values())
+            and not self._judging_properties(counts_silence=False)
+        ):
+            extent += " without any delivery"
         if self.problem.terminates and self._has_timers():  # Such a timer may still undo the result.
             extent += f", which ended after {cluster.sim.now:.1f} s with a timer still set"
         return CheckResult("fine", extent, properties=subject, **common)
 
-    def _judging_properties(self) -> list[str]:
+    def _judging_properties(self, *, counts_silence: bool) -> list[str]:
         """Return the names of the problem's properties that had something to judge."""
         methods = [method for kind in self._checked_kinds for method in self.problem.properties(kind)]
         if self.problem._judges_silence:
             return [method.__name__ for method in methods]
         seen = {"has_requests": bool(len(self.cluster.history)), "has_deliveries": bool(self.cluster.deliveries)}
+        seen["has_deliveries"] |= counts_silence
         return [method.__name__ for method in methods if not is_idle(in_own_copy(method), self.spec, **seen)]
+
+    def _may_forbid_deliveries(self) -> bool:
+        """Return whether all properties are the user's, so that silence may be what they demand."""
+        return all(is_users(method) for kind in self._checked_kinds for method in self.problem.properties(kind))
 
     def _describe(self) -> str:
         violation = self.violation

@@ -1,7 +1,8 @@
 """Gives each run its own copy of a user's problem, so that a property may remember the earlier states of that run.
 
 A state of the model checker belongs to many runs. It gets a fresh copy too, and the verdict says so if a property
-changes that copy.
+remembers something in that copy. A *cache* is harmless: an attribute that ends with the same value in every state in
+which a property uses it. No run can then bring any other value, and the property is evaluated with and without it.
 """
 
 from __future__ import annotations
@@ -11,12 +12,15 @@ import copy
 import inspect
 import pickle
 from collections import deque
-from collections.abc import Callable
-from functools import partial, update_wrapper
+from collections.abc import Callable, Iterator
+from functools import lru_cache, partial, update_wrapper
 from typing import Any
 
 from gostore.check.run_view import RunView, source_of
 from gostore.problems.problem import Problem, is_users
+
+_States = dict[str, bytes | str]
+"""A comparable form of each attribute of a problem."""
 
 
 def in_own_copy(method: Callable[..., object]) -> Callable[..., object]:
@@ -38,13 +42,70 @@ def _evaluate(method: Any, view: RunView, *in_flight: object) -> object:
     problem = method.__self__
     source = source_of(view)
     if id(problem) not in source.memory:
-        source.memory[id(problem)] = problem, _copy_of(problem)  # The original must outlive its ID.
-    _, own = source.memory[id(problem)]
-    before = _state_of(own)
-    result = function(own, view, *in_flight)
-    if _state_of(own) != before:
+        own = _copy_of(problem)
+        source.memory[id(problem)] = problem, own, _attribute_states(own)  # The original must outlive its ID.
+    _, own, fresh = source.memory[id(problem)]
+    evaluate = partial(function, own, view, *in_flight)
+    if source.values_in_other_states is None:
+        before = _state_of(vars(own))
+        result = evaluate()
+        remembers = _state_of(vars(own)) != before
+    else:
+        elsewhere = source.values_in_other_states.setdefault(id(problem), {})
+        result, remembers = _evaluate_merged(evaluate, own, fresh, elsewhere)
+    if remembers:
         source.note_memory(problem.name)
     return result
+
+
+def _evaluate_merged(
+    evaluate: Callable[[], object], own: Problem, fresh: _States, elsewhere: dict[str, object]
+) -> tuple[object, bool]:
+    """Return the result of a property in a state of many runs, and whether it keeps more than a cache.
+
+    ``fresh`` describes the copy ``own`` before its first use, and ``elsewhere`` how other states have left theirs.
+    """
+    before = _attribute_states(own)
+    with _noting_uses(own) as used:
+        result = evaluate()
+    after = _attribute_states(own)
+    if after != before:
+        with _noting_uses(own) as used_again:
+            repeated = evaluate()
+        if _state_of(repeated) != _state_of(result) or _attribute_states(own) != after:
+            return result, True
+        used |= used_again
+    changes = {name: after.get(name, "deleted") for name, _ in fresh.items() ^ after.items()}
+    values = {name: changes if name == "__dict__" else changes.get(name) for name in used | changes.keys()}
+    return result, any(elsewhere.setdefault(name, value) != value for name, value in values.items())
+
+
+@contextlib.contextmanager
+def _noting_uses(problem: Problem) -> Iterator[set[str]]:
+    """Collect the names of the attributes that are read from ``problem``, including those that it lacks."""
+    cls = type(problem)
+    noting, used = _noting_class(cls)
+    names: set[str] = set()
+    used.append(names)
+    object.__setattr__(problem, "__class__", noting)
+    try:
+        yield names
+    finally:
+        object.__setattr__(problem, "__class__", cls)
+        used.pop()
+
+
+@lru_cache(maxsize=64)
+def _noting_class(cls: Any) -> tuple[type, list[set[str]]]:
+    """Return a subclass, and a list of sets to which its instances add the name of each attribute that is read."""
+    used: list[set[str]] = []
+
+    def read(problem: Problem, name: str) -> Any:
+        for names in used:
+            names.add(name)
+        return cls.__getattribute__(problem, name)
+
+    return type(cls.__name__, (cls,), {"__getattribute__": read, "__module__": cls.__module__}), used
 
 
 def _copy_of(problem: Problem) -> Problem:
@@ -58,8 +119,12 @@ def _copy_of(problem: Problem) -> Problem:
     return own
 
 
-def _state_of(problem: Problem) -> bytes | str:
+def _attribute_states(problem: Problem) -> _States:
+    return {name: _state_of(value) for name, value in vars(problem).items()}
+
+
+def _state_of(value: object) -> bytes | str:
     try:
-        return pickle.dumps(vars(problem))
+        return pickle.dumps(value)
     except (pickle.PicklingError, TypeError, AttributeError):  # It holds a lambda, or an instance of a local class.
-        return repr(vars(problem))
+        return repr(value)

@@ -63,6 +63,7 @@ class RecordMonitor:
         self._requests = {number: Requested(one.id[0], kind, args) for number, (one, kind, args) in requests.items()}
         self._earlier: Records = {} if start is None else self._records_of(start)
         self._decoded: dict[tuple[str, PackedRecord], Sequence[Entry]] = {}
+        self.kept_values: dict[int, dict[str, object]] = {}
 
     def note_memory(self, problem: str) -> None:
         """Note that a property of the ``problem`` with this name has changed its attributes."""
@@ -129,6 +130,7 @@ class StateRecords(RecordSource):
     def __init__(self, monitor: RecordMonitor, packed: Sequence[PackedRecord]) -> None:
         self._monitor = monitor
         self._packed = packed
+        self.values_in_other_states = monitor.kept_values
 
     def note_memory(self, problem: str) -> None:
         self._monitor.note_memory(problem)
