@@ -44,6 +44,7 @@ from gostore.services.db.state_machine import (
     pack_command,
     unpack_command,
 )
+from gostore.services.db.transaction_events import publish_step
 from gostore.services.db.transaction_validation import Place
 from gostore.services.db.values import read_packed
 from gostore.services.db.watches import Watches
@@ -206,6 +207,9 @@ class Shard:
             self._wake()
             # command[1] is the transaction's id, or for ``begin`` the request id.
             self.coordinator.notice(kind, command[1], outcome)
+            if self._env.events.transactions:
+                leads = self.replication.role == "primary"
+                publish_step(self._env.events, self.machine, command, outcome, decided, leads=leads)
         if self.replication.role == "primary":  # Only the leader counts, or every replica would count a transaction.
             # List the entry's transactions, each as (outcome, objects written).
             if kind == "commits" and outcome[0] == "each":

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 KINDS: Final = ("ring", "replicas", "gossip")
-COLUMN_X: Final = 0.8
-"""The distance between the columns of the graph of replicas, which leaves room for the paths."""
+COLUMN_X: Final = 0.85
+"""The position of the outer columns in the graph of replicas, which leaves room for their labels."""
 
 Members = dict[str, dict[str, Any]]
 
@@ -77,7 +77,8 @@ def _add_ring(graph: nx.DiGraph, arcs: list[Any], members: Members) -> None:
         share = width_of(order[number - 1], token)
         graph.add_node(token, kind="token", node=owners[0], owners=owners, turn=turn, share=share)
         graph.add_node(token, label=owners[0], color=color, pos=_on_circle(turn))
-    nx.add_cycle(graph, order)
+    for number, token in enumerate(order):
+        graph.add_edge(order[number - 1], token, color=graph.nodes[token]["color"], width=3.0)
 
 
 def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> None:
@@ -114,10 +115,15 @@ def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> Non
 
 
 def _arrange_in_columns(graph: nx.DiGraph) -> None:
-    for layer in range(3):
-        column = [data for _, data in graph.nodes(data=True) if data["layer"] == layer]
+    """Place files, their chunks and shards, the nodes, and the shards without a file from left to right."""
+    columns: dict[int, list[dict[str, Any]]] = {}
+    for name, data in graph.nodes(data=True):
+        is_unused = data["kind"] == "shard" and not graph.pred[name]
+        columns.setdefault(3 if is_unused else data["layer"], []).append(data)
+    for place, (_, column) in enumerate(sorted(columns.items())):
+        x = COLUMN_X * (2 * place / max(len(columns) - 1, 1) - 1)
         for row, data in enumerate(column):
-            data["pos"] = (COLUMN_X * (layer - 1), 1 - (2 * row + 1) / len(column))
+            data["pos"] = (x, 1 - (2 * row + 1) / len(column))
 
 
 def _add_gossip(graph: nx.DiGraph, index: StoreIndex, members: Members, snapshot: Mapping[str, Any]) -> None:
