@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+import threading
 
 import networkx as nx
 import pytest
@@ -231,3 +232,30 @@ def test_a_module_is_imported_only_for_a_view(tmp_path, monkeypatch):
 def test_a_wrong_declaration_is_refused(declare, words):
     with pytest.raises((ConfigError, BadRequest), match=words):
         declare()
+
+
+def test_a_script_s_caption_reads_the_nodes_only_after_they_have_changed():
+    readers = []
+    counts = []
+    captions = []
+
+    def asked(node):
+        readers.append(threading.get_ident())
+        return node.asked
+
+    def remarks(cluster, view):
+        view.encode(label=asked)
+        cluster.ask_sync("n1", "double", 4)
+        for text in ("One.", "Two.", "Three."):
+            readers.clear()
+            view.caption(text)
+            counts.append(readers.count(threading.get_ident()))  # the view's own threads may read at any time
+            captions.append(view.picture["caption"])
+
+    @gs.shows(script=remarks)
+    class Remarked(Plain):
+        pass
+
+    gs.demo(Remarked)
+    assert [count > 0 for count in counts] == [True, False, False]
+    assert captions == ["One.", "Two.", "Three."]

@@ -47,7 +47,7 @@ from gostore.viz.film.page import write_page
 from gostore.viz.film.playback import player_data, shots_of
 from gostore.viz.live.counterexample_films import FilmColors
 from gostore.viz.live.film_player import FilmPlayer
-from gostore.viz.live.widget import ClusterView, film_of
+from gostore.viz.live.widget import ClusterView, film_of, for_script
 from gostore.viz.messages.diagram import MessageDiagram, message_diagram, rows_for_player
 from gostore.viz.static_image import can_be_replaced
 
@@ -336,7 +336,7 @@ def _play_script(cls: type, size: Size | None = None, declared: Presentation | N
     with simulation as cluster:
         if declared.simulation and size is not None and not _has_size(cluster, size):
             return _play_script(cls, size, _without_script(cls, declared))
-        with contextlib.closing(cluster.view()) as view:
+        with contextlib.closing(for_script(cluster.view())) as view:
             try:
                 (declared.script or partial(_send_requests, declared, scenario))(cluster, view)
             except (AssertionError, GoStoreError, LookupError) as error:

@@ -34,7 +34,6 @@ from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.ring_annotations import joined_keys
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
-from gostore.viz.film.focus import figure_contents, titles_named
 from gostore.viz.film.frames import Film, frame_signature
 from gostore.viz.live import chunk_dots
 from gostore.viz.live.cell_tracker import CellTracker
@@ -327,6 +326,7 @@ class LiveViewController(Following, Filming):
 
     def _show_now(self) -> None:
         """Update the view at once. A simulation answers without delay, so this need not be left to the threads."""
+        self._shown_moment = self._script_moment()
         self._send_tick(at_once=True)
         self._refresh()
         self._snapshots.nudge()  # in case the thread is about to draw an older snapshot
@@ -532,9 +532,7 @@ class LiveViewController(Following, Filming):
             picture["status"] = "live" if clock["playing"] else "paused"
             is_slow = clock["speed"] == AUTO or clock["speed"] < SLOW
             picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
-        picture["caption"] = self._film.captions.text_at(self._position(picture))
-        if names := self._film.captions.figures_at(self._position(picture)):
-            picture["focus"] = titles_named(names, list(figure_contents(picture)))
+        self._write_caption(picture)
         return picture, ring
 
     def _with_joined_keys(self, ring: dict[str, Any]) -> dict[str, Any]:

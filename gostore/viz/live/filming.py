@@ -16,7 +16,7 @@ from gostore.sim.rerun import StepIndex, discard
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds, figure_names
-from gostore.viz.film.focus import describe_missing_figure
+from gostore.viz.film.focus import describe_missing_figure, figure_contents, titles_named
 from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
 from gostore.viz.film.playback import excerpt, rewind_data
 from gostore.viz.live.journal_film import film_before_view
@@ -47,6 +47,9 @@ class Filming(Steering):
     _shows_past = False
     _has_time_bar = True
     _checks_figures = True
+    _is_scripted = False
+    """Whether only the script of a demonstration uses the view, which nobody sees."""
+    _shown_moment: object = None
     _had_steps = False
     """Whether the view has shown a simulated protocol, whose film is made by repeating its steps."""
 
@@ -78,7 +81,10 @@ class Filming(Steering):
             NotSupported: ``step`` is given, and the run has no steps to return to.
         """
         self._check_open()
-        self._show_now()
+        moment = self._script_moment()
+        if moment is None or moment != self._shown_moment:
+            # Even an unseen view draws each moment once, because that decides the film's colours.
+            self._show_now()
         if step is not None and time_s is not None:
             raise BadRequest("a caption belongs either to a step or to a time; pass one of step= and time_s=")
         position = self._position(self.picture)
@@ -90,7 +96,31 @@ class Filming(Steering):
                 position = Position(*self._runs().index().position_of(step))
         with self._drawing:
             self._film.captions.add(Caption(text, position, pause_s, wait, figure_names(figure), skip))
-        self._show_now()
+        if moment is None:
+            self._show_now()
+        else:
+            self._replace_caption()
+
+    def _script_moment(self) -> object:
+        """Return a value that changes whenever a script's simulation does, or None if the view has no script."""
+        if not self._is_scripted or (control := self._watch().control) is None:
+            return None
+        return self._position(self.picture), control.progress
+
+    def _replace_caption(self) -> None:
+        """Update the picture's caption without reading or drawing the nodes again."""
+        with self._drawing:
+            picture = dict(self.picture)
+            picture.pop("focus", None)
+            self._write_caption(picture)
+            self._record_picture(picture, self.ring)
+            self.picture = picture
+
+    def _write_caption(self, picture: Picture) -> None:
+        position = self._position(picture)
+        picture["caption"] = self._film.captions.text_at(position)
+        if names := self._film.captions.figures_at(position):
+            picture["focus"] = titles_named(names, list(figure_contents(picture)))
 
     def _present_s(self) -> float:
         present = self._simulation()

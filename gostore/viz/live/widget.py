@@ -254,6 +254,12 @@ def film_cluster(
         return view.film(since_s=since_s, until_s=until_s, every_step=every_step)
 
 
+def for_script(view: ClusterView) -> ClusterView:
+    """Return the view, marked as one that only a script uses. Its captions then cause no needless drawings."""
+    view._is_scripted = True
+    return view
+
+
 def film_of(view: ClusterView, *, checks_figures: bool = True) -> Film:
     """Return the film of a view's whole run, for a player of another kind than that of :meth:`ClusterView.film`.
 
