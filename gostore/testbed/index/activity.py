@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from itertools import islice
-from typing import Final
+from typing import Any, Final, TypeVar
 
 from gostore.core.errors import NotFound
 from gostore.core.events import Event
@@ -25,6 +25,9 @@ SERVICE_OF: Final = {
 
 EVENTS_MAX: Final = 2000
 """The number of events that are kept of each service."""
+RESULTS_MAX: Final = 16
+
+T = TypeVar("T")
 
 
 class Activity:
@@ -42,6 +45,7 @@ class Activity:
         self._copy_count = 0
         self._repair_epoch = 0
         self._epochs: dict[str, int] = {}
+        self._results: dict[str, dict[object, Any]] = {}
 
     def add(self, event: Event) -> None:
         """Take note of an event of any kind, in constant time."""
@@ -49,6 +53,7 @@ class Activity:
         if service is None or (service == "db" and not is_users_container(event.data["container"])):
             return
         with self._lock:
+            self._results.pop(service, None)
             if service == "db":
                 self._writes.append(event)
             elif service == "cls":
@@ -72,8 +77,20 @@ class Activity:
         if len(self._copies) < EVENTS_MAX:
             self._copies.append(event)
 
+    def _cached(self, service: str, derive: Callable[..., T], *arguments: object) -> T:
+        """Return ``derive(*arguments)``, which is kept until the service's next event, as every picture asks for it."""
+        results = self._results.setdefault(service, {})
+        key = (self.started_ms, *arguments)
+        result: T = results[key] if key in results else derive(*arguments)
+        if len(results) < RESULTS_MAX:
+            results[key] = result
+        return result
+
     def repair(self) -> Repair | None:
         """Return the copies of the latest repair in order of time, or None if there has been none."""
+        return self._cached("fs", self._repair)
+
+    def _repair(self) -> Repair | None:
         with self._lock:
             events = sorted(self._copies, key=self._order)
         if not events:
@@ -86,6 +103,9 @@ class Activity:
 
     def rumour(self, node: str | None = None) -> Rumour | None:
         """Return the spread of the latest membership change, of this node if given, or None if none was observed."""
+        return self._cached("cls", self._rumour, node)
+
+    def _rumour(self, node: str | None) -> Rumour | None:
         with self._lock:
             events = list(self._news)
         try:
@@ -115,6 +135,9 @@ class Activity:
 
     def transactions(self, keys: Collection[str] = (), limit: int = 1) -> list[Transaction]:
         """Return the user's latest transactions that have all of these keys, newest first."""
+        return self._cached("db", self._transactions, frozenset(keys), limit)
+
+    def _transactions(self, keys: frozenset[str], limit: int) -> list[Transaction]:
         with self._lock:
             events = sorted(self._writes, key=self._order)
         groups: dict[object, list[Event]] = {}
@@ -125,7 +148,7 @@ class Activity:
             elif not _repeats(event, steps.get((event.node, event.seq - 1))):
                 groups[event.node, event.stamp, event.seq] = [event]
         led = (group for group in reversed(groups.values()) if any(e.data.get("leads", True) for e in group))
-        matching = (group for group in led if set(keys) <= {key for event in group for key in _keys_of(event)})
+        matching = (group for group in led if keys <= {key for event in group for key in _keys_of(event)})
         return [self._transaction(group) for group in islice(matching, limit)]
 
     def _transaction(self, events: list[Event]) -> Transaction:

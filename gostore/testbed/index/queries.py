@@ -90,14 +90,12 @@ class StoreIndex:
         with self._lock:
             self._snapshot = snapshot
             self.activity.started_ms = snapshot.get("started_ms") or 0
-            health = snapshot.get("health", {})
-            groups = {group["name"]: group for group in snapshot.get("groups", ())}
-            shards = [self._shard(one, groups.get(f"shard {one['shard']}", {})) for one in health.get("shards", ())]
+            shards = self._shards_in(snapshot)
             if [shard.health for shard in shards] != [shard.health for shard in self._shards]:
                 self._short_files = None
             self._shards = shards
             states = {node["name"]: self._state_of(node) for node in snapshot["nodes"] if node["state"] != "left"}
-            wanted = health.get("wanted", 0)
+            wanted = snapshot.get("health", {}).get("wanted", 0)
             offline = {node["name"] for node in snapshot["nodes"] if node["state"] == "offline"}
             if (states, offline, wanted) != (self._states, self._offline, self._wanted):
                 self._offline = offline
@@ -111,9 +109,14 @@ class StoreIndex:
         state = reachability(node)
         return UNKNOWN if state == "up" and not is_read else state
 
-    def _shard(self, health: Mapping[str, Any], group: Mapping[str, Any]) -> Shard:
+    def _shards_in(self, snapshot: Mapping[str, Any]) -> list[Shard]:
+        states = {node["name"]: reachability(node) for node in snapshot["nodes"]}
+        groups = {group["name"]: group for group in snapshot.get("groups", ())}
+        reports = snapshot.get("health", {}).get("shards", ())
+        return [self._shard(health, groups.get(f"shard {health['shard']}", {}), states) for health in reports]
+
+    def _shard(self, health: Mapping[str, Any], group: Mapping[str, Any], states: Mapping[str, str]) -> Shard:
         number = health["shard"]
-        states = {node["name"]: reachability(node) for node in self._snapshot["nodes"]}
         voters = [name for name in health["voters"] if states.get(name) != "up"]
         copies = _copies(states, [*self._planned.get(number, ()), *voters], health["holders"])
         replicas = group.get("replicas", {})

@@ -129,7 +129,7 @@ class ClusterIndex(StoreIndex):
         incarnations = {node["name"]: node["incarnation"] for node in snapshot["nodes"]}
         groups = {group["name"]: group["replicas"] for group in snapshot.get("groups", ())}
         sources = {}
-        for shard in self._shards:
+        for shard in self._shards_in(snapshot):
             replicas = [
                 _Replica(name, incarnations[name], replica.get("applied", 0), replica["last"])
                 for name, replica in groups.get(f"shard {shard.number}", {}).items()

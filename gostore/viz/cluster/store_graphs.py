@@ -43,10 +43,11 @@ def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGra
     if kind == "ring":
         _add_ring(graph, index.tokens(snapshot), members)
     elif kind == "replicas":
-        _add_replicas(graph, index, members)
+        frozen = index.before(())  # A live view may change the index meanwhile.
+        frozen.update(snapshot)
+        _add_replicas(graph, frozen, members)
     else:
         cluster.events.catch_up()
-        index.update(snapshot)
         _add_gossip(graph, index, members, snapshot)
     return _plain(graph) if plain else graph
 
@@ -127,7 +128,7 @@ def _arrange_in_columns(graph: nx.DiGraph) -> None:
 
 
 def _add_gossip(graph: nx.DiGraph, index: StoreIndex, members: Members, snapshot: Mapping[str, Any]) -> None:
-    beliefs = index.beliefs()
+    beliefs = snapshot["beliefs"]
     for number, node in enumerate(snapshot["nodes"]):
         name = node["name"]
         epoch = node["epoch"] if name in beliefs else None
