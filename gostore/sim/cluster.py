@@ -8,6 +8,7 @@ costs the cluster no message and no time, and observing a run does not change it
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import hashlib
 import weakref
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -340,6 +341,15 @@ class SimCluster(SimulatedCluster, Testbed):
             answers[name] = answer
             if function == "status":
                 self._learn(name, answer)
+        return answers
+
+    def _ask_inventories(self, question: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        answers = {}
+        with self._sim_runner._turn:  # No other thread advances the nodes meanwhile.
+            for name, node in self.running().items():
+                if name in arguments and self.process_state(name) is ProcessState.RUNNING:
+                    with contextlib.suppress(GoStoreError):  # A user's placement may fail.
+                        answers[name] = node.admin.contents.answer(question, arguments[name])
         return answers
 
     async def _ask_arcs(self, name: str) -> list[Any]:

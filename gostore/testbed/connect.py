@@ -188,22 +188,26 @@ class Client(StoreClient):
             figure=figure, dock=dock, update_s=update_s,
         )  # fmt: skip
 
-    def graph(self, *, plain: bool = False) -> nx.DiGraph:
+    def graph(self, kind: str | None = None, *, plain: bool = False) -> nx.DiGraph:
         """Return the cluster as a networkx graph.
 
         Args:
+            kind: One of the store's graphs. ``"ring"`` has the tokens in their order, ``"replicas"`` the files, chunks
+                and shards with their holders, and ``"gossip"`` what each node believes about every other. By default,
+                the result shows the nodes.
             plain: If true, all attributes are numbers or strings, so that the graph can be saved with
                 ``networkx.write_graphml``, ``write_gexf`` or ``write_gml``.
         """
-        return self.cluster.graph(plain=plain)
+        return self.cluster.graph(kind, plain=plain)
 
-    def plot(self, **options: Unpack[PlotOptions]) -> Axes:
+    def plot(self, kind: str | None = None, **options: Unpack[PlotOptions]) -> Axes:
         """Draw the cluster's current token ring and its nodes, and return the matplotlib axes.
 
         Args:
+            kind: ``"ring"``, ``"replicas"`` or ``"gossip"`` draws that :meth:`graph` of the store instead.
             **options: ``key`` or ``file`` marks the replicas, and ``ax`` draws into existing axes.
         """
-        return self.cluster.plot(**options)
+        return self.cluster.plot(kind, **options)
 
     def space_time(self, event: Event | None = None, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Draw a space-time diagram (Lamport diagram) of messages and events.

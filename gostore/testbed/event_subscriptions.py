@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.core.events import CATEGORIES
+from gostore.core.events import CATEGORIES, ON_REQUEST
 
 if TYPE_CHECKING:
     from gostore.testbed.cluster_views import ClusterViews
@@ -95,6 +95,8 @@ async def subscribe_remotely(
     try:
         reply = await connection.call_node(node, "admin", "subscribe", subscription, list(categories), messages_per_s)
     except GoStoreError as error:
+        if isinstance(error, BadRequest) and set(categories) <= set(ON_REQUEST):
+            return True  # The node's release has no such events, so asking again would not help.
         if cluster.process_state(node) is ProcessState.RUNNING:  # a killed or paused node is expected to fail
             connection.env.log.warning("cannot subscribe to the events of %s: %s", node, error)
         return False

@@ -182,7 +182,7 @@ class Journal(SyncTwins):
         """Add a single event, such as a fault that this program injected, and notify the subscribers."""
         if self.idle_filter is not None and self.idle_filter.omits(event):
             self.sampled += 1
-        elif event.kind != "reason":  # the journal of a run is the same whether or not a view is open
+        elif event.kind not in ("reason", "transaction"):  # only views read these, and earlier releases reject them
             self._kept.add(event)
         for subscriber in self._callbacks[event.kind]:
             subscriber(event)
