@@ -374,8 +374,31 @@ class Rows(NamedTuple):
     next_start: str | None
 
 
+ReadAhead = dict[tuple[str, int], list[Any]]
+"""The latest reply of each shard to a scan of several pages, by (internal name of the container, shard)."""
+
+
 class LocalKeyValue(KeyValue, Protocol):
     """The key-value interface with the extra methods that the database offers to services on its own node."""
+
+    async def scan(
+        self,
+        container: str,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str | None = None,
+        limit: int = SCAN_LIMIT_MAX,
+        snapshot: Mapping[int, int] | None = None,
+        timeout_s: float | None = None,
+        read_ahead: ReadAhead | None = None,
+    ) -> Page:
+        """Scan like :meth:`KeyValue.scan`. Pass one ``read_ahead``, at first empty, for all pages of a long scan.
+
+        Each shard returns up to a page, of which the merged page may use nothing. ``read_ahead`` keeps the unused rows,
+        so that each row is sent once. A row may then be as old as the first page.
+        """
+        ...
 
     async def scan_each(
         self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX

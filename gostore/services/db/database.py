@@ -22,6 +22,7 @@ from gostore.core.keyvalue import (
     Path,
     PointRead,
     Read,
+    ReadAhead,
     RequestId,
     RequestIds,
     Rows,
@@ -38,7 +39,7 @@ from gostore.services.db.catalogue import NAME, SYSTEM, Catalogue, Container
 from gostore.services.db.lease_requests import LeaseRequests
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.router import RETRIED, Router
-from gostore.services.db.scan_merge import merge_pages, rows_per_shard
+from gostore.services.db.scan_merge import merge_pages, rest_of, rows_per_shard
 from gostore.services.db.shard import unwrap_outcome
 
 T = TypeVar("T")
@@ -181,10 +182,12 @@ class Database:
         limit: int = SCAN_LIMIT_MAX,
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
+        read_ahead: ReadAhead | None = None,
     ) -> Page:
         """Return one page of the objects whose keys begin with ``prefix`` and lie in [start, end); see ``KeyValue``.
 
-        Every shard that may hold such keys is scanned, and the results are merged in key order.
+        Every shard that may hold such keys is scanned, and the results are merged in key order. With
+        ``read_ahead``, a shard is asked only when the rows of its previous reply are used up.
         """
         if not 1 <= limit <= SCAN_LIMIT_MAX:
             raise BadRequest(f"limit must be between 1 and {SCAN_LIMIT_MAX}, got {limit}")
@@ -210,9 +213,14 @@ class Database:
             limit_per_shard = limit if record.separator is not None else rows_per_shard(limit, len(shards))
 
             async def scan_shard(shard: int) -> Any:
+                if read_ahead and (rest := rest_of(read_ahead.get((record.physical, shard)), start)):
+                    return rest
                 snapshot_index = None if snapshot is None else snapshot.get(shard)
                 args = [record.physical, start, stop, limit_per_shard, snapshot_index]
-                return await self._router.read(shard, "scan", args, deadline_s)
+                answer = await self._router.read(shard, "scan", args, deadline_s)
+                if read_ahead is not None:
+                    read_ahead[record.physical, shard] = answer
+                return answer
 
             answers = await self._router.each(shards, scan_shard)
             return merge_pages(container, start, stop, limit, dict(zip(shards, answers, strict=True)))

@@ -22,6 +22,15 @@ def rows_per_shard(limit: int, shards: int) -> int:
     return min(limit, math.ceil(mean + 3 * math.sqrt(mean)) + 1)
 
 
+def rest_of(answer: list[Any] | None, start: str) -> list[Any] | None:
+    """Return a shard's earlier reply without the keys below ``start``, or None if the shard must be asked again."""
+    if answer is None:
+        return None
+    rows, has_more, index = answer
+    unused = [row for row in rows if row[0] >= start]
+    return [unused, has_more, index] if unused or not has_more else None
+
+
 def merge_pages(container: str, start: str, end: str | None, limit: int, answers: Mapping[int, Any]) -> Page:
     """Merge the shards' replies into one page in key order.
 

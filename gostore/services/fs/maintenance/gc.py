@@ -57,7 +57,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
 from gostore.core.errors import Conflict, Corrupt, Fenced, GoStoreError, NotFound, TooLarge
-from gostore.core.keyvalue import Entry, KeyValue, PointRead, Write
+from gostore.core.keyvalue import Entry, LocalKeyValue, PointRead, ReadAhead, Write
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import (
     LocalShards,
@@ -184,7 +184,7 @@ class Collector:
         env: Env,
         peers: Peers,
         cls: ViewSource,
-        kv: KeyValue,
+        kv: LocalKeyValue,
         tree: Tree,
         transactions: Transactions,
         shards: LocalShards | None = None,
@@ -473,10 +473,11 @@ class Collector:
         """
         start: str | None = ""
         limit = SCAN_PAGE
+        read_ahead: ReadAhead = {}
         while start is not None:
             try:
                 with work.question():
-                    page = await self._kv.scan(container, start=start, limit=limit)
+                    page = await self._kv.scan(container, start=start, limit=limit, read_ahead=read_ahead)
             except NotFound:
                 if self.survey is None:
                     raise
