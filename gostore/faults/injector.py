@@ -12,12 +12,14 @@ al., "Redundancy does not imply fault tolerance", FAST 2017).
 
 from __future__ import annotations
 
+import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from typing import Any, Final, Protocol
 
+from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
@@ -97,7 +99,8 @@ def unknown_fault(word: str) -> UnknownFault:
 class Faults(SyncTwins):
     """Injects faults into a cluster: ``cluster.faults``.
 
-    A node is given by its name or its handle. Network faults last until :meth:`heal`; several may be active at once.
+    A node is given by its name or its handle. Network faults last until :meth:`heal`; several may be active at once,
+    and add up: to change a fault, heal it and inject another.
     All functions raise :class:`BadRequest` for invalid arguments and :class:`NotSupported` if this kind of cluster
     cannot inject the fault; only simulated clusters can inject all of them.
     """
@@ -554,10 +557,23 @@ class Faults(SyncTwins):
             nodes = latest.nodes  # a thousand faults share one table
         rule = LinkRule(effect, nodes, groups, joins)
         fault = Fault(kind, arguments, rule)
+        if effect == NO_FAULT:
+            self._warn_if_still_active(fault, rule)
         self._rules[fault] = rule
         self._publish(kind, arguments)
         await self._apply_rules()
         return fault
+
+    def _warn_if_still_active(self, zero: Fault, links: LinkRule) -> None:
+        """Warn if a fault without effect was probably meant to end an active one of its kind on the same links."""
+        for fault, rule in self._rules.items():
+            if fault.kind == zero.kind and rule.effect != NO_FAULT and any(rule.covers(*link) for link in links):
+                text = (
+                    f"{zero} changes nothing: faults add up, and {fault} is still active. Keep the result of "
+                    f"faults.{zero.kind}(...), and end it with faults.heal(fault)"
+                )
+                warnings.warn(text, RuntimeWarning, stacklevel=user_stacklevel())
+                return
 
     def _node(self, node: NodeLike) -> str:
         node = self.name_of(node)
