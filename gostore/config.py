@@ -41,6 +41,10 @@ OBJECT_OVERHEAD_BYTES_MAX = 16 * KIB
 """Bytes reserved in a message or log record for everything except an object's value and keys: framing, names and path.
 """
 
+SEED_WITH_PLACEMENT = (
+    "ring.seed varies only the default ring, and a placement class would ignore it; create the cluster without it"
+)
+
 
 def setting(
     default: Any = dataclasses.MISSING,
@@ -230,6 +234,23 @@ class ClsConfig(Section):
         low=0.1,
         high=86_400.0,
     )
+    probe_period_s: float | None = setting(
+        None,
+        "SWIM's interval between probes, of which the direct probe gets half; unset: 0.2 s (1 s with profile lan)",
+        low=0.01,
+        high=3600.0,
+    )
+    indirect_probes: int = setting(
+        3, "members that SWIM asks to probe a node that has not answered directly", low=0, high=64
+    )
+    suspicion_s: float | None = setting(
+        None,
+        "least time for which SWIM suspects a node before it counts as dead, times log10(members) above ten members; "
+        "unset: 5 periods (4 with profile lan)",
+        low=0.01,
+        high=86_400.0,
+    )
+    gossip_fanout: int = setting(3, "members to which a node sends a membership change in each round", low=1, high=64)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -240,6 +261,19 @@ class RingConfig(Section):
     tokens_per_node: int = setting(
         32, "virtual nodes per node; more balance the load better but make ring changes slower", low=1, high=1024
     )
+    seed: int | None = setting(
+        None,
+        "selects other pseudo-random tokens for the nodes; fixed when the cluster is created; unset: the standard ring",
+        low=0,
+        high=2**64 - 1,
+    )
+
+    def describe_seed_mismatch(self, created_with: int | None) -> str:
+        """Return an error message if ``seed`` is set and is not that of the cluster, else an empty string."""
+        if self.seed in (None, created_with):
+            return ""
+        actual = "without a seed" if created_with is None else f"with {created_with}"
+        return f"ring.seed = {self.seed}: this cluster was created {actual}, which cannot change; leave it out"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -414,6 +448,8 @@ class NodeConfig(Section):
                         f"ring.replicas = {self.ring.replicas}"
                     )
         self._check_sizes()
+        if self.ring.seed is not None and "placement" in self.policies:
+            raise ConfigError(SEED_WITH_PLACEMENT)
         for slot, policy in self.policies.items():
             try:
                 PolicySource.from_wire(policy)
@@ -545,6 +581,8 @@ def _is_section(hint: Any) -> TypeGuard[type[Section]]:
 
 
 def _parse(variable: str, text: str, hint: Any) -> Any:
+    if isinstance(hint, types.UnionType):  # an optional setting
+        hint = _kinds(hint)[0]
     try:
         if hint in (int, float):
             return hint(text)

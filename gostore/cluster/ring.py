@@ -104,6 +104,7 @@ class HashRing:
         nodes: A mapping from the names of the nodes to positive weights.
         replicas: The length of the preference lists.
         tokens_per_node: The number of virtual nodes for a weight of 1. A larger number spreads the keys more evenly.
+        seed: A number that selects other pseudo-random tokens, as the setting ``ring.seed`` does.
 
     Raises:
         ValueError: A number is below 1, or a weight is invalid.
@@ -116,19 +117,22 @@ class HashRing:
 
     __slots__ = ("_owners", "_tokens", "nodes", "replicas", "tokens_per_node")
 
-    def __init__(self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int) -> None:
+    def __init__(
+        self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int, *, seed: int | None = None
+    ) -> None:
         if replicas < 1 or tokens_per_node < 1:
             raise ValueError(f"replicas = {replicas}, tokens_per_node = {tokens_per_node}: both must be at least 1")
         self.nodes = {name: nodes[name] for name in sorted(nodes)}
         self.replicas = replicas
         self.tokens_per_node = tokens_per_node
         holder: dict[int, str] = {}
+        salt = "" if seed is None else f"#{seed}"
         for name, weight in self.nodes.items():
             if not 0.0 < weight <= WEIGHT_MAX:
                 raise ValueError(f"{name}: weight must be above 0 and at most {WEIGHT_MAX}, got {weight}")
             for number in range(max(1, round(tokens_per_node * weight))):
                 # If two nodes have the same token, the first in name order keeps it, whatever the input order.
-                holder.setdefault(token_of(f"{name}#{number}".encode()), name)
+                holder.setdefault(token_of(f"{name}#{number}{salt}".encode()), name)
         self._tokens = sorted(holder)
         self._owners = _preference_lists([holder[token] for token in self._tokens], min(replicas, len(self.nodes)))
 
@@ -337,15 +341,28 @@ def _preference_list_error(owners: Any, nodes: Mapping[str, float], count: int, 
     return None
 
 
-def check_placement(cls: type) -> None:
+def check_placement(cls: type, names: Iterable[str] = ()) -> None:
     """Check that a class is a valid key placement policy, raising an ``AssertionError`` that explains any error to its
     author.
 
-    This is the conformance check that a user's class must pass before it is installed. It checks the form of every
-    result before it checks that all nodes would agree, so that the simpler bug is reported first.
+    This is the conformance check that a user's class must pass before it is installed. A class that works for arbitrary
+    names passes. Any other, such as one with a table of racks, must work for ``names``, the cluster's own nodes.
     """
+    own_names = list(names)
+    try:
+        _check_with_names(cls, [f"node-{number}" for number in range(1, 9)])
+        return
+    except Exception:
+        if not own_names:
+            raise
+    _check_with_names(cls, own_names)
+
+
+def _check_with_names(cls: type, names: list[str]) -> None:
+    """Check the form of every result, and then that all nodes agree, so that the simpler bug is reported first."""
     keys = [b"key-%d" % number for number in range(64)] + [b"", b"\x00", b"\xff" * 40]
-    memberships = [{f"node-{number}": 1.0 for number in range(1, count + 1)} for count in (1, 2, 3, 5, 8)]
+    counts = [count for count in (1, 2, 3, 5) if count < len(names)]
+    memberships = [dict.fromkeys(names[:count], 1.0) for count in (*counts, len(names))]
     for nodes in memberships:
         for replicas in (1, 3):
             ring = cls(dict(nodes), replicas, 8)

@@ -55,13 +55,17 @@ DEFAULT_POLICY: Final = PolicySource("", "")
 
 @dataclass(frozen=True, slots=True)
 class RingSpec:
-    """The parameters of a hash ring: the replicas per key, and the virtual nodes (tokens) of a node of weight 1."""
+    """The parameters of a hash ring: the replicas per key, and the virtual nodes (tokens) of a node of weight 1.
+
+    ``seed`` is the setting ``ring.seed``. Only a ring that has one is serialized with a third field.
+    """
 
     replicas: int
     tokens_per_node: int
+    seed: int | None = None
 
     def to_wire(self) -> list[int]:
-        return [self.replicas, self.tokens_per_node]
+        return [self.replicas, self.tokens_per_node, *([] if self.seed is None else [self.seed])]
 
     @classmethod
     def from_wire(cls, wire: Any) -> RingSpec:
@@ -69,6 +73,8 @@ class RingSpec:
         match wire:
             case [int(replicas), int(tokens)] if 1 <= replicas <= RING_REPLICAS_MAX and 1 <= tokens <= RING_TOKENS_MAX:
                 return cls(replicas, tokens)
+            case [replicas, tokens, int(seed)] if seed >= 0:
+                return replace(cls.from_wire([replicas, tokens]), seed=seed)
         raise ValueError(f"not a ring: {wire!r:.100}; expected [replicas, tokens_per_node]")
 
 
@@ -83,7 +89,7 @@ class RingCache:
     def __init__(
         self,
         default: type = HashRing,
-        load: Callable[[PolicySource], type] = lambda policy: load_policy("placement", policy),
+        load: Callable[[PolicySource], type] | None = None,
     ) -> None:
         self.default = default
         self._load = load
@@ -92,14 +98,15 @@ class RingCache:
         self._views: OrderedDict[tuple[str, int, int], View] = OrderedDict()
         self.built = 0
 
-    def placement_class(self, policy: PolicySource) -> type:
-        """Return the class of a key placement policy, compiled and checked on first use.
+    def placement_class(self, policy: PolicySource, names: Iterable[str] = ()) -> type:
+        """Return the class of a key placement policy, compiled and checked for these nodes on first use.
 
         Raises :class:`PolicyError`.
         """
         cls = self._classes.get(policy)
         if cls is None:
-            cls = self._classes[policy] = self._load(policy)
+            cls = self._load(policy) if self._load else load_policy("placement", policy, names=names)
+            self._classes[policy] = cls
         return _bounded(self._classes, policy, RINGS_KEPT_MAX, cls)
 
     def ring(self, policy: PolicySource | None, spec: RingSpec, nodes: Mapping[str, float], *, own: bool) -> Placement:
@@ -111,9 +118,11 @@ class RingCache:
         placement = self._rings.get(key)
         if placement is None:
             self.built += 1
-            if policy is not None and not own:
-                cls = self.placement_class(policy)
+            if policy is not None and not own and nodes:  # Without nodes, all placements are alike.
+                cls = self.placement_class(policy, nodes)
                 placement = CheckedPlacement(cls, policy, nodes, spec.replicas, spec.tokens_per_node)
+            elif spec.seed is not None:
+                placement = HashRing(nodes, spec.replicas, spec.tokens_per_node, seed=spec.seed)
             else:
                 placement = (HashRing if own else self.default)(nodes, spec.replicas, spec.tokens_per_node)
             self._rings[key] = placement

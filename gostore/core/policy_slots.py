@@ -28,7 +28,7 @@ class Slot:
     name: str
     default: type
     methods: tuple[str, ...]
-    check: Callable[[type], None]
+    check: Callable[..., None]
     doc: str
 
 

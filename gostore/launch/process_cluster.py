@@ -135,7 +135,7 @@ class ProcessClusterBase(Cluster):
 
         Returns the classes serialized for a node's settings. Raises :class:`PolicyError`.
         """
-        return checked_policies(policies)
+        return checked_policies(policies, self._planned_names)
 
     def _plan(
         self, nodes: int | None, secret: str | None, policies: Mapping[str, type], settings: Mapping[str, Any]
@@ -168,6 +168,7 @@ class ProcessClusterBase(Cluster):
             self._secret, self._foreign = choose_secret(self._place.root, record, secret)
             self.name = record["cluster"]
         self._settings = merged(self._settings, settings)
+        self._planned_names = list(members)
         sources = self._sources(policies)
         self._settings = merged({"cls": {"expect": len(members)}, "policies": {}}, self._settings)
         self._settings["policies"] |= sources
@@ -182,6 +183,8 @@ class ProcessClusterBase(Cluster):
             config = self._config(name, ())  # Validate the settings before anything runs.
         if record is not None:
             self._check_shards(config.db.shards, record["shards"])
+            if mismatch := config.ring.describe_seed_mismatch(record["settings"].get("ring", {}).get("seed")):
+                raise ConfigError(mismatch)
         # The number of shards never changes, even if the default does.
         self._settings = merged(self._settings, {"db": {"shards": config.db.shards}})
         # The record keeps the old settings until the nodes have started with the new ones, which may be wrong.
@@ -216,9 +219,12 @@ class ProcessClusterBase(Cluster):
         if new:
             values["cls"] = {**values["cls"], "arrival_s": 0.0}
         data_dir = str(self._place.root / name)
-        return NodeConfig.from_dict(
+        config = NodeConfig.from_dict(
             {**values, "name": name, "cluster": self.name, "secret": self._secret, "data_dir": data_dir, "join": join}
         )
+        if mismatch := config.ring.describe_seed_mismatch(self._settings.get("ring", {}).get("seed")):
+            raise ConfigError(mismatch)
+        return config
 
     def _write_record(self) -> None:
         nodes = {p.name: {"host": p.host, "ports": p.ports, "settings": p.settings} for p in self._processes.values()}

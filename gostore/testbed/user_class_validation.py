@@ -6,7 +6,7 @@ A policy class fills a *slot*: a replaceable part of the store, such as placemen
 from __future__ import annotations
 
 import importlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from gostore.core.policy_slots import PolicySource
@@ -24,25 +24,26 @@ code only when it needs to.
 """
 
 
-def checked_policies(policies: Mapping[str, type]) -> dict[str, Any]:
+def checked_policies(policies: Mapping[str, type], names: Sequence[str] = ()) -> dict[str, Any]:
     """Validate the class for each replaceable part of the store (slot), and serialize it for a node's configuration.
 
-    Returns the serialized classes by slot name. Raises a :class:`PolicyError` that names the faulty line.
+    ``names`` are the cluster's nodes. Returns the serialized classes by slot name. Raises a :class:`PolicyError` that
+    names the faulty line.
     """
-    return {slot: _serialized(slot, policy) for slot, policy in policies.items()}
+    return {slot: _serialized(slot, policy, names) for slot, policy in policies.items()}
 
 
-def _serialized(slot: str, policy: Any) -> dict[str, Any]:
+def _serialized(slot: str, policy: Any, names: Sequence[str]) -> dict[str, Any]:
     # A protocol class takes requests. One that also has a read barrier implements the slot's own interface.
     is_protocol = hasattr(policy, "on_request") and not hasattr(policy, "read_barrier")
     if slot == "replication" and (is_protocol or isinstance(policy, Role)):
         from gostore.testbed.log_validation import checked_log  # Other stores need none of the protocols' code.
 
         return checked_log(policy)
-    return checked_policy(slot, policy).to_wire()
+    return checked_policy(slot, policy, names).to_wire()
 
 
-def checked_policy(slot: str, cls: type) -> PolicySource:
+def checked_policy(slot: str, cls: type, names: Sequence[str] = ()) -> PolicySource:
     """Return the source of a policy class, after checking that it compiles and has the required interface.
 
     ``slot`` names the part of the store that the class replaces, such as ``replication``. Raises a :class:`PolicyError`
@@ -55,5 +56,6 @@ def checked_policy(slot: str, cls: type) -> PolicySource:
     for owner in owners:
         importlib.import_module(owner)
     source = policy_source(cls)
-    load_policy(slot, source)  # only to raise its errors here, instead of on a node
+    facts: dict[str, Any] = {"names": names} if slot == "placement" else {}
+    load_policy(slot, source, **facts)  # only to raise its errors here, instead of on a node
     return source

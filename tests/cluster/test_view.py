@@ -242,7 +242,9 @@ def test_rings_within_their_bounds(wire: list[int]) -> None:
     assert RingSpec.from_wire(wire).to_wire() == wire
 
 
-@pytest.mark.parametrize("wire", [[0, 1], [1, 0], [65, 1], [1, 4097], [-1, 8], [1], [1, 1, 1], ["1", 1], None, {}])
+@pytest.mark.parametrize(
+    "wire", [[0, 1], [1, 0], [65, 1], [1, 4097], [-1, 8], [1], [1, 1, -1], [1, 1, 1, 1], [0, 1, 1], ["1", 1], None, {}]
+)
 def test_rings_out_of_bounds_are_refused(wire: object) -> None:
     with pytest.raises(ValueError, match="not a ring"):
         RingSpec.from_wire(wire)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import math
 from collections.abc import Callable, Sequence
 from typing import Any, Final
@@ -59,7 +60,8 @@ class DetectorDriver:
         rejoin: Callable[[], None],
     ) -> None:
         self.swim = state.swim
-        self.gossip: Gossip[NodeEvent] = Gossip(state.name, gossip.PROFILES[state.config.cls.profile], state.env.rng)
+        tunables = dataclasses.replace(gossip.PROFILES[state.config.cls.profile], fanout=state.config.cls.gossip_fanout)
+        self.gossip: Gossip[NodeEvent] = Gossip(state.name, tunables, state.env.rng)
         self._state = state
         self._pace = state.endpoint.pace
         self._wake_leader = wake_leader

@@ -9,12 +9,13 @@ the whole service.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 from collections.abc import Coroutine
 from typing import Any, Final
 
 from gostore.cluster import NodeState, RingCache, RingSpec, View, replica_of
 from gostore.comm import Endpoint
-from gostore.config import NodeConfig
+from gostore.config import ClsConfig, NodeConfig
 from gostore.consensus.multi_raft import Groups
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
@@ -57,13 +58,16 @@ class MembershipState:
         self.policy = policy
         self.cache = cache
         tokens = config.ring.tokens_per_node
-        rings = {"global": RingSpec(config.ring.replicas, tokens), "masters": RingSpec(config.cls.masters_max, tokens)}
+        rings = {
+            "global": RingSpec(config.ring.replicas, tokens, config.ring.seed),
+            "masters": RingSpec(config.cls.masters_max, tokens),
+        }
         self.view = View(config.cluster, 0, {}, rings, cache=cache)
         self.is_member = False
         self.running = False
         self.rest_port = 0
         self.weight = 1.0
-        self.tunables = swim.AdaptiveSwimTunables(swim.PROFILES[config.cls.profile], endpoint.pace)
+        self.tunables = swim.AdaptiveSwimTunables(_swim_tunables(config.cls), endpoint.pace)
         self.swim = Swim(self.name, endpoint.incarnation, self.tunables, env.rng, 0.0)
         self.disk = read_disk_id(env)
         groups.replicas.identify(replica_of(self.name, self.disk))
@@ -190,3 +194,16 @@ class MembershipState:
         for task in [task for task in self._busy.values() if not task.done()]:
             task.cancel()
             await asyncio.wait([task])
+
+
+def _swim_tunables(config: ClsConfig) -> swim.SwimTunables:
+    """Return the parameters of the profile's failure detector, changed by the settings that are given."""
+    profile = swim.PROFILES[config.profile]
+    period_s = config.probe_period_s or profile.period_s
+    return dataclasses.replace(
+        profile,
+        period_s=period_s,
+        direct_timeout_s=profile.direct_timeout_s * (period_s / profile.period_s),
+        indirect=config.indirect_probes,
+        suspicion_periods=config.suspicion_s / period_s if config.suspicion_s else profile.suspicion_periods,
+    )

@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from gostore.cluster import (
     DEFAULT_POLICY,
+    GLOBAL_RING,
     Member,
     MemberChange,
     NodeState,
@@ -29,7 +30,7 @@ from gostore.cluster import (
     changes_between,
 )
 from gostore.comm import Call, Endpoint, remote, service
-from gostore.config import NodeConfig
+from gostore.config import SEED_WITH_PLACEMENT, NodeConfig
 from gostore.consensus.multi_raft import Groups
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, NotOwner, PolicyError, Timeout, Unavailable
@@ -380,7 +381,10 @@ class MembershipService:
         except ValueError as error:
             raise BadRequest(str(error)) from None
         if source != DEFAULT_POLICY:
-            self.cache.placement_class(source)
+            if self.view.rings[GLOBAL_RING].seed is not None:
+                raise PolicyError(SEED_WITH_PLACEMENT)
+            names = [name for name, member in self.view.members.items() if member.state is not NodeState.LEFT]
+            self.cache.placement_class(source, names)
         return await self._leader.decide(call, PlacementRequest(source))
 
     @remote
@@ -582,6 +586,8 @@ class MembershipService:
         self._state.view = view
         self._state.groups.replicas.follow(view.replicas)
         self.endpoint.epoch = view.epoch
+        if mismatch := self.config.ring.describe_seed_mismatch(view.rings[GLOBAL_RING].seed):
+            self.env.fatal(mismatch)
         self.endpoint.founding = view.founding
         self._update_own_membership(view.members.get(self.name))
         for change in changes:

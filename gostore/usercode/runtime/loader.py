@@ -207,12 +207,13 @@ def made_again(text: str, value: str, around: dict[str, Any]) -> Any:
     return eval(value, names)  # noqa: S307 - generated from the user's program
 
 
-def load_policy(slot_name: str, source: PolicySource, python: Mapping[str, Any] = vars(builtins)) -> type:
+def load_policy(slot_name: str, source: PolicySource, python: Mapping[str, Any] = vars(builtins), **facts: Any) -> type:
     """Compile a user's policy class, check that it conforms to the slot ``slot_name``, and return the class.
 
     A slot is a replaceable part of the store, such as placement. ``python`` provides the class's builtins. Loading and
     checking are subject to the limit on loop iterations and calls. Raises :class:`PolicyError`, which names the slot
-    and the class and shows the offending line; the error is definite, so nothing has taken effect.
+    and the class and shows the offending line; the error is definite, so nothing has taken effect. ``facts`` are
+    passed to the slot's check.
     """
     slot = SLOTS.get(slot_name)
     if slot is None:
@@ -227,7 +228,7 @@ def load_policy(slot_name: str, source: PolicySource, python: Mapping[str, Any] 
         if missing:
             raise PolicyError(f"{source.name} cannot fill the slot {slot_name!r}: it lacks {', '.join(missing)}")
         steps.allow()
-        slot.check(cls)
+        slot.check(cls, **facts)
     except PolicyError:
         raise
     except BaseException as error:
