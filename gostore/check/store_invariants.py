@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, Protocol, Unpack
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.models import FrozenValue, freeze, show_operation, show_value
 from gostore.core.errors import BadRequest
-from gostore.core.events import Event
+from gostore.core.events import KINDS, Event
 from gostore.core.plural import plural
 from gostore.core.verdict import (
     HOLDS,
@@ -307,12 +307,17 @@ def check_journal(journal: Journal, invariants: Iterable[EventInvariant] | None 
         journal: The events of the run, such as ``cluster.events``.
         invariants: The invariants to check, by default those of :func:`standard_invariants`.
     """
-    watch = InvariantMonitor(standard_invariants() if invariants is None else invariants, consecutive=False)
+    chosen = list(standard_invariants() if invariants is None else invariants)
+    watch = InvariantMonitor(chosen, consecutive=False)
     for event in journal:
         watch.feed(event)
     for gap in journal.gaps:
         watch.gap(f"{gap.node}: events are missing: {gap.reason}")
-    if not journal.complete:
+    # Only message events are sampled, as for a live view, and most invariants do not read them.
+    reads_messages = any(
+        KINDS[kind][0] == "message" for invariant in chosen for kind in invariant.kinds if kind in KINDS
+    )
+    if not journal.complete and (reads_messages or journal.forgotten):
         watch.gap("the journal has dropped or omitted events")
     return watch.judge()
 

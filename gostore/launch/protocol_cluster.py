@@ -56,7 +56,7 @@ from gostore.recordings.input_log import InputLogFile, delete_input_logs, read_i
 from gostore.recordings.recording import Recording
 from gostore.system.process.signals import SIGVTALRM
 from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, check_number
-from gostore.testbed.event_subscriptions import Subscription
+from gostore.testbed.event_subscriptions import PROTOCOL_MESSAGES
 from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
 from gostore.testbed.network.latency import NetworkModel
 from gostore.testbed.protocol_cluster import unwrap_reply
@@ -135,7 +135,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         self._unbegun: set[str] = set()
         """The nodes whose process may be running, but whose protocol has not started."""
         self._graph_lock = asyncio.Lock()
-        self._subscriptions.append(Subscription("messages", ("message",), -1.0))
+        self._subscriptions.append(PROTOCOL_MESSAGES)
         if unknown := [node for node in self._others_run if node not in self.nodes]:
             raise ConfigError(f"others: node {unknown[0]!r} does not exist; existing nodes: {', '.join(self.nodes)}")
         if self._given_names and set(self._given_names) != set(self.nodes):

@@ -10,17 +10,18 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Unpack, cast
 
 from gostore.compat.renames import renamed_keywords
+from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.notebook_markup import html_output
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.usage_hints import suggests_keywords
+from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.core.view_arguments import UPDATE_S, Encoding, Layout, Show
 from gostore.system.lazy_views import load_view
 from gostore.testbed.cluster_queries import ClusterQueries
 from gostore.testbed.cluster_text import summary_html, summary_line
 from gostore.testbed.event_subscriptions import (
     SEEN,
-    SEEN_MESSAGES_A_S,
     add_subscription,
     categories_in,
     check_categories,
@@ -59,18 +60,23 @@ class ClusterViews(ClusterQueries):
     flush_events_sync = sync_twin(flush_events)
 
     @renamed_keywords(messages_a_s="messages_per_s")
-    async def watch(self, *categories: str, messages_per_s: float = SEEN_MESSAGES_A_S) -> None:
+    async def watch(self, *categories: str, messages_per_s: float | None = None) -> None:
         """Collect further categories of events in :attr:`events`. (For changes of objects, use ``db.watch``.)
 
         Args:
             *categories: The categories, which ``docs/reference/events.md`` lists. ``cls`` (membership), ``repair``,
                 ``fault`` and ``policy`` are always collected.
             messages_per_s: The maximum number of message events per second and node. A negative number collects all.
+                By default an earlier rate stays, and the first is 20. ``events.sampled`` counts the omitted events. A
+                protocol's messages are always collected completely.
 
         Raises:
-            BadRequest: A category does not exist.
+            BadRequest: A category does not exist, or the rate is not a number.
         """
         check_categories(categories, self.nodes)
+        messages_per_s = from_numpy_scalar(messages_per_s)
+        if messages_per_s is not None and not is_number(messages_per_s):
+            raise BadRequest(f"messages_per_s = {messages_per_s!r:.60}: expected a number, or -1 for all messages")
         if "message" in categories:
             self.events.idle_filter = None  # the user has asked for messages, so none is hidden as idle traffic
         await add_subscription(self, categories, messages_per_s)

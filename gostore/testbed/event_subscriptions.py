@@ -38,6 +38,10 @@ class Subscription(NamedTuple):
     messages_per_s: float
 
 
+PROTOCOL_MESSAGES: Final = Subscription("messages", ("message",), -1.0)
+"""The messages of a user's protocol are always collected, because its diagrams and its debugger need all of them."""
+
+
 def check_categories(categories: Iterable[str], nodes: Container[str]) -> None:
     """Raise :class:`BadRequest` for an unknown category of events, with a hint if it is the name of a node."""
     for category in categories:
@@ -53,31 +57,50 @@ def categories_in(subscriptions: Iterable[Subscription]) -> list[str]:
     return [category for subscription in subscriptions for category in subscription.categories]
 
 
-async def add_subscription(cluster: ClusterViews, categories: Iterable[str], messages_per_s: float = -1.0) -> None:
-    """Let all nodes send their events of those categories that the cluster does not collect yet."""
-    collected = categories_in(cluster._subscriptions)
-    new_categories = tuple(category for category in categories if category not in collected)
-    if not new_categories:
+async def add_subscription(
+    cluster: ClusterViews, categories: Sequence[str], messages_per_s: float | None = None
+) -> None:
+    """Let all nodes send their events of these categories. Without ``messages_per_s``, an earlier rate stays."""
+    subscriptions = cluster._subscriptions
+    changed = []
+    if messages_per_s is not None and "message" in categories:
+        for index, old in enumerate(subscriptions):
+            if "message" in old.categories and old is not PROTOCOL_MESSAGES:
+                subscriptions[index] = old._replace(messages_per_s=messages_per_s)
+                changed.append(subscriptions[index])
+    collected = categories_in(subscriptions)
+    if new_categories := tuple(category for category in categories if category not in collected):
+        rate = SEEN_MESSAGES_A_S if messages_per_s is None else messages_per_s
+        subscriptions.append(Subscription(f"more-{len(subscriptions)}", new_categories, rate))
+        changed.append(subscriptions[-1])
+    if not changed:
         return
-    subscription = Subscription(f"more-{len(cluster._subscriptions)}", new_categories, messages_per_s)
-    cluster._subscriptions.append(subscription)
     # A node that starts later gets the subscription then, with all the others.
-    running = [name for name in cluster.nodes if cluster.process_state(name) is ProcessState.RUNNING]
-    if running:  # A stopped simulation has no event loop, which even an empty gather needs.
-        await asyncio.gather(*(cluster._subscribe(name, *subscription) for name in running))
+    alive = [name for name in cluster.nodes if cluster.process_state(name).alive]
+    if alive:  # A stopped simulation has no event loop, which even an empty gather needs.
+        await asyncio.gather(*(_update_node(cluster, name, changed) for name in alive))
+
+
+async def _update_node(cluster: ClusterViews, node: str, changed: Sequence[Subscription]) -> None:
+    """Make these subscriptions at a node. A real node that cannot answer now gets them as soon as it can."""
+    can_answer = cluster.backend == "simulation" or cluster.process_state(node) is ProcessState.RUNNING
+    if can_answer and all([await cluster._subscribe(node, *subscription) for subscription in changed]):
+        return
+    if cluster._connection is not None:
+        cluster._connection.env.tasks.start(renew_subscriptions(cluster, node), name=f"follow {node}")
 
 
 async def renew_subscriptions(cluster: ClusterViews, node: str) -> None:
     """Make all subscriptions of the cluster at a node that has just started, retrying for as long as it is alive."""
     connection = cluster._connection
-    pending = list(cluster._subscriptions)
-    while pending:
+    done = 0
+    while done < len(cluster._subscriptions):
         if connection is not cluster._connection:  # the cluster has been shut down meanwhile
             return
         if node not in cluster.nodes or not cluster.process_state(node).alive:
             return
-        if await cluster._subscribe(node, *pending[0]):  # (name, categories, messages_per_s)
-            del pending[0]
+        if await cluster._subscribe(node, *cluster._subscriptions[done]):  # (name, categories, messages_per_s)
+            done += 1
         else:
             await asyncio.sleep(FOLLOW_PAUSE_S)
 

@@ -255,7 +255,8 @@ class Journal(SyncTwins):
     @property
     def complete(self) -> bool:
         """Whether the journal has every event: none was lost in transit, omitted by sampling or evicted."""
-        return not self._gaps and not self.sampled and not self.forgotten
+        # `forgotten` comes first, because it waits for the nodes' latest batches.
+        return not self.forgotten and not self._gaps and not self.sampled
 
     def __len__(self) -> int:
         return min(self.position, self._kept.size_max)

@@ -117,6 +117,7 @@ def test_a_journal() -> None:
     class Journal:
         def __init__(self, *events: Event, gaps: tuple[Gap, ...] = (), complete: bool = True) -> None:
             self.events, self.gaps, self.complete = events, gaps, complete
+            self.forgotten = int(not complete)
 
         def __iter__(self) -> Any:
             return iter(self.events)

@@ -19,6 +19,7 @@ from gostore.comm import Endpoint
 from gostore.core.address import Address
 from gostore.core.errors import GoStoreError
 from gostore.core.events import Event
+from gostore.core.message_sampler import MessageSampler
 from gostore.env import Env
 
 BATCH_EVENTS_MAX: Final = 256
@@ -97,21 +98,20 @@ class Feed:
         self._endpoint = endpoint
         self._subscription = subscription
         self._to = to
-        self._rate = message_rate
-        self._allowance = 1.0
-        self._refilled_s = asyncio.get_running_loop().time()
+        self.categories = categories
+        self._now_s = asyncio.get_running_loop().time
+        self.sampler = MessageSampler(message_rate, self._now_s())
         self._buffer: deque[Event] = deque()
         self._after = env.events.seq
         self._upto = self._after
         self._sampled = 0
+        self._owed = 0  # the number of the latest event that the journal must get, or count as omitted
         self._some = asyncio.Event()
         self._urgent = asyncio.Event()
         self._reader = ""
         self._flushing = asyncio.Event()
         """Set by :meth:`flush` to cut the pause between two batches short."""
         self._acknowledged = asyncio.Event()
-        if message_rate == 0:
-            categories = [category for category in categories if category != "message"]
         self._unsubscribe: Callable[[], None] = env.events.subscribe(self._on_event, categories)
 
     def prepend(self, events: Sequence[Event]) -> int:
@@ -125,12 +125,14 @@ class Feed:
     def close(self) -> None:
         self._unsubscribe()
         self._buffer.clear()
+        self._after = self._upto
         self._acknowledged.set()
 
     async def flush(self) -> None:
         """Send the events that are buffered now without delay, and wait until they are acknowledged or dropped."""
-        last = self._upto
-        while self._buffer and self._buffer[0].seq <= last:
+        last = self._owed
+        while self._after < last:
+            self._some.set()  # An empty batch still carries the count of the omitted events.
             self._urgent.set()
             self._flushing.set()
             self._acknowledged.clear()
@@ -138,13 +140,14 @@ class Feed:
 
     def _on_event(self, event: Event) -> None:
         self._upto = event.seq
-        if event.category == "message":
-            if self._own(event):
-                return
-            if not self._allowed():
-                self._sampled += 1
-                return
-        else:
+        is_message = event.category == "message"
+        if is_message and self._own(event):
+            return
+        self._owed = event.seq
+        if is_message and not self.sampler.admits(self._now_s()):
+            self._sampled += 1
+            return
+        if not is_message:
             self._urgent.set()
         if len(self._buffer) == BUFFER_EVENTS_MAX:
             # Drop the oldest event and move `after` past it, so that the journal detects the gap.
@@ -164,18 +167,6 @@ class Feed:
             self._reader = event.data.get("to", self._reader)
             return True
         return event.kind == "recv" and event.data.get("frame") == "response" and event.data["from"] == self._reader
-
-    def _allowed(self) -> bool:
-        """Return whether the rate limit admits one more message event, using a token bucket with a burst of 0.1 s."""
-        if self._rate < 0:
-            return True
-        now = asyncio.get_running_loop().time()
-        self._allowance = min(max(1.0, self._rate / 10), self._allowance + (now - self._refilled_s) * self._rate)
-        self._refilled_s = now
-        if self._allowance < 1.0:
-            return False
-        self._allowance -= 1.0
-        return True
 
     async def run(self) -> None:
         """Deliver batches of events until their remote collector (the journal) has been unresponsive for

@@ -44,10 +44,16 @@ class ControlService:
     ) -> dict[str, Any]:
         """Start streaming this node's events to the caller's ``journal`` service, which collects them.
 
-        An existing ``subscription`` of the same name is replaced. ``message_rate`` limits message events per second: 0
-        sends none, and a negative value sends all. Raises ``BadRequest`` for unknown categories.
+        An existing ``subscription`` of the same name continues at the new rate, or is replaced if its categories
+        differ. ``message_rate`` limits message events per second: 0 sends none, and a negative value sends all. Raises
+        ``BadRequest`` for unknown categories.
         """
         key = (call.source, subscription)
+        if key in self._feeds:
+            feed, task = self._feeds[key]
+            if feed.categories == categories and not task.done():  # A new feed would lose the buffered events.
+                feed.sampler.rate = message_rate
+                return {"incarnation": self._endpoint.incarnation, "seq": feed.prepend(())}
         self._end_feed(key)
         while len(self._feeds) >= FEEDS_MAX:
             self._end_feed(next(iter(self._feeds)))
