@@ -136,6 +136,8 @@ class Env:
     """Creates the node's hybrid logical clock from the wall clock ``clock``."""
     offload: Callable[[Callable[[], None]], Awaitable[None]] | None = None
     """Runs a computation that releases the GIL, such as a hash, on another core. None if the node has no threads."""
+    inquiry_traffic: dict[str, int] = field(default_factory=dict, init=False)
+    """The traffic counters of the temporary endpoints through which a new node has looked for its cluster."""
     events: Events = field(init=False)
     hlc: NodeHybridClock = field(init=False)
     tasks: Tasks = field(init=False)

@@ -219,7 +219,7 @@ def _check_observations(source: Any, run: Any, spec: Specification, strict: bool
     source = _without_byzantine_replies(source, byzantine_nodes_of(run))
     if isinstance(spec.check, Replied):
         return replace(_check_function(as_calls(source, spec.kinds), spec), properties=(spec.check_name,))
-    history = prepare_history(source, spec.check, spec.kinds)
+    history = prepare_history(source, spec.check, spec.kinds, spec.initial)
     return check_history(
         history, spec.check, spec.consistency, strict=strict, steps_max=steps_max, initial=spec.initial
     )

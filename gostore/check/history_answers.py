@@ -32,6 +32,7 @@ from gostore.check.plain_values import plain_history, plain_value
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import as_model
 from gostore.check.result import CheckResult, MultilineText
+from gostore.check.store_calls import prepare_store_calls, store_calls_in
 from gostore.check.txn.checker import Serializability, check_serializable
 from gostore.check.txn.from_requests import as_transactions, has_steps
 from gostore.check.txn.isolation import check_isolation
@@ -51,13 +52,17 @@ _OF_TRANSACTIONS: Final = (TRANSACTIONS, REGISTERS)
 
 
 @deep_values
-def prepare_history(history: History, model: Any, kinds: Mapping[str, str | None] | None = None) -> History:
+def prepare_history(
+    history: History, model: Any, kinds: Mapping[str, str | None] | None = None, initial: object = FROM_HISTORY
+) -> History:
     """Convert requests, and transactions that are lists of steps, to the operations that the checkers take.
 
     Raises :class:`BadRequest` for requests without a ``model``, and for a request that ``model`` does not have.
     """
     if history.model in WORKLOAD_OPERATIONS and model is None:
         raise BadRequest(f"this is a history of Maelstrom's workload {history.model}; run gostore check on its file")
+    if model in (None, "register", TRANSACTIONS) and store_calls_in(history):
+        return prepare_store_calls(history, model, kinds or {}, infers_initial=initial is FROM_HISTORY)
     if history.model == REQUESTS and model is None:
         raise BadRequest(
             'name the model of the requests: gs.check(history, "lock"), or queue, set, log, counter, register, '

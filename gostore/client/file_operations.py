@@ -14,6 +14,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, M
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.client.call_recording import recorded_as
 from gostore.client.connection import Connection
 from gostore.client.transfer.batch_read import folder_of, read_together
 from gostore.client.transfer.batch_write import SmallFile, batch_small_files, directory_and_size
@@ -122,6 +123,7 @@ class FileOperations(SyncTwins):
 
     # files
 
+    @recorded_as("fs.write")
     async def write(
         self,
         path: str,
@@ -183,6 +185,7 @@ class FileOperations(SyncTwins):
 
     write_sync = sync_twin(write)
 
+    @recorded_as("fs.append")
     async def append(self, path: str, content: Content, *, via: str | None = None) -> Header:
         """Append to a file atomically and return its metadata (header). A missing file is created.
 
@@ -197,6 +200,7 @@ class FileOperations(SyncTwins):
 
     append_sync = sync_twin(append)
 
+    @recorded_as("fs.write_at")
     async def write_at(self, path: str, offset: int, content: Content, *, via: str | None = None) -> Header:
         """Overwrite a file's bytes from ``offset`` on, atomically, and return its new metadata (header).
 
@@ -212,6 +216,7 @@ class FileOperations(SyncTwins):
 
     write_at_sync = sync_twin(write_at)
 
+    @recorded_as("fs.truncate")
     async def truncate(self, path: str, size: int = 0, *, via: str | None = None) -> Header:
         """Truncate a file to ``size`` bytes, or extend it with zeros. Returns its new metadata (header).
 
@@ -241,6 +246,7 @@ class FileOperations(SyncTwins):
             if source is not content:  # A file that the caller has opened stays open.
                 source.close()
 
+    @recorded_as("fs.read")
     async def read(
         self,
         path: str,
@@ -435,6 +441,7 @@ class FileOperations(SyncTwins):
 
     get_sync = sync_twin(get)
 
+    @recorded_as("fs.delete")
     async def delete(self, path: str, *, recursive: bool = False, via: str | None = None, if_match: str = "") -> int:
         """Delete a file or directory.
 
@@ -485,6 +492,7 @@ class FileOperations(SyncTwins):
 
     delete_sync = sync_twin(delete)
 
+    @recorded_as("fs.move")
     async def move(self, path: str, target: str, *, overwrite: bool = False, if_match: str = "") -> Header:
         """Move or rename a file or a directory with its content, atomically. Returns its metadata (header).
 
@@ -503,6 +511,7 @@ class FileOperations(SyncTwins):
 
     move_sync = sync_twin(move)
 
+    @recorded_as("fs.copy")
     async def copy(self, path: str, target: str, *, recursive: bool = False, overwrite: bool = False) -> Header:
         """Copy a file without transferring its data. Returns the metadata (header) of the copy.
 
@@ -567,6 +576,7 @@ class FileOperations(SyncTwins):
 
     versions_sync = sync_twin(versions)
 
+    @recorded_as("fs.restore")
     async def restore(self, path: str, version: int) -> Header:
         """Make a previous version of a file the current one and return the file's new metadata (header).
 
@@ -676,6 +686,7 @@ class FileOperations(SyncTwins):
 
     mkdir_many_sync = sync_twin(mkdir_many)
 
+    @recorded_as("fs.write_many")
     async def write_many(self, files: Iterable[tuple[str, Content]], *, in_flight: int = IN_FLIGHT) -> dict[str, int]:
         """Write many files. The first error stops the call, and the files that were already written remain.
 
@@ -746,6 +757,7 @@ class FileOperations(SyncTwins):
 
     read_many_sync = sync_iterator_twin(read_many)
 
+    @recorded_as("fs.put_tree")
     async def put_tree(
         self,
         source: str | os.PathLike[str],
@@ -800,6 +812,7 @@ class FileOperations(SyncTwins):
 
     get_tree_sync = sync_twin(get_tree)
 
+    @recorded_as("fs.sync_up")
     async def sync_up(
         self,
         source: str | os.PathLike[str],

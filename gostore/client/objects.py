@@ -11,6 +11,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Final, Self, TypeVar, cast, overload
 
 from gostore.client import backup
+from gostore.client.call_recording import RECORDER, recorded_as
 from gostore.client.connection import TIMEOUT_S, Connection
 from gostore.client.coordination.leases import Lease, id_of
 from gostore.client.coordination.locks import TTL_S, DistributedLock, LeaderElection
@@ -196,7 +197,8 @@ class DbHandle(ObjectReader):
         self._connection = connection
 
     def _store(self, via: str | None) -> RemoteKeyValue:
-        return RemoteKeyValue(self._connection, via)
+        recorder = RECORDER.get()
+        return RemoteKeyValue(self._connection, via) if recorder is None else recorder.store(self._connection, via)
 
     # containers
 
@@ -470,6 +472,7 @@ class DbHandle(ObjectReader):
     async def _pause(self, attempt: int) -> None:
         await asyncio.sleep(RETRY_PAUSE_S * 2.0 ** min(attempt, 5) * self._connection().env.rng.uniform(0.5, 1.0))
 
+    @recorded_as("db.run")
     async def run(self, block: Block, *, via: str | None = None) -> list[Value]:
         """Run a block, a list of operations with variables, as one transaction at a node, with a single round trip.
 
@@ -556,6 +559,7 @@ class DbHandle(ObjectReader):
 
     backup_sync = sync_twin(backup)
 
+    @recorded_as("db.restore")
     async def restore(
         self, path: str | os.PathLike[str], *, containers: Iterable[str] | None = None, replace: bool = False
     ) -> Report:

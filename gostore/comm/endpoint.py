@@ -355,9 +355,16 @@ class Endpoint:
         """Return the address of every known peer, by name."""
         return {peer.name: peer.address for peer in self._directory if peer.address is not None}
 
+    @property
+    def has_started(self) -> bool:
+        """Whether :meth:`start` has got far enough for :meth:`statistics`."""
+        return hasattr(self, "_requests")
+
     def statistics(self) -> dict[str, int]:
         """Return the counters since startup (``dropped_<reason>``, ``sent_...``) and the current gauges, by name."""
         values = self._outbox.counts.by_name()
+        for counter, count in self.env.inquiry_traffic.items():
+            values[counter] = values.get(counter, 0) + count
         values["icmp_errors"] = self._datagrams.errors if self._datagrams is not None else 0
         values["casts_failed"] = self._dispatcher.casts_failed
         values.update({f"requests_{name}": count for name, count in self._dispatcher.requests.items()})

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import hashlib
 import weakref
+from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
@@ -23,6 +24,7 @@ from gostore.config import NodeConfig
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.events import Event, Events
+from gostore.core.message_sampler import MessageSampler
 from gostore.core.policy_slots import SERVICE_PREFIX
 from gostore.core.tab_completion import hidden_members
 from gostore.core.user_arguments import is_exact_int
@@ -37,6 +39,7 @@ from gostore.sim.faults import SimFaults
 from gostore.sim.packet_codec import SharedCodec
 from gostore.sim.world import SimNode
 from gostore.testbed import Testbed
+from gostore.testbed.store_totals import Statistics, sum_processes
 from gostore.testbed.user_class_validation import checked_policies
 from gostore.usercode.runtime.class_links import link_copies
 from gostore.usercode.runtime.original_classes import ORIGINALS
@@ -88,6 +91,8 @@ class Machine:
         self.new = False
         """Whether the node starts as part of a new cluster, so that no other node can know it yet."""
         self.app: Node | None = None
+        self.samplers: dict[str, MessageSampler] | None = None
+        """The sampler of each subscription of the present process, or None until that process has begun."""
         self.started = asyncio.Event()
         self.on_start: Callable[[SimNode], None] = lambda node: None
         self.on_exit: Callable[[str, str], None] = lambda name, why: None
@@ -158,11 +163,12 @@ class SimCluster(SimulatedCluster, Testbed):
         self._secret = hashlib.sha256(f"secret of {options.seed}".encode()).hexdigest()[:32]
         self._settings = _merged({"cls": {"expect": nodes}, "rest": {"port": REST_PORT}}, settings or {})
         if policies:
-            self._settings["policies"] = checked_policies(policies)
+            self._settings["policies"] = checked_policies(policies, names)
         self._keep_service_classes(policies)
         self._shared_classes = self._service_client.shared_classes if self._service_classes else {}
         self._codec = partial(SharedCodec, encrypts=options.hashed)
         self._machines: dict[str, Machine] = {}
+        self._ended_statistics: list[Statistics] = []  # of the processes that were replaced or removed
         self._copies = ClusterCopies(self.sim)
         self.faults = SimFaults(self)
         for name in names:
@@ -200,7 +206,9 @@ class SimCluster(SimulatedCluster, Testbed):
             )
 
         machine = Machine(name, settings, configure)
-        configure(machine)  # report invalid settings before anything runs
+        config = configure(machine)  # report invalid settings before anything runs
+        if mismatch := config.ring.describe_seed_mismatch(common.get("ring", {}).get("seed")):
+            raise ConfigError(mismatch)
         self._machines[name] = machine
         self.nodes.add(NodeHandle(self, self._runner, name))
         return machine
@@ -235,6 +243,7 @@ class SimCluster(SimulatedCluster, Testbed):
         """Start a node's process, which joins through the addresses ``join``. See :attr:`Machine.new` for ``new``."""
         machine.join = join
         machine.new = new
+        machine.samplers = None
         machine.life = ProcessState.STARTING
         machine.started.clear()
         machine.on_start = weak_method_callback(self._on_start)
@@ -280,18 +289,25 @@ class SimCluster(SimulatedCluster, Testbed):
 
     def _on_start(self, node: SimNode) -> None:
         """Prepare a new process before its node starts: its codec, the user's classes, and the subscriptions."""
+        self._keep_statistics(node.name)
         node.env.codec = self._codec
         python = node.env.python
         shared = self._shared_classes
         node.env.python = lambda: {**python(), ORIGINALS: shared}
-        for subscription in self._subscriptions:
-            self._listen(node, subscription.categories, subscription.messages_per_s)
+        self._machines[node.name].samplers = {
+            subscription.name: self._listen(node, subscription.categories, subscription.messages_per_s)
+            for subscription in self._subscriptions
+        }
 
     async def _follow(self, name: str) -> None:
         """Do nothing, because a simulated node's events are subscribed to at its start, before it publishes any."""
 
     async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_per_s: float) -> bool:
-        self._listen(self.sim.node(name), categories, messages_per_s)
+        samplers = self._machines[name].samplers
+        if samplers is not None:  # Otherwise the process subscribes when it begins.
+            if subscription not in samplers:
+                samplers[subscription] = self._listen(self.sim.node(name), categories, messages_per_s)
+            samplers[subscription].rate = messages_per_s
         return True
 
     def _event_buses(self) -> dict[str, Events]:
@@ -301,32 +317,29 @@ class SimCluster(SimulatedCluster, Testbed):
         """Also record the ``send`` and ``recv`` events of the simulated client machine, from which the user calls."""
         self._listen(self.sim.client(), ("message",), -1.0)
 
-    def _listen(self, node: SimNode, categories: Sequence[str], messages_per_s: float) -> None:
-        """Copy a process's events of these categories to the journal.
-
-        At most ``messages_per_s`` message events are copied per second. A negative number means all.
-        """
+    def _listen(self, node: SimNode, categories: Sequence[str], messages_per_s: float) -> MessageSampler:
+        """Copy a process's events of these categories to the journal, and return the sampler of its message events."""
         journal = weakref.ref(self.events)
         sim = self.sim.scheduler
-        next_message_s = 0.0
+        sampler = MessageSampler(messages_per_s, sim.now)
 
         def hear(event: Event) -> None:
-            nonlocal next_message_s
-            if event.category == "message" and messages_per_s >= 0:
-                if sim.now < next_message_s or not messages_per_s:
-                    return
-                next_message_s = sim.now + 1 / messages_per_s
             events = journal()
-            if events is not None:
-                token = current_output.set(None)  # What a subscriber prints is not the output of a service.
-                try:
-                    events.append(_serialized_copy(event))
-                except Exception as error:  # an observer has failed, which must not affect the node that published
-                    sim.abort(error, node.name)
-                finally:
-                    current_output.reset(token)
+            if events is None:
+                return
+            if event.category == "message" and not sampler.admits(sim.now):
+                events.sampled += 1
+                return
+            token = current_output.set(None)  # What a subscriber prints is not the output of a service.
+            try:
+                events.append(_serialized_copy(event))
+            except Exception as error:  # an observer has failed, which must not affect the node that published
+                sim.abort(error, node.name)
+            finally:
+                current_output.reset(token)
 
         node.env.events.subscribe(hear, categories)
+        return sampler
 
     async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
         """Call an ``admin`` function of each node that can answer, without a message and in no virtual time."""
@@ -358,6 +371,22 @@ class SimCluster(SimulatedCluster, Testbed):
             raise Unavailable(f"{name} has ended")
         return list(_call_admin(app, "arcs"))
 
+    def _keep_statistics(self, name: str) -> None:
+        """Keep the counters of a node's previous process for :meth:`totals`."""
+        if (app := self._machines[name].app) is not None:
+            self._ended_statistics.append(_statistics_of(app))
+
+    async def totals(self) -> dict[str, Any]:
+        present = []
+        ended = list(self._ended_statistics)
+        for machine in self._machines.values():
+            if machine.app is not None:
+                is_present = machine.life.alive and machine.life is not ProcessState.STARTING
+                (present if is_present else ended).append(_statistics_of(machine.app))
+        totals = sum_processes(present, ended)
+        dropped = Counter(totals["dropped"]) + Counter(self.sim.net.drops)
+        return totals | {"dropped": dict(dropped), "incomplete": []}
+
     # operations on single nodes
 
     def _kill_node(self, name: str, *, power: bool = False) -> None:
@@ -388,6 +417,7 @@ class SimCluster(SimulatedCluster, Testbed):
         if self._machines[name].life.alive:
             self._kill_node(name)
         self.sim.node(name).disk.lose()
+        self._keep_statistics(name)
         del self._machines[name]
         self.nodes.remove(name)
 
@@ -495,6 +525,11 @@ def _merged(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
         else:
             merged[key] = value
     return merged
+
+
+def _statistics_of(app: Node) -> Statistics:
+    """Return the statistics of a process, which has none until it has started its endpoint and its services."""
+    return dict(_call_admin(app, "statistics")) if hasattr(app, "admin") and app.endpoint.has_started else {}
 
 
 def _call_admin(app: Node, function: str) -> Any:

@@ -28,6 +28,7 @@ HOMES: Final = {
     "play_counterexample": "gostore.viz.live.film_player",
     "plot_cluster": "gostore.viz.figures",
     "plot_store_graph": "gostore.viz.cluster.store_graphs",
+    "plot_timeline": "gostore.viz.load_timeline",
     "repeat_run": "gostore.replay.recording_replay",
     "situations_of": "gostore.play.situation_table",
     "situations_of_search": "gostore.play.situation_table",

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from gostore.protocol.layer_views import Hide
     from gostore.public_types import ClusterView, DiagramOptions, PlotOptions, Report, SpaceTime
     from gostore.testbed.attached import AttachedCluster, AttachedFaults
+    from gostore.testbed.membership import ClsHandle
     from gostore.trace import Journal
 
 
@@ -74,6 +75,11 @@ class Client(StoreClient):
         The first access calls :meth:`attach`, which starts collecting events.
         """
         return self._attached or self.attach_sync()
+
+    @property
+    def cls(self) -> ClsHandle:
+        """The handle for the membership service: the members, the master, the epoch, and a watch of changes."""
+        return self.cluster.cls
 
     @property
     def nodes(self) -> Nodes:

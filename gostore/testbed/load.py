@@ -1,4 +1,4 @@
-"""Open-loop and closed-loop clients for a protocol cluster (Schroeder et al., "Open versus closed", NSDI 2006).
+"""Open-loop and closed-loop clients for a cluster (Schroeder et al., "Open versus closed", NSDI 2006).
 
 Open-loop clients arrive at a rate that does not depend on the replies, so an overloaded system builds a queue. A
 latency counts from the time at which its request was due, which avoids coordinated omission if the generator itself
@@ -13,17 +13,20 @@ import functools
 import itertools
 import math
 import time
+import warnings
+from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from gostore.check.history import OPERATIONS_MAX
+from gostore.check.history import OPERATIONS_MAX, History
 from gostore.core.durations import waiting_time_of
 from gostore.core.errors import BadRequest, ConfigError, RequestFailed, Timeout, Unavailable
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar, is_exact_int
-from gostore.testbed.base import check_number
+from gostore.testbed.base import Cluster, check_number
 from gostore.testbed.retries import attempt_timeout_of
 from gostore.testbed.sampling import import_pandas
 
@@ -34,6 +37,9 @@ if TYPE_CHECKING:
 
 KEYS_MAX: Final = 10_000_000
 """The most keys of a skewed distribution, whose weights are a table."""
+
+REQUESTS_MAX: Final = OPERATIONS_MAX
+"""The most requests of one load. Each takes about half a kilobyte of memory, apart from its result."""
 
 STEPS_MAX: Final = 100
 """The most steps of a transaction."""
@@ -112,6 +118,11 @@ class LoadOptions:
             if name in ("count", "clients", "keys") and not is_exact_int(value):
                 raise ConfigError(f"{name} = {value!r}: expected a whole number")
 
+    def check_room(self, history: History) -> None:
+        """Raise :class:`BadRequest` if the expected requests do not fit into a history."""
+        if len(history) + self.expected_requests() > OPERATIONS_MAX:
+            raise BadRequest(f"a history holds at most {OPERATIONS_MAX:,} requests; lower the rate or shorten the load")
+
     def expected_requests(self) -> float:
         """Return the number of requests, as far as it is known in advance."""
         if self.seconds is None:
@@ -121,26 +132,41 @@ class LoadOptions:
         return min(self.count or math.inf, expected)
 
 
-class LoadGenerator:
-    """Sends one load through ``cluster.ask``, and measures it. ``number`` counts the loads of the cluster."""
+class Completion(NamedTuple):
+    """The end of a request, in seconds since the load has begun."""
 
-    def __init__(self, cluster: ProtocolCluster, to: Any, request: Any, options: LoadOptions, number: int) -> None:
-        if len(cluster.history) + options.expected_requests() > OPERATIONS_MAX:
-            raise BadRequest(f"a history holds at most {OPERATIONS_MAX:,} requests; lower the rate or shorten the load")
+    time_s: float
+    outcome: str
+    latency_ms: float
+
+
+class BaseLoadGenerator(ABC):
+    """Draws the requests of one load, and measures them. ``number`` counts the loads of the cluster."""
+
+    _request_arguments: tuple[str, ...] = ()
+    """The parameters that only a function for ``request`` may have."""
+
+    def __init__(self, cluster: Cluster, to: Any, request: Any, options: LoadOptions, number: int) -> None:
+        if options.expected_requests() > REQUESTS_MAX:
+            raise BadRequest(f"a load sends at most {REQUESTS_MAX:,} requests; lower the rate or shorten the load")
         self._pandas = import_pandas()
         self._cluster = cluster
         self._options = options
         self._prefix = f"load{number}-"
         self._values = itertools.count((number - 1) * VALUES_PER_LOAD + 1)
-        self._latency_from = functools.cache(cluster._latency_from)
         self._pool: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         """For an open loop with a pool, the lock that each client holds while it waits for a reply."""
         if options.nearest and callable(to):
             raise ConfigError("nearest chooses among the nodes of to=, so that cannot be a function")
         self._appends_steps = options.transactions is not None and not callable(request)
         offered = ARGUMENTS if options.transactions is None else (*ARGUMENTS, "steps")
-        self._request = _as_function(request, "request", offered)  # maps the drawn values to the requests
         self._to = to
+        if _close_coroutines(request if isinstance(request, list) else [request]):
+            raise BadRequest("request is a call that can be awaited only once; pass a function, as in lambda: CALL")
+        if not callable(request):
+            self._requests_in(request)  # rejects an invalid request before the load starts
+        # This function maps the drawn values to the requests.
+        self._request = _as_function(request, "request", (*offered, *self._request_arguments))
         # `to` is either a function that chooses each node, or a selection of candidates from which one is drawn.
         self._choose_node = _as_function(to, "to", offered) if callable(to) else None
         self._candidates = [] if callable(to) else cluster._select_nodes(to)
@@ -153,10 +179,22 @@ class LoadGenerator:
         self._content = cluster._new_rng("load")  # keys, and the draws of the user's functions
         self._routing = cluster._new_rng("load")  # the choice among the candidates
         self._rows: list[dict[str, Any]] = []
+        self.completions: list[Completion] = []  # in the order of time
+        self.ended_s: float | None = None
+        self._end_s = options.seconds or math.inf  # the time after which no request starts
+        self._sleepers: dict[asyncio.Task[Any], None] = {}  # the tasks that wait for their next request
         self._started = 0  # the number of draws so far; a list of requests counts once
         # The clock of uvloop, which runs the clients of real processes, counts only whole milliseconds.
         self._clock = asyncio.get_running_loop().time if cluster.backend == "simulation" else time.perf_counter
         self._begin_s = self._clock()
+
+    @abstractmethod
+    def _requests_in(self, given: Any) -> list[tuple[Any, ...]]:
+        """Return the argument ``request``, or its function's result, as tuples (kind, *args)."""
+
+    @abstractmethod
+    async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
+        """Send one request, and return its outcome and its result."""
 
     async def run(self) -> pd.DataFrame:
         """Send all requests, wait for their replies or timeouts, and return the table."""
@@ -172,9 +210,26 @@ class LoadGenerator:
                     await self._run_arrivals(group, options.rate)
         except BaseExceptionGroup as errors:
             error = errors.exceptions[0]  # the first one has cancelled the other clients
+        finally:
+            self.end()
         if error is not None:
             raise error  # outside the handler, because IPython displays an error badly if a group is its context
-        return self._table()
+        return self.table()
+
+    def end(self) -> None:
+        """Stop the load's clock."""
+        self.ended_s = self.elapsed_s()
+
+    def elapsed_s(self) -> float:
+        """Return the seconds for which the load has run."""
+        return self._now() if self.ended_s is None else self.ended_s
+
+    def stop_sending(self) -> None:
+        """Let no further request start. The outstanding ones still get their time."""
+        self._end_s = min(self._end_s, self.elapsed_s())
+        for sleeper in self._sleepers:
+            sleeper.cancel()
+        self._sleepers.clear()
 
     def _now(self) -> float:
         """Return the seconds since the load has begun."""
@@ -182,11 +237,32 @@ class LoadGenerator:
 
     async def _wait_until(self, due_s: float) -> bool:
         """Wait until ``due_s`` or the end of the load, and return whether another request may start."""
-        end_s = self._options.seconds or math.inf
         if self._started != self._options.count:  # always true without a count, which is None
-            await asyncio.sleep(max(0.0, min(due_s, end_s) - self._now()))
+            await self._sleep(min(due_s, self._end_s) - self._now())
         # Other clients may have reached the count during the sleep.
-        return due_s < end_s and self._started != self._options.count
+        may_start = due_s < self._end_s and self._started != self._options.count
+        if may_start and self._started >= REQUESTS_MAX:
+            self.stop_sending()
+            text = f"the load has ended after {self._end_s:.1f} s, at its limit of {REQUESTS_MAX:,} requests"
+            warnings.warn(text, RuntimeWarning, stacklevel=1)
+            return False
+        return may_start
+
+    async def _sleep(self, seconds: float) -> None:
+        """Sleep, but not beyond a call of :meth:`stop_sending`."""
+        if seconds <= 0:
+            return await asyncio.sleep(0)
+        task = asyncio.current_task()
+        assert task is not None
+        self._sleepers[task] = None
+        try:
+            await asyncio.sleep(seconds)
+        except asyncio.CancelledError:
+            if task in self._sleepers or task.uncancel():  # Something else has cancelled the task.
+                raise
+        finally:
+            self._sleepers.pop(task, None)
+        return None
 
     async def _run_arrivals(self, group: asyncio.TaskGroup, rate: float) -> None:
         """Run the open loop: start a task in ``group`` at each arrival of a Poisson process."""
@@ -200,8 +276,7 @@ class LoadGenerator:
 
     async def _send_once(self, drawn: dict[str, Any], due_s: float) -> None:
         """Send the requests of a client that never returns."""
-        with self._cluster.request_ids.connected(drawn["client"]):
-            await self._send_all(drawn, due_s)
+        await self._send_all(drawn, due_s)
 
     async def _send_in_pool(self, drawn: dict[str, Any], due_s: float) -> None:
         """Send an arrival's requests once its client is free. It times out unsent if that takes ``timeout_s``."""
@@ -209,7 +284,8 @@ class LoadGenerator:
             if self._now() - due_s < self._options.timeout_s:
                 await self._send_all(drawn, due_s)
             else:
-                self._add_row(drawn, drawn["requests"][0], due_s).update(outcome="timeout", latency_ms=math.nan)
+                self._complete(self._add_row(drawn, drawn["requests"][0], due_s), "timeout", None)
+                _close_coroutines(request[-1] for request in drawn["requests"])
 
     async def _run_closed_client(self, index: int) -> None:
         """Run one client of the closed loop: send, wait for the reply, think, and repeat."""
@@ -238,15 +314,16 @@ class LoadGenerator:
             "steps": self._draw_steps(key),
         }
         if self._choose_node is None:
-            node = self._draw_node(self._routing, drawn["region"])
+            drawn["node"] = self._draw_node(self._routing, drawn["region"])
         else:
-            node = self._cluster.nodes[self._choose_node(drawn)].name
-        requests = _requests_in(self._request(drawn))
+            drawn["node"] = self._cluster.nodes[self._choose_node(drawn)].name
+        requests = self._requests_in(self._request(drawn))
         if self._appends_steps:
             if len(requests) > 1:
                 raise ConfigError("transactions: request is a list; pass a function of steps that returns it")
             requests = [(*requests[0], drawn["steps"])]
-        return drawn | {"node": node, "requests": requests}
+        drawn["requests"] = requests
+        return drawn
 
     def _draw_key(self) -> int:
         if self._weights:
@@ -267,7 +344,7 @@ class LoadGenerator:
                 steps.append([WRITE_STEPS[options.transactions], key, next(self._values)])
         return steps
 
-    def _draw_node(self, rng: Random, region: Any) -> str:
+    def _draw_node(self, rng: Random, region: Any) -> str | None:
         """Return a running node among the targets, or any target if all are down: a random one, or a nearest one."""
         cluster = self._cluster
         if self._joins_seen != cluster._joins:  # a node has joined, and may be among the targets
@@ -279,8 +356,7 @@ class LoadGenerator:
 
         if self._options.nearest:
             targets = [name for name in self._candidates if is_up(name)] or self._candidates
-            least_s = min(self._latency_from(region, name) for name in targets)
-            return rng.choice([name for name in targets if self._latency_from(region, name) == least_s])
+            return rng.choice(self._nearest(targets, region))
         # A few blind draws usually find a running node, and are faster than listing them in a large cluster.
         for _ in range(DRAWS_MAX):
             name = rng.choice(self._candidates)
@@ -288,6 +364,10 @@ class LoadGenerator:
                 return name
         running = [name for name in self._candidates if is_up(name)]
         return rng.choice(running or self._candidates)
+
+    def _nearest(self, targets: list[str], region: Any) -> list[str]:
+        """Return the targets with the least latency from a region. Without regions, that is all of them."""
+        return targets
 
     async def _send_all(self, drawn: dict[str, Any], due_s: float) -> str:
         """Send a client's requests one after another until one fails, and return the last outcome.
@@ -300,20 +380,78 @@ class LoadGenerator:
             # The row is added now, so that the rows are in the order of sending. The reply fills in the rest.
             row = self._add_row(drawn, request, due_s)
             outcome, result = await self._send(drawn, request)
-            latency_ms = 1000 * (self._now() - due_s) if outcome == "ok" else math.nan
-            row.update(outcome=outcome, result=result, latency_ms=latency_ms)
+            self._complete(row, outcome, result)
             if outcome != "ok":
+                _close_coroutines(request[-1] for request in drawn["requests"])
                 break
             due_s = self._now()
         return outcome
 
     def _add_row(self, drawn: dict[str, Any], request: tuple[Any, ...], due_s: float) -> dict[str, Any]:
-        row = {name: drawn.get(name) for name in COLUMNS} | {"time_s": due_s, "kind": request[0]}
+        row = {
+            "time_s": due_s,
+            "client": drawn["client"],
+            "region": drawn["region"],
+            "node": drawn["node"],
+            "kind": request[0],
+            "key": drawn["key"],
+            "outcome": "pending",
+            "latency_ms": math.nan,
+            "result": None,
+        }
         self._rows.append(row)
         return row
 
+    def _complete(self, row: dict[str, Any], outcome: str, result: Any) -> None:
+        now_s = self._now()
+        latency_ms = 1000 * (now_s - row["time_s"]) if outcome == "ok" else math.nan
+        row.update(outcome=outcome, result=result, latency_ms=latency_ms)
+        self.completions.append(Completion(now_s, outcome, latency_ms))
+
+    def table(self) -> pd.DataFrame:
+        """Return the requests after the warm-up as a table, with the throughput among its ``attrs``."""
+        warmup_s = self._options.warmup_s
+        end_s = min(self._end_s, self.elapsed_s())
+        rows = [row for row in self._rows if row["time_s"] >= warmup_s]
+        table = self._pandas.DataFrame(rows, columns=COLUMNS)
+        table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact
+        # Replies after the end do not count: draining a queue would make an overloaded system seem to keep up.
+        # A failed request has the latency NaN, which fails both comparisons.
+        # Rounding to nanoseconds keeps floating-point errors from moving a reply across a boundary.
+        reply_times = (round(row["time_s"] + row["latency_ms"] / 1000, 9) for row in self._rows)
+        replies = sum(warmup_s <= time_s <= round(end_s, 9) for time_s in reply_times)
+        table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
+        return table
+
+
+class LoadGenerator(BaseLoadGenerator):
+    """Sends one load to a protocol, through ``cluster.ask``."""
+
+    _cluster: ProtocolCluster
+
+    def __init__(self, cluster: ProtocolCluster, to: Any, request: Any, options: LoadOptions, number: int) -> None:
+        options.check_room(cluster.history)
+        self._latency_from = functools.cache(cluster._latency_from)
+        super().__init__(cluster, to, request, options, number)
+
+    def _requests_in(self, given: Any) -> list[tuple[Any, ...]]:
+        items = given if isinstance(given, list) else [given]
+        requests = [(item,) if isinstance(item, str) else item for item in items]
+        if not requests or not all(map(is_request, requests)):
+            raise BadRequest(
+                f"request = {given!r:.60}: expected 'get', a tuple such as ('put', 'x', 1), or a list of those"
+            )
+        return requests
+
+    def _nearest(self, targets: list[str], region: Any) -> list[str]:
+        least_s = min(self._latency_from(region, name) for name in targets)
+        return [name for name in targets if self._latency_from(region, name) == least_s]
+
+    async def _send_once(self, drawn: dict[str, Any], due_s: float) -> None:
+        with self._cluster.request_ids.connected(drawn["client"]):
+            await self._send_all(drawn, due_s)
+
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
-        """Send one request, and return its outcome with the reply, or with None if it has failed."""
         cluster = self._cluster
         node = drawn["node"]
         cluster._check_running()
@@ -328,21 +466,6 @@ class LoadGenerator:
             return "timeout", None
         except Unavailable:
             return "unavailable", None
-
-    def _table(self) -> pd.DataFrame:
-        """Return the requests after the warm-up as a table, with the throughput among its ``attrs``."""
-        warmup_s = self._options.warmup_s
-        end_s = min(self._options.seconds or math.inf, self._now())
-        rows = [row for row in self._rows if row["time_s"] >= warmup_s]
-        table = self._pandas.DataFrame(rows, columns=COLUMNS)
-        table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact
-        # Replies after the end do not count: draining a queue would make an overloaded system seem to keep up.
-        # A failed request has the latency NaN, which fails both comparisons.
-        # Rounding to nanoseconds keeps floating-point errors from moving a reply across a boundary.
-        reply_times = (round(row["time_s"] + row["latency_ms"] / 1000, 9) for row in self._rows)
-        replies = sum(warmup_s <= time_s <= round(end_s, 9) for time_s in reply_times)
-        table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
-        return table
 
 
 def _cumulative_zipf_weights(keys: int, skew: float) -> list[float]:
@@ -361,23 +484,19 @@ def _as_function(given: Any, where: str, arguments: tuple[str, ...]) -> Callable
     A user's function receives only those of the ``arguments`` that it accepts. A fixed request is returned as is.
     """
     if not callable(given):
-        _requests_in(given)  # rejects an invalid request before the load starts
         return lambda _: given
     names = accepted_arguments(given, arguments, where)
     return lambda offered: given(**{name: offered[name] for name in names})
 
 
-def _requests_in(given: Any) -> list[tuple[Any, ...]]:
-    """Return the argument ``request`` as a list of tuples (kind, *args). Raises :class:`BadRequest`."""
-    items = given if isinstance(given, list) else [given]
-    requests = [(item,) if isinstance(item, str) else item for item in items]
-    if not requests or not all(map(_is_request, requests)):
-        raise BadRequest(
-            f"request = {given!r:.60}: expected 'get', a tuple such as ('put', 'x', 1), or a list of those"
-        )
-    return requests
+def _close_coroutines(items: Iterable[object]) -> bool:
+    """Close the calls among ``items``, which will not be awaited any more, and return whether there are any."""
+    coroutines = [item for item in items if isinstance(item, CoroutineType)]
+    for coroutine in coroutines:
+        coroutine.close()
+    return bool(coroutines)
 
 
-def _is_request(item: object) -> bool:
+def is_request(item: object) -> bool:
     """Return whether ``item`` is a tuple that begins with the kind of a request."""
     return isinstance(item, tuple) and len(item) > 0 and isinstance(item[0], str)

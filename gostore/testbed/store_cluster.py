@@ -32,10 +32,11 @@ from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.core.tab_completion import hidden_members
 from gostore.system.lazy_views import load_view
 from gostore.testbed import write_following
-from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX, Cluster
+from gostore.testbed.base import READY_TIMEOUT_S, STATUS_TIMEOUT_S, UNCAUGHT_MAX
 from gostore.testbed.inventory_requests import ask_inventories
 from gostore.testbed.run_records import show_note
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
+from gostore.testbed.store_instruments import StoreInstruments
 from gostore.testbed.write_following import NO_VALUE, WRITE_TIMEOUT_S
 from gostore.testbed.write_probe import CONTENT, WriteOutcome, describe_failed_write
 from gostore.trace.followed_write import FollowedWrite
@@ -63,7 +64,7 @@ _log = logging.getLogger("gostore.protocol")
 
 
 @hidden_members("printed", "service_objects", "service_objects_sync")
-class Testbed(Cluster):
+class Testbed(StoreInstruments):
     """A running cluster of the full store (membership, database and file system), real or simulated.
 
     ``fs`` accesses its files (:class:`~gostore.client.files.FsHandle`) and ``db`` its objects
@@ -332,7 +333,7 @@ class Testbed(Cluster):
 
     @property
     def history(self) -> History:
-        """This program's calls of your services with their results, for ``gs.check``.
+        """This program's calls of your services, and those of a :meth:`load` with ``record=True``, for ``gs.check``.
 
         With several services, a request is named ``service.function``. Raises :class:`TooLarge` beyond 128 MiB.
         """

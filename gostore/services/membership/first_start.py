@@ -209,3 +209,6 @@ async def _open(env: Env, config: NodeConfig, name: str) -> AsyncIterator[Endpoi
     finally:
         await endpoint.stop()
         await own.tasks.stop()
+        for counter, count in endpoint.statistics().items():
+            if counter.startswith(("sent_", "received_")):
+                env.inquiry_traffic[counter] = env.inquiry_traffic.get(counter, 0) + count

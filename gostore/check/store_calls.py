@@ -1,0 +1,78 @@
+"""Prepares the calls of ``db`` and ``fs`` that a load has recorded for the checkers.
+
+Such a call is a request whose argument has the key :data:`VERSIONS`. For ``db``, it holds the versions that the call
+has read and written (:mod:`gostore.check.txn.transactions`); for ``fs``, it is None. A ``read`` or ``write`` of a whole
+object or file also has its value, and so is an operation of a register too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from gostore.check.history import History, Operation, Outcome
+from gostore.check.request_mapping import MODEL as REQUESTS
+from gostore.check.request_mapping import as_model
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
+from gostore.core.errors import BadRequest
+
+VERSIONS: Final = "versions"
+
+
+def store_calls_in(history: History) -> list[Operation]:
+    """Return the operations that a load of the store has recorded."""
+    if history.model != REQUESTS:
+        return []
+    return [call for call in history if isinstance(call.argument, dict) and VERSIONS in call.argument]
+
+
+def prepare_store_calls(
+    history: History, model: str | None, kinds: Mapping[str, str | None], *, infers_initial: bool
+) -> History:
+    """Convert the calls to the ``model`` register or transactions, by default to the first that describes them all."""
+    history = history.derive(REQUESTS, (call for call in history if kinds.get(call.kind, call.kind) is not None))
+    has_transactions = any(call.kind == "transaction" for call in history)
+    if model != TRANSACTIONS and not has_transactions:
+        registers = as_model(history, "register", kinds)
+        return _with_initial_writes(registers) if infers_initial else registers
+    if model == "register":
+        raise BadRequest('the load has made transactions or partial writes; use gs.check(history, "transactions")')
+    for call in history:
+        if call.argument.get(VERSIONS) is None:
+            raise BadRequest(f"{call.process}'s {call.kind} is no call of db, so it cannot be checked as a transaction")
+    transactions = (replace(call, argument=None, result=call.argument[VERSIONS]) for call in history)
+    return history.derive(TRANSACTIONS, transactions)
+
+
+def _with_initial_writes(history: History) -> History:
+    """Begin a history of registers with a write of the value that each key had before the load.
+
+    That value is the first one read that no write explains. Failing that, a read that began before any write was
+    acknowledged may have seen it. The added write precedes all others, so a stale read of it is still a violation.
+    """
+    written: set[tuple[str, str]] = set()
+    acknowledged: dict[str, int] = {}
+    unexplained: dict[str, Any] = {}
+    early: dict[str, Any] = {}
+    for call, begins in history.moments():
+        if call.kind == "write" and begins and call.outcome is not Outcome.FAIL:
+            written.add((call.key, repr(call.argument)))
+        if begins or not call.known:
+            continue
+        if call.kind == "write":
+            acknowledged.setdefault(call.key, call.returned or 0)
+        elif (call.key, repr(call.result)) not in written:
+            unexplained.setdefault(call.key, call.result)
+        elif call.invoked <= acknowledged.get(call.key, call.invoked):
+            early.setdefault(call.key, call.result)
+    seeded = history.derive(history.model, ())
+    for key, value in (early | unexplained).items():
+        if value is not None:
+            time_s = history.operations[0].invoked_s
+            seeded.ok(seeded.invoke("before the load", "write", key, value, time_s=time_s), time_s=time_s)
+    shift = 2 * len(seeded)
+    for call in history:
+        returned = None if call.returned is None else call.returned + shift
+        seeded.operations.append(replace(call, id=len(seeded), invoked=call.invoked + shift, returned=returned))
+    return seeded

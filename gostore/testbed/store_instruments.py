@@ -1,0 +1,210 @@
+"""The methods of a store's cluster for experiments: its membership, clock, loads and totals."""
+
+from __future__ import annotations
+
+import inspect
+import math
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, Final, Literal, cast
+
+from gostore.client.status.wait_conditions import successful_statuses
+from gostore.core.errors import ConfigError
+from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.testbed.base import Cluster
+from gostore.testbed.load import LoadOptions
+from gostore.testbed.membership import ClsHandle
+from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
+from gostore.testbed.store_load.background import BackgroundLoad
+from gostore.testbed.store_load.generator import StoreLoadGenerator
+from gostore.testbed.store_load.workloads import YCSB_READ_SHARES, YCSB_SKEW
+from gostore.testbed.store_totals import Statistics, sum_processes
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from gostore.public_types import Duration, NodeSelection, Report
+    from gostore.testbed.store_cluster import Testbed
+
+REQUEST_TIMEOUT_S: Final = 10.0
+"""The default time that a request of a load waits for its reply, as for a protocol."""
+
+
+class StoreInstruments(Cluster):
+    """The base class of :class:`~gostore.testbed.store_cluster.Testbed` that measures the store."""
+
+    def __init__(self, name: str, runner: Runner) -> None:
+        super().__init__(name, runner)
+        self._loads = 0
+        self._recorded_load: StoreLoadGenerator | None = None
+        self._load_report: Callable[[], Report] | None = None  # describes the latest background load
+        self._last_statistics: dict[tuple[str, int], Statistics] = {}  # by (node, incarnation)
+
+    @property
+    def cls(self) -> ClsHandle:
+        """The handle for the membership service: the members, the master, the epoch, and a watch of changes."""
+        # A stored handle would be a cycle, and an unreferenced cluster must stop at once.
+        return ClsHandle(cast("Testbed", self))
+
+    @property
+    def time_s(self) -> float:
+        """The seconds since the cluster's start: virtual time in a simulation, otherwise a monotonic clock."""
+        return self._time()[0]
+
+    async def snapshot(self) -> Report:
+        """Return the cluster's current state as JSON-compatible values; ``docs/reference/statistics.md`` has the keys.
+
+        This may take about a second if a node does not respond.
+        """
+        snapshot = await super().snapshot()
+        return snapshot if self._load_report is None else {**snapshot, "load": self._load_report()}
+
+    snapshot_sync = sync_twin(snapshot)
+
+    async def load(
+        self,
+        to: NodeSelection,
+        request: str | Sequence[object] | Callable[..., object],
+        *,
+        rate: float | None = None,
+        clients: int | None = None,
+        seconds: float | None = None,
+        count: int | None = None,
+        think_s: Duration | None = None,
+        keys: int = 1000,
+        skew: float | None = None,
+        warmup_s: float = 0.0,
+        timeout_s: float = REQUEST_TIMEOUT_S,
+        transactions: Literal["append", "write"] | None = None,
+        steps_max: int = 4,
+        record: bool = False,
+    ) -> pd.DataFrame:
+        """Send requests to ``db`` or ``fs``, and return a table with one row for each.
+
+        Example::
+
+            async with gs.simulate(3) as cluster:
+                table = await cluster.load(None, "ycsb-a", clients=4, count=100, keys=50, record=True)
+                assert gs.check(cluster.history, "register")
+            print(table.groupby("kind")["latency_ms"].median())
+
+        Args:
+            to: None, so that the client chooses the nodes and fails over; or a node, a list of nodes or a function, for
+                the ``via`` of each call.
+            request: A workload (``"ycsb-a"``, ``"ycsb-b"``, ``"ycsb-c"`` or ``"ycsb-f"``), which first inserts ``keys``
+                records in the container ``ycsb``; a call such as ``("db.get", "table", "key")`` or
+                ``("fs.read", "/path")``, or a list of calls; a function that returns those; or an async function that
+                makes its own calls. A function may take ``rng``, ``key``, ``number``, ``client``, ``node`` and
+                ``steps``.
+            rate: For an open loop, the number of Poisson arrivals per second.
+            clients: For a closed loop, the number of clients, each of which waits for a reply before its next request.
+                With ``rate``, the arrivals go to these clients in turn. All clients share one connection.
+            seconds: The time after which no more requests are sent. Outstanding ones still get their ``timeout_s``.
+            count: The number of requests after which no more are sent.
+            think_s: How long a client of a closed loop pauses after a reply, a duration as for :meth:`churn`.
+            keys: The number of keys. ``key`` is an integer below it.
+            skew: The exponent of the keys' Zipf weights ``1 / (key + 1) ** skew``; by default 0, or 0.99 for YCSB.
+            warmup_s: The first part of ``seconds``, which is not in the results.
+            timeout_s: How long each request waits for its reply, including the client's retries.
+            transactions: Whether each request draws ``steps``, which read and ``"append"`` to lists, or read and
+                ``"write"`` registers. The request ``"transaction"`` runs them in the container ``load``.
+            steps_max: The most steps of a transaction.
+            record: Whether the load's reads and writes enter :attr:`history`, for ``gs.check``. Nothing else may write
+                its keys meanwhile.
+
+        Returns:
+            A table with the columns ``time_s``, ``client``, ``region`` (None), ``node``, ``kind``, ``key``, ``outcome``
+            (ok, conflict, refused, unavailable, or timeout, after which a write may have happened), ``latency_ms`` (NaN
+            unless ok) and ``result`` (the reply or the error's text). ``table.attrs["throughput"]`` is the number of
+            successful replies per second between ``warmup_s`` and ``seconds``.
+
+        Raises:
+            ConfigError: An option is invalid.
+            BadRequest: A node or a request is invalid.
+            NotSupported: A call cannot be recorded.
+        """
+        generator = await self._prepare_load(
+            to,
+            request,
+            rate=rate,
+            clients=clients,
+            seconds=seconds,
+            count=count,
+            think_s=think_s,
+            keys=keys,
+            skew=skew,
+            warmup_s=warmup_s,
+            timeout_s=timeout_s,
+            transactions=transactions,
+            steps_max=steps_max,
+            record=record,
+        )
+        return await generator.run()
+
+    load_sync = sync_twin(load)
+
+    async def start_load(
+        self,
+        to: NodeSelection,
+        request: str | Sequence[object] | Callable[..., object],
+        *,
+        seconds: float,
+        **options: Any,
+    ) -> BackgroundLoad:
+        """Start a :meth:`load` in the background. The live view shows its throughput, latency and failures.
+
+        Example::
+
+            async with gs.simulate(3) as cluster:
+                load = await cluster.start_load(None, "ycsb-b", rate=20, seconds=3, keys=50)
+                await cluster.sleep(1)
+                await cluster.faults.kill("n1")
+                table = await load.wait()
+            load.plot()
+
+        Args:
+            to: The nodes that are asked, as for :meth:`load`.
+            request: The workload, call or function, as for :meth:`load`.
+            seconds: The time after which no more requests are sent. The load also ends when the cluster stops.
+            **options: The other arguments of :meth:`load`, such as ``rate`` or ``clients``.
+
+        Returns:
+            The running :class:`~gostore.testbed.store_load.background.BackgroundLoad`.
+        """
+        if seconds is None or seconds == math.inf:
+            raise ConfigError(f"seconds = {seconds}: a load in the background needs an end, such as seconds=60")
+        call = inspect.signature(self.load).bind(to, request, seconds=seconds, **options)
+        call.apply_defaults()
+        return BackgroundLoad(cast("Testbed", self), await self._prepare_load(**call.arguments))
+
+    start_load_sync = sync_twin(start_load)
+
+    async def _prepare_load(
+        self, to: Any, request: Any, *, skew: float | None, record: bool, **given: Any
+    ) -> StoreLoadGenerator:
+        if skew is None:
+            skew = YCSB_SKEW if isinstance(request, str) and request in YCSB_READ_SHARES else 0.0
+        options = LoadOptions(region=None, skew=skew, **given)
+        self._check_running()
+        self._loads += 1
+        generator = StoreLoadGenerator(cast("Testbed", self), to, request, options, self._loads)
+        await generator.prepare(record=record)
+        return generator
+
+    async def totals(self) -> Report:
+        """Return the :meth:`statistics` summed over all nodes; ``docs/reference/statistics.md`` has the keys.
+
+        ``sent``, ``received``, ``packets``, ``bytes``, ``requests`` and ``dropped`` describe the nodes' traffic. A
+        simulation includes all processes that have ended. A real process that has ended or does not answer counts with
+        its figures at the previous call, and its node is listed in ``incomplete``.
+        """
+        statuses = successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX))
+        replies = successful_statuses(await self._ask_nodes(list(statuses), "statistics", WAIT_STATUS_TIMEOUT_S_MAX))
+        present = {(name, statuses[name]["incarnation"]): figures for name, figures in replies.items()}
+        self._last_statistics |= present
+        ended = {process: figures for process, figures in self._last_statistics.items() if process not in present}
+        incomplete = {name for name in self.nodes if name not in replies}
+        incomplete |= {name for name, _ in ended}
+        incomplete |= {gap.node for gap in self.events.gaps if gap.upto is None}  # It has ended before the first call.
+        return sum_processes(present.values(), ended.values()) | {"incomplete": sorted(incomplete)}
+
+    totals_sync = sync_twin(totals)

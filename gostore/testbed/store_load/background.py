@@ -1,0 +1,161 @@
+"""A load that runs beside the user's cells, and its timeline of throughput, latency, failures and faults."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from bisect import bisect_left
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from gostore.core.errors import BadRequest
+from gostore.core.events import Event
+from gostore.core.sync_wrappers import SyncTwins, sync_twin
+from gostore.system.lazy_views import load_view
+from gostore.testbed.cluster_state import check_number
+from gostore.testbed.sampling import SAMPLES_MAX, import_pandas
+
+if TYPE_CHECKING:
+    import pandas as pd
+    from matplotlib.figure import Figure
+
+    from gostore.testbed.store_cluster import Testbed
+    from gostore.testbed.store_load.generator import StoreLoadGenerator
+
+INTERVAL_S: Final = 0.5
+"""The default interval of a timeline, and that of the live view. An election takes one or two of them."""
+
+INTERVALS_SHOWN: Final = 120
+"""The number of the latest intervals that a snapshot holds."""
+
+COLUMNS: Final = ("time_s", "throughput", "median_ms", "p99_ms", "conflicts", "failures")
+
+
+class BackgroundLoad(SyncTwins):
+    """A running or finished load, as ``cluster.start_load`` returns it.
+
+    ``faults`` lists the faults that this program has injected meanwhile, as (seconds since the load's start, text).
+    """
+
+    def __init__(self, cluster: Testbed, generator: StoreLoadGenerator) -> None:
+        self._runner = cluster._runner
+        self._cluster = cluster
+        self._generator = generator
+        self.faults: list[tuple[float, str]] = []
+        self._error: Exception | None = None
+        self._shown: dict[int, dict[str, Any]] = {}  # the intervals of the latest report, by number
+        assert cluster._fault_log.bus is not None
+        self._cancellations = [cluster._fault_log.bus.subscribe(self._note_fault), cluster.on_stop(self._cancel)]
+        self._task = asyncio.create_task(self._run())
+        cluster._load_report = self._report
+
+    async def _run(self) -> None:
+        try:
+            await self._generator.run()
+        except Exception as error:
+            # As a failure of the cluster, the error is reported even if nobody waits for the load.
+            self._error = error
+            self._cluster._report_exception("the load", error)
+        finally:
+            for cancel in self._cancellations:
+                cancel()
+            if self._cluster._load_report == self._report:
+                self._cluster._load_report = self._report().copy  # ends the cycle, which keeps the cluster alive
+
+    def _cancel(self) -> None:
+        self._generator.end()
+        self._task.cancel()
+
+    def _note_fault(self, event: Event) -> None:
+        arguments = event.data["arguments"]
+        subject = arguments.get("node", arguments.get("probability", ""))
+        self.faults.append((self._generator.elapsed_s(), f"{event.data['fault']} {subject}".strip()))
+
+    @property
+    def running(self) -> bool:
+        """Whether requests are still being sent or awaited."""
+        return self._generator.ended_s is None
+
+    async def wait(self) -> pd.DataFrame:
+        """Wait for the end of the load, and return its :meth:`table`. Raises the error that has ended it, if any."""
+        if self.running:
+            await asyncio.wait([self._task])  # An interrupt of the wait leaves the load running.
+        return self.table()
+
+    wait_sync = sync_twin(wait)
+
+    async def stop(self) -> pd.DataFrame:
+        """Send no more requests, wait for the outstanding ones, and return the :meth:`table`."""
+        self._generator.stop_sending()
+        return await self.wait()
+
+    stop_sync = sync_twin(stop)
+
+    def table(self) -> pd.DataFrame:
+        """Return the table of ``cluster.load`` so far. A request without a reply has the outcome ``pending``."""
+        if self._error is not None:
+            raise self._error
+        return self._generator.table()
+
+    def timeline(self, every_s: float = INTERVAL_S) -> pd.DataFrame:
+        """Return one row for each whole interval so far, about the requests that have ended in it.
+
+        Args:
+            every_s: The length of an interval.
+
+        Returns:
+            A table with the interval's start ``time_s``, the successful requests' ``throughput`` (per second),
+            ``median_ms`` and ``p99_ms``, and the numbers of ``conflicts`` and of other ``failures`` per second.
+        """
+        check_number("every_s", every_s)
+        if self._error is not None:
+            raise self._error
+        count = self._intervals(every_s)
+        if count > SAMPLES_MAX:
+            raise BadRequest(f"a timeline holds at most {SAMPLES_MAX:,} intervals; use a larger every_s")
+        rows = [self._interval(number, every_s) for number in range(count)]
+        return import_pandas().DataFrame(rows, columns=COLUMNS, dtype=float)
+
+    def plot(self, every_s: float = INTERVAL_S) -> Figure:
+        """Plot the :meth:`timeline` with a line at each fault, and return the matplotlib figure.
+
+        Args:
+            every_s: The length of an interval.
+        """
+        return cast("Figure", load_view("plot_timeline", "plot")(self.timeline(every_s), every_s, list(self.faults)))
+
+    def _intervals(self, every_s: float) -> int:
+        """Return the number of whole intervals. After the end, the partial one counts too if it has a failure."""
+        count = math.floor(round(self._generator.elapsed_s() / every_s, 9))
+        return count + bool(not self.running and self._interval(count, every_s)["failures"])
+
+    def _interval(self, number: int, every_s: float) -> dict[str, Any]:
+        completions = self._generator.completions
+        first = bisect_left(completions, number * every_s, key=attrgetter("time_s"))
+        last = bisect_left(completions, (number + 1) * every_s, key=attrgetter("time_s"))
+        ended = completions[first:last]
+        latencies = sorted(request.latency_ms for request in ended if request.outcome == "ok")
+        conflicts = sum(request.outcome == "conflict" for request in ended)
+        return {
+            "time_s": round(number * every_s, 9),
+            "throughput": len(latencies) / every_s,
+            "median_ms": latencies[len(latencies) // 2] if latencies else None,
+            "p99_ms": latencies[math.ceil(0.99 * len(latencies)) - 1] if latencies else None,
+            "conflicts": conflicts / every_s,
+            "failures": (len(ended) - len(latencies) - conflicts) / every_s,
+        }
+
+    def _report(self) -> dict[str, Any]:
+        """Return the entry ``load`` of the cluster's snapshot."""
+        numbers = range(self._intervals(INTERVAL_S))[-INTERVALS_SHOWN:]
+        self._shown = {number: self._shown.get(number) or self._interval(number, INTERVAL_S) for number in numbers}
+        return {
+            "running": self.running,
+            "error": None if self._error is None else f"{type(self._error).__name__}: {self._error}",
+            "every_s": INTERVAL_S,
+            "timeline": list(self._shown.values()),
+            "faults": [[time_s, text] for time_s, text in self.faults if time_s >= numbers.start * INTERVAL_S],
+        }
+
+    def __repr__(self) -> str:
+        return f"<load: {'running' if self.running else 'ended'}>"

@@ -1,0 +1,159 @@
+"""The load generator for the store: it turns requests into calls of ``db`` and ``fs``, and errors into outcomes."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import inspect
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractContextManager, nullcontext
+from random import Random
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core import errors
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError
+from gostore.core.user_arguments import accepted_arguments
+from gostore.testbed.load import ARGUMENTS, BaseLoadGenerator, LoadOptions, is_request
+from gostore.testbed.store_load import workloads
+from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from gostore.testbed.store_cluster import Testbed
+
+INSERTS_IN_FLIGHT: Final = 250
+"""The number of a workload's records that are inserted concurrently."""
+
+_MISTAKES: Final = (BadRequest, ConfigError, errors.NotSupported, errors.UnknownFunction, errors.UnknownService)
+"""The errors that end a load, because its program is wrong."""
+
+_UNRECORDED: Final = nullcontext()
+
+
+class StoreLoadGenerator(BaseLoadGenerator):
+    """Sends one load to the store. Await :meth:`prepare` before :meth:`run`."""
+
+    _cluster: Testbed
+    _request_arguments = ("node",)
+
+    def __init__(self, cluster: Testbed, to: Any, request: Any, options: LoadOptions, number: int) -> None:
+        self._workload = None
+        if isinstance(request, str) and request in workloads.YCSB_READ_SHARES:
+            if options.keys > workloads.YCSB_RECORDS_MAX:
+                raise ConfigError(f"keys = {options.keys:,}: {request} inserts at most {workloads.YCSB_RECORDS_MAX:,}")
+            request = self._workload = workloads.YcsbWorkload(cluster.db, request, f"load{number}-")
+        self._parameters: tuple[str, ...] = ()
+        if callable(request):
+            self._parameters = accepted_arguments(request, (*ARGUMENTS, "node", "steps"), "request")
+        self._runs_steps = request == "transaction"
+        has_steps = options.transactions is not None
+        if has_steps != self._runs_steps and "steps" not in self._parameters:
+            raise ConfigError("transactions= goes with the request 'transaction', or with a function of steps")
+        self._methods: dict[str, Callable[..., Awaitable[Any]]] = {}
+        self._recording: LoadRecording | None = None
+        super().__init__(cluster, to, request, options, number)
+
+    async def prepare(self, *, record: bool) -> None:
+        """Insert the workload's records, and begin the recording. Neither counts as time of the load."""
+        cluster = self._cluster
+        if not isinstance(record, bool):
+            raise ConfigError(f"record = {record!r:.60}: expected True or False")
+        if self._runs_steps:
+            await cluster.db.create_container(workloads.STEPS_CONTAINER)
+        if self._workload is not None:
+            if cluster._recorded_load is not None and cluster._recorded_load._workload is not None:
+                raise BadRequest("a recorded load is using YCSB's records; wait for it, or stop it")
+            await cluster.db.create_container(workloads.YCSB_CONTAINER)
+            keys = range(self._options.keys)
+            for first in keys[::INSERTS_IN_FLIGHT]:
+                batch = keys[first : first + INSERTS_IN_FLIGHT]
+                await asyncio.gather(*(self._workload.update(key, 0, None) for key in batch))
+        if record:
+            self._options.check_room(cluster.history)
+            separators = {name: options["separator"] for name, options in (await cluster.db.containers()).items()}
+            shards = (await cluster.snapshot())["shards"]
+            if cluster._recorded_load is not None:
+                raise BadRequest("another load is being recorded; wait for it, or stop it")
+            suffix = f" in {self._prefix.removesuffix('-')}" if len(cluster.history) else ""
+            self._recording = LoadRecording(cluster.history, cluster._connected(), suffix, separators, shards)
+            cluster._recorded_load = self
+        self._begin_s = self._clock()
+
+    async def run(self) -> pd.DataFrame:
+        try:
+            return await super().run()
+        finally:
+            if self._recording is not None:
+                self._cluster._recorded_load = None
+
+    def _draw_node(self, rng: Random, region: Any) -> str | None:
+        return None if self._to is None else super()._draw_node(rng, region)  # None lets the client choose
+
+    def _requests_in(self, given: Any) -> list[tuple[Any, ...]]:
+        """Return each request as (kind, *args), or as (kind, coroutine) if the user's function has made the call."""
+        if isinstance(given, CoroutineType):
+            if self._to is not None and "node" not in self._parameters:
+                given.close()
+                raise ConfigError("to= needs a function that takes `node` and passes it on as via=node; or use to=None")
+            return [(given.__name__, given)]
+        if isinstance(given, list) and given:
+            return [request for item in given for request in self._requests_in(item)]
+        request = (given,) if isinstance(given, str) else given
+        if not is_request(request):
+            raise _unknown_request(given)
+        if request[0] not in self._methods:
+            self._methods[request[0]] = self._method_of(request[0])
+        return [request]
+
+    def _method_of(self, kind: str) -> Callable[..., Awaitable[Any]]:
+        if self._runs_steps:
+            return functools.partial(workloads.run_steps, self._cluster.db, self._prefix)
+        service, _, name = kind.rpartition(".")
+        handle = {"": self._cluster.db, "db": self._cluster.db, "fs": self._cluster.fs}.get(service)
+        method = getattr(handle, name, None)
+        if name.startswith("_") or not inspect.iscoroutinefunction(method):
+            raise _unknown_request(kind)
+        if self._to is not None and "via" not in inspect.signature(method).parameters:
+            raise ConfigError(f"{kind} cannot be sent to a chosen node; use to=None")
+        return method
+
+    def _recorded(self, client: str) -> AbstractContextManager[None]:
+        return _UNRECORDED if self._recording is None else RequestRecording(self._recording, client)
+
+    async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
+        self._cluster._check_running()
+        kind, *args = request
+        node = drawn["node"]
+        if node is not None and node not in self._cluster.nodes:  # it was removed
+            return "unavailable", None
+        if args and isinstance(args[0], CoroutineType):
+            call = args[0]
+        else:
+            call = self._methods[kind](*args) if node is None else self._methods[kind](*args, via=node)
+        try:
+            with self._recorded(drawn["client"]):
+                async with asyncio.timeout(self._options.timeout_s):
+                    return "ok", await call
+        except TimeoutError:
+            return "timeout", None
+        except _MISTAKES:
+            raise
+        except GoStoreError as error:
+            return _outcome_of(error), error.message
+
+
+def _outcome_of(error: GoStoreError) -> str:
+    if isinstance(error, errors.Conflict):
+        return "conflict"
+    if isinstance(error, errors.Timeout) or not error.definite:
+        return "timeout"
+    return "unavailable" if isinstance(error, errors.Unavailable | errors.Unreachable) else "refused"
+
+
+def _unknown_request(given: object) -> BadRequest:
+    return BadRequest(
+        f"request = {given!r:.60}: expected a call such as ('db.get', 'table', 'key') or ('fs.read', '/path'), "
+        f"an async function, or one of the workloads {', '.join(workloads.YCSB_READ_SHARES)}"
+    )

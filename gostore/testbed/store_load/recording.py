@@ -1,0 +1,189 @@
+"""Enters a load's calls of ``db`` and ``fs`` in the cluster's history, for :mod:`gostore.check.store_calls`."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final, TypeVar
+
+from gostore.check.history import History, Operation
+from gostore.check.store_calls import VERSIONS
+from gostore.client.call_recording import RECORDER
+from gostore.client.connection import Connection
+from gostore.client.remote_keyvalue import RemoteKeyValue
+from gostore.core.errors import GoStoreError, NotFound, NotSupported
+from gostore.core.keyvalue import CommitResult, Page, Path, Read, VersionedValue, Write
+from gostore.core.ring_tokens import hash_key, shard_of
+from gostore.core.values import pack
+
+T = TypeVar("T")
+
+TEXT_LENGTH_MAX: Final = 40
+"""The longest string that the history holds as it is. Longer ones, bytes, lists and dictionaries become hashes."""
+
+
+@dataclass(frozen=True, slots=True)
+class LoadRecording:
+    """The facts that all recorded requests of one load share.
+
+    ``suffix`` tells its keys from those of earlier loads, because unrecorded calls may have changed them in between.
+    ``separators`` (by container) and ``shards`` determine a key's shard, and thus the version of its write.
+    """
+
+    history: History
+    connection: Connection
+    suffix: str
+    separators: Mapping[str, str | None]
+    shards: int
+
+
+class RequestRecording:
+    """A context manager that records the calls of the present task, and of those that it starts, as ``client``."""
+
+    def __init__(self, load: LoadRecording, client: str) -> None:
+        self.load = load
+        self._client = client
+        self._stores: list[_RecordingKeyValue] = []
+
+    def __enter__(self) -> None:
+        self._token = RECORDER.set(self)
+
+    def __exit__(self, *_: object) -> None:
+        for store in self._stores:
+            store.end_attempt()
+        if RECORDER.get() is self:  # A stopped simulation closes its coroutines in another context.
+            RECORDER.reset(self._token)
+
+    def store(self, connection: Callable[[], Connection], via: str | None) -> RemoteKeyValue:
+        self._check_connection(connection())
+        self._stores.append(_RecordingKeyValue(connection, via, self))
+        return self._stores[-1]
+
+    def _check_connection(self, connection: Connection) -> None:
+        if connection is not self.load.connection:
+            raise _unrecordable("a call through another cluster or client")
+
+    def invoke(self, kind: str, args: list[Any], via: str | None, versions: dict[str, list[Any]] | None) -> Operation:
+        return self.load.history.invoke(self._client, kind, None, {"node": via, "args": args, VERSIONS: versions})
+
+    async def finish(self, operation: Operation, reply: Awaitable[T]) -> T:
+        """Await the reply to an operation, and record its outcome. The caller fills in what was read."""
+        try:
+            result = await reply
+        except BaseException as error:
+            self.load.history.raised(operation, error)
+            raise
+        self.load.history.ok(operation)
+        return result
+
+    async def call(self, name: str, arguments: Mapping[str, Any], send: Callable[[], Coroutine[Any, Any, Any]]) -> Any:
+        self._check_connection(arguments["self"]._connection())
+        is_partial = any(arguments.get(option) for option in ("offset", "version", "local", "recursive"))
+        if name not in ("fs.read", "fs.write", "fs.delete") or is_partial or arguments.get("size") is not None:
+            raise _unrecordable(f"this call of {name}")
+        key = posixpath.normpath("/" + str(arguments["path"]).lstrip(" /")) + self.load.suffix
+        if name != "fs.read":
+            content = arguments.get("content")  # A deletion writes None.
+            if not isinstance(content, str | bytes | bytearray | None):
+                raise _unrecordable("content that is neither bytes nor a string")
+            value = _fingerprint(content.encode() if isinstance(content, str) else content)
+            return await self.finish(self.invoke("write", [key, value], arguments.get("via"), None), send())
+        operation = self.invoke("read", [key], arguments.get("via"), None)
+        try:
+            content = await send()
+        except NotFound:
+            self.load.history.ok(operation, None)
+            raise
+        except GoStoreError as error:
+            self.load.history.raised(operation, error)
+            raise
+        self.load.history.ok(operation, _fingerprint(content))
+        return content
+
+
+class _RecordingKeyValue(RemoteKeyValue):
+    """The store behind one call of ``db``: a read, a write, or the attempts of a transaction."""
+
+    def __init__(self, connection: Callable[[], Connection], via: str | None, request: RequestRecording) -> None:
+        super().__init__(connection, via)
+        self._request = request
+        self._load = request.load
+        self._attempt: Operation | None = None
+        self._snapshot: object = None  # Each attempt of a transaction reads with a snapshot object of its own.
+        self._states: set[tuple[int, int]] = set()  # the (shard, log index) of the attempt's reads
+
+    def _name(self, container: str, key: str) -> str:
+        return f"{container}/{key}{self._load.suffix}"
+
+    def _invoke(self, kind: str, *args: Any) -> Operation:
+        return self._request.invoke(kind, list(args), self._via, {"reads": [], "writes": [], "deletes": []})
+
+    def _attempt_of(self, snapshot: object) -> Operation:
+        if self._attempt is None or snapshot is not self._snapshot:
+            self.end_attempt()
+            self._attempt = self._invoke("transaction")
+            self._snapshot = snapshot
+        return self._attempt
+
+    def end_attempt(self) -> None:
+        """End an attempt that has sent no commit. Reads of one state of one shard are valid without it."""
+        if self._attempt is not None and len(self._states) == 1:
+            self._load.history.ok(self._attempt)
+        elif self._attempt is not None:
+            self._load.history.fail(self._attempt, "not committed")
+        self._attempt = None
+        self._states = set()
+
+    async def get(self, container: str, key: str, path: Path = (), **options: Any) -> VersionedValue:
+        name = self._name(container, key)
+        if options.get("snapshot") is None:
+            operation = self._invoke("transaction") if path else self._invoke("read", name)
+            found = await self._request.finish(operation, super().get(container, key, path, **options))
+            operation.result = _fingerprint(found.value)
+        else:
+            operation = self._attempt_of(options["snapshot"])
+            found = await super().get(container, key, path, **options)
+            self._states.add((found.shard, found.index))
+        operation.argument[VERSIONS]["reads"].append([name, found.version])
+        return found
+
+    async def scan(self, container: str, prefix: str = "", **options: Any) -> Page:
+        raise _unrecordable("a scan")
+
+    async def drop_container(self, name: str) -> None:
+        raise _unrecordable("the removal of a container")
+
+    async def commit(self, reads: Iterable[Read], writes: Sequence[Write], **options: Any) -> CommitResult:
+        if any(write.lease for write in writes):
+            raise _unrecordable("a write with a lease")
+        last_writes = {self._name(write.container, write.key): write for write in writes}
+        if self._attempt is None and len(writes) == 1 and writes[0].operation != "add" and not writes[0].path:
+            operation = self._invoke("write", *last_writes, _fingerprint(writes[0].value))
+        else:
+            operation = self._attempt or self._invoke("transaction")
+        self._attempt = None
+        versions = operation.argument[VERSIONS]
+        versions["writes"] = [[name, None] for name in last_writes]
+        versions["deletes"] = [name for name, one in last_writes.items() if one.operation == "delete" and not one.path]
+        result = await self._request.finish(operation, super().commit(reads, writes, **options))
+        for entry, write in zip(versions["writes"], last_writes.values(), strict=True):
+            if write.container in self._load.separators:  # Otherwise the version is unknown, as the checker will say.
+                shard = shard_of(write.key, self._load.separators[write.container], self._load.shards)
+                entry[1] = result.versions.get(shard)
+        return result
+
+
+def _fingerprint(value: Any) -> Any:
+    """Return a small, immutable stand-in for a value, which is the same when the value is read back."""
+    if isinstance(value, int | None) or (isinstance(value, str) and len(value) <= TEXT_LENGTH_MAX):
+        return value
+    content = bytes(value) if isinstance(value, bytes | bytearray) else pack(value, 1 << 32)
+    return f"#{hash_key(content):016x}"
+
+
+def _unrecordable(what: str) -> NotSupported:
+    return NotSupported(
+        f"record=True: the history cannot describe {what}; it holds db's get, set, add, delete and transactions of "
+        "those, and fs's read, write and delete of whole files. Leave out the call, or record"
+    )

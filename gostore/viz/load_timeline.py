@@ -1,0 +1,48 @@
+"""Plots the timeline of a background load: throughput, latency and failures, with the faults marked."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+import matplotlib.pyplot as plt
+
+if TYPE_CHECKING:
+    import pandas as pd
+    from matplotlib.figure import Figure
+
+PANELS: Final = {
+    "throughput\n(requests/s)": {"throughput": "successful"},
+    "latency\n(ms)": {"median_ms": "median", "p99_ms": "99th percentile"},
+    "unsuccessful\n(requests/s)": {"conflicts": "conflicts", "failures": "failures"},
+}
+"""The label of each panel, with its columns and their names in the legend."""
+
+
+def plot_timeline(timeline: pd.DataFrame, every_s: float, faults: Sequence[tuple[float, str]]) -> Figure:
+    """Draw one panel for each of :data:`PANELS`, with a vertical line for each fault, given as (seconds, text)."""
+    figure, panels = plt.subplots(len(PANELS), sharex=True, figsize=(7.5, 5.5), layout="constrained")
+    edges = [number * every_s for number in range(len(timeline) + 1)]
+    for axes, (label, columns) in zip(panels, PANELS.items(), strict=True):
+        for column, name in columns.items():
+            if len(timeline):
+                axes.stairs(timeline[column], edges, baseline=None, label=name, linewidth=1.6)
+                axes.legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
+        for time_s, _ in faults:
+            axes.axvline(time_s, color="0.3", linestyle="--", linewidth=1)
+        axes.set_ylabel(label)
+    throughput, latency, failures = panels
+    if (timeline["median_ms"] > 0).any():
+        latency.set_yscale("log")
+    for axes in (throughput, failures):
+        top = max(1.0, axes.get_ylim()[1])
+        axes.set_ylim(-0.04 * top, 1.05 * top)
+    labels: dict[float, list[str]] = {}
+    for time_s, text in faults:  # Faults within one interval share a label, which would otherwise overlap.
+        latest_s = next(reversed(labels), time_s)
+        labels.setdefault(latest_s if time_s - latest_s < every_s else time_s, []).append(text)
+    for time_s, texts in labels.items():
+        throughput.text(time_s, 1.03, "\n".join(texts), transform=throughput.get_xaxis_transform(), ha="center")
+    failures.set_xlabel("time since the start of the load (s)")
+    plt.close(figure)  # Otherwise a notebook would show it twice.
+    return figure

@@ -1,0 +1,210 @@
+"""Loads on the store: their tables, their recorded histories, their timelines, and the totals."""
+
+import asyncio
+import gc
+import weakref
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+import gostore as gs
+from gostore.check import History
+from gostore.client.remote_keyvalue import RemoteKeyValue
+from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.sim.net import Network
+from gostore.testbed import load as load_module
+
+
+@pytest.fixture
+def cluster() -> Iterator[Any]:
+    with gs.simulate(4, seed=1, db={"shards": 2}) as cluster:
+        cluster.db.create_container_sync("t")
+        yield cluster
+
+
+def transfer_in(cluster: Any) -> Any:
+    async def transfer(key: int) -> None:
+        async with cluster.db.transaction() as t:
+            for account, amount in ((str(key), -1), (str(key + 1), 1)):
+                t.set("t", account, await t.get("t", account, default=0) + amount)
+
+    return transfer
+
+
+@pytest.mark.parametrize(("name", "reads"), [("ycsb-a", 0.5), ("ycsb-b", 0.95), ("ycsb-c", 1.0), ("ycsb-f", 0.5)])
+def test_ycsb_inserts_its_records_and_its_history_holds(cluster: Any, name: str, reads: float) -> None:
+    table = cluster.load_sync(None, name, clients=8, count=200, keys=20, record=True)
+    assert tuple(table.columns) == load_module.COLUMNS
+    assert len(list(cluster.db.keys_sync("ycsb"))) == 20
+    assert (table.kind == "read").mean() == pytest.approx(reads, abs=0.1)
+    assert table.key.value_counts().idxmax() == 0
+    assert set(table.outcome) == ({"ok", "conflict"} if name == "ycsb-f" else {"ok"})
+    assert len(cluster.history) == len(table) == 200
+    assert gs.check(cluster.history)
+    assert gs.check(cluster.history, "transactions", strict=True)
+
+
+def test_calls_go_to_the_chosen_node_and_stay_out_of_the_history(cluster: Any) -> None:
+    def request(number: int) -> list[Any]:
+        return [("fs.write", f"/{number}", b"x"), ("fs.read", f"/{number}"), ("fs.read", "/none"), ("get", "t", "k")]
+
+    table = cluster.load_sync("n3", request, clients=1, count=5)
+    assert list(table.outcome) == ["ok", "ok", "refused"] * 5
+    assert table.result[1] == b"x"
+    assert cluster.statistics_sync()["n3"]["comm"]["requests_fs"] >= 15
+    assert len(cluster.history) == 0
+
+
+def test_only_the_successful_transfers_have_an_effect(cluster: Any) -> None:
+    table = cluster.load_sync(None, transfer_in(cluster), clients=6, count=100, keys=5, record=True)
+    done = Counter(table.key[table.outcome == "ok"])
+    assert set(table.outcome) == {"ok", "conflict"}
+    for key in range(6):
+        assert cluster.db.get_sync("t", str(key)) == done[key - 1] - done[key]
+    assert gs.check(cluster.history, "transactions", strict=True)
+
+
+def test_the_history_shows_commits_that_skip_their_validation(cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    commit = RemoteKeyValue.commit
+    monkeypatch.setattr(RemoteKeyValue, "commit", lambda self, reads, writes, **options: commit(self, (), writes))
+    cluster.load_sync(None, transfer_in(cluster), clients=6, count=40, keys=3, record=True)
+    assert gs.check(cluster.history).outcome == "violated"
+
+
+@pytest.mark.parametrize(("consistency", "outcome"), [("linearizable", "holds"), ("stale", "violated")])
+def test_the_history_shows_stale_reads_of_older_data(cluster: Any, consistency: str, outcome: str) -> None:
+    async def write_and_read(number: int) -> None:
+        await cluster.db.get("t", "k")
+        await cluster.db.set("t", "k", {"number": (number, 0.5)})
+        await asyncio.gather(*(cluster.db.get("t", "k", consistency=consistency, via=name) for name in cluster.nodes))
+
+    cluster.faults.delay_sync(0.02)
+    for before in ("older", "changed between the loads"):
+        cluster.db.set_sync("t", "k", before)
+        cluster.load_sync(None, write_and_read, clients=1, count=3, record=True)
+    assert gs.check(cluster.history, "register").outcome == outcome
+    assert gs.check(cluster.history, "transactions", strict=True).outcome == outcome
+    assert gs.check(History.load(cluster.history.dump())).outcome == outcome
+
+
+def test_files_are_recorded_as_registers(cluster: Any) -> None:
+    def request(rng: Any, key: int, number: int) -> tuple[Any, ...]:
+        return rng.choice([("fs.write", f"/{key}", f"{number}"), ("fs.read", f"//{key}"), ("fs.delete", f"/{key}")])
+
+    cluster.load_sync(None, request, clients=3, count=60, keys=2, record=True)
+    assert len(cluster.history) == 60
+    assert gs.check(cluster.history, "register")
+    with pytest.raises(NotSupported, match=r"fs\.append"):
+        cluster.load_sync(None, ("fs.append", "/0", b"x"), clients=1, count=1, record=True)
+
+
+@pytest.mark.parametrize("kind", ["append", "write"])
+def test_drawn_transactions_are_serializable_despite_a_crash(cluster: Any, kind: str) -> None:
+    load = cluster.start_load_sync(None, "transaction", transactions=kind, rate=50, seconds=2, keys=5, record=True)
+    cluster.sleep_sync(0.5)
+    cluster.faults.kill_sync(cluster.db.shards_sync()[0]["primary"])
+    assert (load.wait_sync().outcome == "ok").sum() > 20
+    assert gs.check(cluster.history, "transactions", strict=True)
+
+
+@pytest.mark.parametrize(
+    ("to", "call", "options", "error"),
+    [
+        (None, "ycsb-e", {}, BadRequest),
+        (None, ("db.get", "t", 5), {}, BadRequest),
+        (None, lambda: 5, {}, BadRequest),
+        ("n9", "ycsb-a", {}, BadRequest),
+        ("n1", lambda: asyncio.sleep(0), {}, ConfigError),
+        ("n1", "db.containers", {}, ConfigError),
+        (None, "ycsb-a", {"keys": 10**6}, ConfigError),
+        (None, "ycsb-a", {"transactions": "write"}, ConfigError),
+        (None, ("db.scan", "t"), {"record": True}, NotSupported),
+    ],
+)
+def test_an_unusable_argument_is_refused(cluster: Any, to: Any, call: Any, options: Any, error: Any) -> None:
+    with pytest.raises(error):
+        cluster.load_sync(to, call, clients=1, count=1, **options)
+
+
+def test_a_load_that_takes_no_time_ends_at_the_limit(cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load_module, "REQUESTS_MAX", 50)
+    with pytest.warns(RuntimeWarning, match="limit"):
+        assert len(cluster.load_sync(None, lambda: asyncio.sleep(0), clients=3, seconds=1)) == 50
+
+
+def test_the_timeline_shows_the_cost_of_a_fault(cluster: Any) -> None:
+    load = cluster.start_load_sync(None, "ycsb-a", rate=40, seconds=60, keys=20, timeout_s=0.5)
+    cluster.sleep_sync(1)
+    for name in ("n1", "n2", "n3"):
+        cluster.nodes[name].kill_sync()
+    cluster.sleep_sync(2)
+    assert "pending" in set(load.table().outcome)
+    table = load.stop_sync()
+    timeline = load.timeline()
+    assert cluster.time_s < 5
+    assert timeline.throughput[:2].all()
+    assert not timeline.throughput[3:].any()
+    assert timeline.throughput.sum() / 2 == (table.outcome == "ok").sum()
+    assert timeline.failures.sum() / 2 == (table.outcome != "ok").sum() > 0
+    assert load.faults == [(pytest.approx(1, abs=0.01), f"kill {name}") for name in ("n1", "n2", "n3")]
+    assert [row["failures"] for row in cluster.snapshot_sync()["load"]["timeline"]] == list(timeline.failures)
+    assert [len(axes.lines) for axes in load.plot().axes] == [3, 3, 3]
+
+
+def test_a_stop_wakes_thinking_clients_and_an_error_is_kept(cluster: Any) -> None:
+    load = cluster.start_load_sync(None, ("db.get", "t", "k"), clients=2, think_s=[100], seconds=1000)
+    cluster.sleep_sync(1)
+    assert len(load.stop_sync()) == 2
+    assert cluster.time_s < 2
+    with pytest.raises(ZeroDivisionError):
+        cluster.start_load_sync(None, lambda: 1 / 0, clients=1, seconds=1).wait_sync()
+    assert "the load" in cluster.node_failures()[0]
+
+
+@pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.slow)])
+def test_a_load_ends_with_its_cluster(start: Any) -> None:
+    with start(3, db={"shards": 2}) as cluster:
+        cluster.load_sync(None, "ycsb-a", clients=8, count=100, keys=20, record=True, timeout_s=60)
+        assert gs.check(cluster.history, "register")
+        before = cluster.totals_sync()
+        cluster.faults.kill_sync("n3")
+        after = cluster.totals_sync()
+        assert after["sent"] >= before["sent"] > 0
+        assert (before["incomplete"], after["incomplete"]) == ([], [] if start is gs.simulate else ["n3"])
+        cluster.faults.restart_sync("n3")
+        load = cluster.start_load_sync(None, "ycsb-a", clients=2, seconds=1000, keys=5, record=True)
+        cluster.db.get_sync("ycsb", "user0")
+    assert not load.running
+    assert len(load.wait_sync()) >= 2
+    reference = weakref.ref(cluster)
+    del cluster, load
+    gc.collect()
+    assert reference() is None
+
+
+def test_totals_count_every_datagram_also_of_ended_processes(monkeypatch: pytest.MonkeyPatch) -> None:
+    datagrams: list[tuple[str, int]] = []
+    send_to = Network.send_to
+
+    def count(self: Network, host: Any, source: Any, name: Any, target: Any, data: bytes) -> None:
+        datagrams.append((source.name, len(data)))
+        send_to(self, host, source, name, target, data)
+
+    monkeypatch.setattr(Network, "send_to", count)
+    with gs.simulate(5, seed=3, db={"shards": 2}) as cluster:
+        cluster.faults.loss_sync(0.02)
+        cluster.load_sync(None, "ycsb-a", clients=4, count=50, keys=10)
+        cluster.faults.restart_sync("n1")
+        cluster.add_node_sync()
+        cluster.remove_node_sync("n2")
+        cluster.faults.kill_sync("n3")
+        assert cluster.totals_sync()["db"]["objects"] == sum(
+            figures["db"]["objects"] for figures in cluster.statistics_sync().values()
+        )
+        cluster.faults.pause_sync("n4")
+        totals = cluster.totals_sync()
+        sizes = [size for name, size in datagrams if name != cluster.sim.client().name]
+    assert (totals["comm"]["sent_packets_udp"], totals["comm"]["sent_bytes_udp"]) == (len(sizes), sum(sizes))
+    assert totals["dropped"]["loss"] > 0
