@@ -20,8 +20,10 @@ from gostore.core.values import unpack
 from gostore.storage.blobs import BlobStore
 
 LISTED_CHUNKS_MAX: Final = 4096
-PAGE_SIZE_BYTES: Final = 512 * 1024
+PAGE_SIZE_BYTES: Final = 192 * 1024
 """The size of the headers after which a reply ends. A larger page keeps the node from other requests for longer."""
+CHANGES_SIZE_BYTES_MAX: Final = 1024 * 1024
+"""The most changes of one shard in a reply. With more, the shard is listed anew."""
 HEADER_SIZE_BYTES: Final = 200
 CHUNK_SIZE_BYTES: Final = 34
 """What a header, and each chunk that it names, count towards the size of a page."""
@@ -114,7 +116,7 @@ class Inventory:
         if container and not is_first:
             changes = store.written(container, "", None, position)
             rows = {change.key: outline_header(change.key, change.packed) for change in changes}
-        if is_first or sum(map(_size_of, rows.values())) > 2 * PAGE_SIZE_BYTES:
+        if is_first or sum(map(_size_of, rows.values())) > CHANGES_SIZE_BYTES_MAX:
             is_first = True
             rows = {}
             start = ""

@@ -18,7 +18,7 @@ from gostore.testbed.index.queries import StoreIndex, reachability
 from gostore.testbed.index.records import KeyPlace
 from gostore.testbed.store_cluster import Testbed
 
-STEPS_MAX: Final = 1000
+STEPS_MAX: Final = 2500
 """The most pages that :meth:`ClusterIndex.read_all` requests from a node, enough for two million files."""
 
 _creating: Final = threading.Lock()

@@ -66,7 +66,7 @@ def test_a_hash_ring_displays_its_nodes(nodes):
 
 @pytest.mark.slow
 def test_real_processes_and_a_connected_client_have_the_graphs_of_the_disks(tmp_path):
-    with gs.launch(4, directory=tmp_path) as cluster:
+    with gs.launch(4, path=tmp_path) as cluster:
         cluster.fs.write_sync("/film", b"x" * 9000)
         cluster.wait_settled_sync()
         with gs.connect(tmp_path) as client:
