@@ -402,7 +402,7 @@ class FileOperations(SyncTwins):
     async def stat(self, path: str, *, via: str | None = None) -> Header:
         """Return the metadata of a file or directory, with the added key ``place``, which says where it is stored.
 
-        ``place`` has the positions of the entry and its chunks on the consistent-hashing ring, and their nodes.
+        ``place`` names the holders of the header and of each chunk, as ``cluster.locate_file`` does.
 
         Args:
             path: The absolute path in the cluster.
@@ -907,7 +907,7 @@ class FileOperations(SyncTwins):
 
         Returns the numbers of ``checked`` and ``damaged`` chunks, the nodes that did not reply (``unreached``), and any
         files that could not be repaired (``lost``; see :meth:`lost`). The nodes also scrub in the background, every
-        ``fs.scrub_interval_s`` seconds.
+        ``fs.scrub_interval_s`` seconds. If the files' headers cannot be read, ``unknown`` says why.
         """
         summary: dict[str, Any] = {"checked": 0, "damaged": 0, "unreached": []}
         for node in sorted(self._connection().members):
@@ -921,14 +921,17 @@ class FileOperations(SyncTwins):
                 summary["checked"] += page["checked"]
                 summary["damaged"] += page["damaged"]
                 start = page["next_start"]
-        if lost := await self.lost():
-            summary["lost"] = lost
+        try:
+            if lost := await self.lost():
+                summary["lost"] = lost
+        except (Timeout, Unavailable) as error:
+            summary["unknown"] = f"whether files are lost: {error.message}"
         return summary
 
     scrub_sync = sync_twin(scrub)
 
     async def lost(self, *, away: bool = False) -> builtins.list[Report]:
-        """Return the files that are known to have a chunk without an intact replica. :meth:`scrub` detects such damage.
+        """Return the files with a chunk of which no member has an intact copy. :meth:`scrub` detects corrupt copies.
 
         Args:
             away: If true, the result includes files with a chunk that can exist only on nodes that are not online.
@@ -936,6 +939,9 @@ class FileOperations(SyncTwins):
         Returns:
             An entry for each file, with ``path``, ``version`` (0 for the newest), ``nodes`` (those with a damaged
             replica), ``reason`` and ``action``.
+
+        Raises:
+            Unavailable: The answer is unknown, because a shard or a node does not answer.
         """
         # The argument is sent only if it is needed, so that a node that does not know it can still reply.
         args = [True] if away else []

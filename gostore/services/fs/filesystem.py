@@ -43,18 +43,20 @@ from gostore.core.errors import (
     NotSupported,
     Unavailable,
 )
+from gostore.core.health import chunk_health
 from gostore.core.keyvalue import LocalKeyValue, VersionedValue
-from gostore.core.ring_tokens import token_of
+from gostore.core.ring_tokens import shard_of, token_of
 from gostore.env import Env
 from gostore.services.fs.attributes import ALWAYS, Attributes, Condition
 from gostore.services.fs.cluster_interfaces import LocalShards, ViewSource, gather_bounded, members_away, owners_of
 from gostore.services.fs.content.chunks import KEYS_MAX, Blobs, ChunkService, LocalChunks
 from gostore.services.fs.content.intents import Intents
-from gostore.services.fs.content.replicas import Replicas, group_by_holders
+from gostore.services.fs.content.replicas import ASK_TIMEOUT_S, Replicas, group_by_holders
 from gostore.services.fs.content.transfer_budget import UNCOUNTED_BYTES, TransferBudget
 from gostore.services.fs.header import Chunk, Header, check_type
+from gostore.services.fs.maintenance.census import Census
 from gostore.services.fs.maintenance.corruption_repair import Healer
-from gostore.services.fs.maintenance.gc import Collector
+from gostore.services.fs.maintenance.gc import Collector, WorkTimer
 from gostore.services.fs.maintenance.lost_files import damaged_file_error
 from gostore.services.fs.maintenance.repair import Repair
 from gostore.services.fs.maintenance.scrubber import Scrubber
@@ -99,6 +101,7 @@ class FileSystem:
         self._local = local
         self._shards = shards
         self._config = config.fs
+        self._shard_count = config.db.shards
         # Request IDs must differ between the incarnations of a node.
         self._transactions = Transactions(env, kv, f"{env.name}.{endpoint.incarnation}.fs", config.db.shards)
         self.tree = Tree(
@@ -112,6 +115,7 @@ class FileSystem:
         self.healer = Healer(env, self.holder, self.replicas)
         self.holder.on_corrupt = self.healer.heal
         self.repair = Repair(env, endpoint, cls, self.holder, self.replicas, self.healer, in_flight_max=in_flight_max)
+        self.chunk_census = Census(env, endpoint, cls, self.collector, self.holder, self.repair)
         self.scrubber = Scrubber(self.holder, config.fs.scrub_interval_s)
         self._room = TransferBudget(config.fs.chunk_size_bytes)
         # These reads have a separate memory budget: they finish on their own, and must not wait for slow clients.
@@ -145,6 +149,7 @@ class FileSystem:
             ("repair", self.repair),
             ("healer", self.healer),
             ("collector", self.collector),
+            ("census", self.chunk_census),
             ("uploads", self.sessions),
             ("scrubber", self.scrubber),
         ):
@@ -159,6 +164,7 @@ class FileSystem:
         me = self._env.name
         self.repair.view_changed()
         self.collector.view_changed()
+        self.chunk_census.wake()
         # A view may skip the epoch in which a node was offline, and then shows the node with another incarnation.
         stayed = [name for name in old.online if name in new.online and _life(old, name) == _life(new, name)]
         if me not in stayed:
@@ -190,6 +196,7 @@ class FileSystem:
         """
         repair = self.repair.status()
         chunks, size_bytes = self.holder.figures()
+        census = self.chunk_census.report()
         unsettled = []
         if not repair.idle:
             unsettled.append(f"repair: {repair.missing} copies are missing, {repair.pending} chunks to look at")
@@ -204,10 +211,11 @@ class FileSystem:
                 "active": not repair.idle,
                 "missing": repair.missing,
                 "copied": repair.copied,
-                "lost": len(self.healer.lost()),
+                "lost": len(self.healer.lost()) + (census["lost"] if census else 0),
                 "healed": self.healer.healed,
                 "damaged": self.healer.found,
             },
+            "census": census,
             "disk": self.holder.disk(),
             "unsettled": unsettled,
         }
@@ -511,17 +519,17 @@ class FileSystem:
     async def locate(self, path: str) -> dict[str, Any]:
         """Return where a file or directory is stored.
 
-        The result gives the hash ring position and owners of its directory entry, and the owners and current holders of
-        each chunk.
+        The result gives the shard of its header with that shard's holders, and the owners and holders of each chunk.
         """
+        if self._shards is None:
+            raise NotSupported(f"{self._env.name} cannot tell where the shards of db are")
         header, directory_id = await self.tree.find_home(path)
         view = self._cls.view
-        ring_key = directory_id.encode()
-        holders = await self.replicas.holders([chunk.key for chunk in header.chunks])
+        holders = await self.replicas.holders(list(dict.fromkeys(chunk.key for chunk in header.chunks)))
+        health = await self._chunk_states(path, header, holders)
         return {
             "path": header.path,
-            "token": f"{token_of(ring_key):016x}",
-            "owners": [*view.resolve(ring_key).owners],
+            **await self._shards.locate(shard_of(directory_id, None, self._shard_count)),
             "chunks": [
                 {
                     "chunk": chunk.key,
@@ -529,10 +537,34 @@ class FileSystem:
                     "token": f"{token_of(chunk.key.encode()):016x}",
                     "owners": [*owners_of(view, chunk.key)],
                     "held": holders[chunk.key],
+                    "health": health[chunk.key],
                 }
                 for chunk in header.chunks
             ],
         }
+
+    async def _chunk_states(self, path: str, header: Header, holders: Mapping[str, list[str]]) -> dict[str, str]:
+        """Return the health of each chunk of a file, given the nodes that have promptly confirmed a copy."""
+        view = self._cls.view
+        away = bool(members_away(view) or self._cls.suspected())
+        unseen = [key for key, nodes in holders.items() if not nodes]
+        is_doubtful = False
+        if unseen and not away:  # A loss needs the denial of every node, and a file that was not replaced meanwhile.
+            try:
+                async with asyncio.timeout(ASK_TIMEOUT_S):
+                    found = await self.collector.count_copies(view.online, WorkTimer(), unseen)
+                    is_doubtful = bool(found) or (await self.tree.find(path)).etag != header.etag
+            except (GoStoreError, TimeoutError):
+                is_doubtful = True
+        wanted = view.copies_wanted
+        return {key: chunk_health(len(nodes), wanted, away=away, silent=is_doubtful) for key, nodes in holders.items()}
+
+    async def require_headers(self) -> None:
+        """Raise ``Unavailable`` if a shard has no replica, because substitutes might then report no files at all."""
+        if self._shards is not None and not self._shards.is_linearizable:
+            for shard in await self._shards.all_shards():
+                if not shard["holders"]:
+                    raise Unavailable(f"not all files are known: shard {shard['shard']} is {shard['health']}")
 
     async def find_local(self, path: str) -> Header:
         if self._local is None:

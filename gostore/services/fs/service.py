@@ -403,8 +403,17 @@ class FsService(FileSystem):
         With ``away``, this reads the metadata of all files and also lists files whose chunks may exist only on offline
         members.
         """
-        files = await (self.collector.files_elsewhere() if away else self.collector.lost_files())
+        if away:
+            await self.require_headers()
+        files = await self.chunk_census.lost_files(away=away)
         return [file.to_wire() for file in files[:LOST_MAX]]
+
+    @remote
+    async def census(self, call: Call, recount: bool = False) -> dict[str, Any] | None:
+        """Return the census of chunks if this node takes it. ``recount`` says that new chunks may lack copies."""
+        if recount:
+            self.chunk_census.recount()
+        return self.chunk_census.report()
 
     @remote
     async def flush(self, call: Call, path: str = "/") -> int:
@@ -438,6 +447,7 @@ class FsService(FileSystem):
     @remote
     async def check(self, call: Call) -> dict[str, Any]:
         """Check the consistency of the file system; see :meth:`gostore.services.fs.maintenance.gc.Collector.check`."""
+        await self.require_headers()
         return await self.collector.check()
 
 

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.events import Event
+from gostore.core.health import LOST, UNKNOWN
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.partitions import majority, replica_shortfall, voters_of
 from gostore.viz.cluster.raft_panel import GROUPS_MAX
@@ -47,7 +48,7 @@ def why(about: str, moment: DisplayState) -> Words:
     if kind == "node" and name in moment.states:
         return _node(name, moment)
     if kind == "group" and (group := next((g for g in moment.groups if g["name"] == name), None)):
-        return _group(group, moment)
+        return _shard(name, moment) or _group(group, moment)
     if kind == "gauge":
         return _gauge(name, moment)
     if kind == "master":
@@ -186,6 +187,27 @@ def _master(moment: DisplayState) -> Words:
     return f"Why is {moment.master} the master?", "It leads the group that keeps the list of members."
 
 
+def _shard(name: str, moment: DisplayState) -> Words | None:
+    """Explain a shard whose state has nothing to do with an election, or return None."""
+    shard = next((shard for shard in moment.shards if name == f"shard {shard['shard']}"), None)
+    if shard is None or shard["leader"]:
+        return None
+    holders = f"It has replicas on {names_of(shard['holders'])}." if shard["holders"] else "No answering node holds it."
+    if shard["state"] == LOST:
+        return (
+            f"Why is {name} lost?",
+            f"{holders} A write needs {shard['needed']} replicas, and too many disks are gone.",
+        )
+    if shard["state"] == UNKNOWN:
+        return f"Why is the state of {name} unknown?", f"{holders} A node that may hold it has not reported."
+    if not shard["holders"]:
+        return f"Why is {name} unreachable?", f"{holders} Only the members that are away can have its data."
+    if shard["leaderless"]:
+        rule = f"Any replica serves requests, and a write needs {shard['needed']} of them."
+        return f"Why does {name} have no leader?", f"Its replication policy is leaderless. {rule} {holders}"
+    return None
+
+
 def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
     name = group["name"]
     leader = group["leader"]
@@ -198,10 +220,10 @@ def _group(group: Mapping[str, Any], moment: DisplayState) -> Words:
         if group["state"] == "no quorum":
             away = [f"{voter} ({moment.states.get(voter, 'removed')})" for voter in voters
                     if moment.states.get(voter) not in ("online", "suspected")]  # fmt: skip
-            return f"Why does {name} have no quorum?", (
-                f"Its voters are {', '.join(voters)}. Unreachable: {', '.join(away)}. "
-                f"The others are not a majority, and must wait.{alone}"
-            )
+            cause = "Too few of them have their logs and reach each other."
+            if 2 * len(away) >= len(voters):
+                cause = f"Unreachable: {', '.join(away)}. The others are not a majority, and must wait."
+            return f"Why does {name} have no quorum?", f"Its voters are {', '.join(voters)}. {cause}{alone}"
         if moment.sides and not any(majority(side.nodes, voters) for side in moment.sides):
             return f"Why does {name} have no leader?", (
                 f"The network is partitioned, and no side has a majority of its voters, {', '.join(voters)}: "
@@ -250,15 +272,24 @@ def _gauge(name: str, moment: DisplayState) -> Words:
             "Which node has the highest count?",
             f"{first}, with {count:,} since its start." if count else "None so far.",
         )
+    if moment.chunks["lost"] or moment.chunks["unreachable"]:
+        count = moment.chunks["lost"] + moment.chunks["unreachable"]
+        return "Why are copies missing?", f"Repair needs an intact copy, and finds none for {count:,} of the chunks."
+    if not moment.missing and moment.shards and not moment.chunks["exact"]:
+        return "Are copies missing?", "That is unknown: the copies on the nodes have not all been counted."
     if not moment.missing:
         return "Are copies missing?", "No: every chunk has as many copies as it should."
     down = [f"{node['name']} ({node.get('chunks', 0):,})" for node in nodes if moment.states[node["name"]] == "down"]
     title = f"Why are {moment.missing:,} copies missing?" if moment.missing > 1 else "Why is one copy missing?"
     where = (
-        f"They were on nodes that are down: {', '.join(down)}." if down else "Their owners on the ring have changed."
+        f"They were on nodes that are down: {', '.join(down)}."
+        if down
+        else "Their owners are unreachable, or lack them."
     )
     if replica_shortfall(moment.snapshot):
         return title, f"{where} Too few nodes are left to hold new ones."
-    started = moment.past.last("repair_started")
+    if moment.master is None:
+        return title, f"{where} Without a master, no failure can be confirmed, and repair waits for that."
+    started = moment.past.last("repair_started") if (moment.snapshot.get("repair") or {}).get("active") else None
     now = f"Repair began at {moment.past.at(started)}." if started else "Repair begins once the failure is confirmed."
     return title, f"{where} {now}"

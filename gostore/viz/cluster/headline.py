@@ -10,9 +10,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from gostore.core.events import Event
+from gostore.core.health import AVAILABLE, LOST, UNDER_REPLICATED, UNKNOWN
 from gostore.viz.cluster.partitions import replica_shortfall
 from gostore.viz.cluster.raft_panel import LEADERLESS
-from gostore.viz.cluster.recent_events import CUTS
+from gostore.viz.cluster.recent_events import CUTS, HARMLESS
 from gostore.viz.cluster.state import GONE, DisplayState
 
 NUMBERS: Final = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
@@ -38,32 +40,111 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         return "The cluster has stopped.", "This is its last state."
     if moment.snapshot.get("kind") == "protocol":
         return _protocol(moment)
+    damage = _damage(moment)
     if moment.sides:
-        return _partition(moment)
-    down = moment.named("down")
-    if down:
-        return _troubles(moment), " ".join(_after_a_death(moment, down))
-    if troubles := _troubles(moment):
-        if _returning(moment):
+        head, more = _partition(moment)
+        return head, " ".join([*damage, more])
+    lasting = _link_faults(moment)
+    troubles = _troubles(moment)
+    if down := moment.named("down"):
+        return troubles, " ".join([*damage, *_after_a_death(moment, down), *lasting])
+    if troubles:
+        lasting = [*damage, *_without_quorum(moment), *lasting]
+        if _returning(moment) and not damage and not _link_faults(moment):
             return "The partition has healed.", f"{troubles} {_what_next(moment)}"
-        return troubles, _what_next(moment)
-    if moment.missing:
-        return "Re-replication is in progress.", f"{_copies(moment.missing).capitalize()} missing."
-    online = moment.named("online")
+        return troubles, " ".join([*lasting, _what_next(moment)])
+    if damage:
+        return damage[0], " ".join([*damage[1:], "gostore status gives the details and the remedy."])
     stopped = moment.named("stopped")
-    head = f"{number_of(len(online)).capitalize()} node{_s(online)}, all healthy."
-    away = f" {names_of(stopped)} {_is(stopped)} stopped." if stopped else ""
+    away = [f"{names_of(stopped)} {_is(stopped)} stopped."] if stopped else []
+    head, more = _all_online(moment)
+    return head, " ".join([*lasting, more, *away])
+
+
+def _all_online(moment: DisplayState) -> tuple[str, str]:
+    """Describe a cluster in which no node is in trouble, and no data is lost."""
+    online = moment.named("online")
+    nodes = f"{number_of(len(online)).capitalize()} node{_s(online)}"
+    head = f"{nodes} {_is(online)} online"
     if leaderless := [group for group in moment.groups if group["state"] in LEADERLESS]:
-        head = f"{number_of(len(online)).capitalize()} node{_s(online)} {_is(online)} online"
-        lacks = f"{_count(len(leaderless), 'group').lower()} {'has' if len(leaderless) == 1 else 'have'} no leader"
         stuck = any(group["state"] == "no quorum" for group in leaderless)
+        lack = "quorum" if any(shard["leaderless"] for shard in moment.shards) and stuck else "leader"
+        lacks = f"{_count(len(leaderless), 'group').lower()} {'has' if len(leaderless) == 1 else 'have'} no {lack}"
         return (
             f"{head}, but {lacks}.",
-            f"Writes to such a group wait {'for a majority' if stuck else 'for an election'}.{away}",
+            f"Writes to such a group wait {'for a majority' if stuck else 'for an election'}.",
         )
+    if moment.missing:
+        progress = f"{head}." if _lacks_nodes(moment) else "Re-replication is in progress."
+        return progress, f"{_copies(moment.missing).capitalize()} missing."
     if moment.master is None:
-        return head.replace(", all healthy", f" {_is(online)} online"), f"A master is being elected.{away}"
-    return head, f"{moment.master} is the master: it keeps the list of members.{away}"
+        return f"{head}.", "A master is being elected."
+    master = f"{moment.master} is the master: it keeps the list of members."
+    if doubt := _doubt(moment):
+        return f"{head}.", f"{doubt} {master}"
+    if any(link.get("drop") for link in moment.snapshot.get("links", ())):
+        return f"{head}, but the network loses messages.", master
+    return f"{nodes}, all healthy.", master
+
+
+def _lacks_nodes(moment: DisplayState) -> bool:
+    return bool(len(moment.named("online")) < moment.snapshot.get("health", {}).get("wanted", 0))
+
+
+def _damage(moment: DisplayState) -> list[str]:
+    """Return sentences on the shards that are lost, and on the chunks that are lost or unreachable."""
+    sentences = []
+    if lost := _shards_in(moment, LOST):
+        names = names_of(lost, SHARDS_NAMED_MAX).capitalize()
+        sentences.append(f"{names} {_is(lost)} lost: too few of {_its(lost)} replicas' disks are left.")
+    for state, reason in (("lost", "no node has an intact copy"), ("unreachable", "no reachable node has a copy")):
+        if count := moment.chunks[state]:
+            sentences.append(f"{_count(count, 'file chunk')} {'is' if count == 1 else 'are'} {state}: {reason}.")
+    return sentences
+
+
+def _doubt(moment: DisplayState) -> str:
+    """Return a sentence on why the data cannot be called healthy although no chunk is known to lack a copy, or ""."""
+    if unknown := _shards_in(moment, UNKNOWN):
+        return f"The state of {names_of(unknown, SHARDS_NAMED_MAX)} is unknown."
+    if waiting := [shard for shard in moment.shards if shard["state"] not in AVAILABLE]:
+        return f"{_count(len(waiting), 'shard')} cannot commit yet."
+    if short := _shards_in(moment, UNDER_REPLICATED):
+        return f"{_count(len(short), 'shard')} {_is(short)} under-replicated."
+    if moment.shards and not moment.chunks["exact"]:
+        return "The copies of files have not been counted yet."
+    return ""
+
+
+def _shards_in(moment: DisplayState, state: str) -> list[str]:
+    return [f"shard {shard['shard']}" for shard in moment.shards if shard["state"] == state]
+
+
+def _link_faults(moment: DisplayState) -> list[str]:
+    """Return sentences on the loss and the delay that are injected into the network now."""
+    links = moment.snapshot.get("links", ())
+    sentences = []
+    if drops := [link["drop"] for link in links if link.get("drop")]:
+        sentences.append(
+            f"Up to {100 * max(drops):g} % of the messages are lost on {_count(len(drops), 'link').lower()}."
+        )
+    if delays := [link["delay_s"] for link in links if link.get("delay_s")]:
+        sentences.append(f"Messages take up to {max(delays):g} s longer on {_count(len(delays), 'link').lower()}.")
+    return sentences
+
+
+def _without_quorum(moment: DisplayState) -> list[str]:
+    """Return sentences on the groups that cannot commit until voters return."""
+    stuck = [group["name"] for group in moment.groups if group["state"] == "no quorum" and group.get("health") != LOST]
+    if not stuck:
+        return []
+    cause = "is down" if moment.named("down") else "does not answer"
+    if any(shard["leaderless"] for shard in moment.shards) and stuck != ["masters"]:
+        return [f"Too few replicas of {names_of(stuck, SHARDS_NAMED_MAX)} answer, so data may seem to be missing."]
+    return [
+        f"{_count(len(stuck), 'group')} cannot commit, because a majority of the voters {cause}.",
+        f"Writes to {names_of(stuck, SHARDS_NAMED_MAX)} wait until a majority is back.",
+    ]
 
 
 def _returning(moment: DisplayState) -> bool:
@@ -73,9 +154,14 @@ def _returning(moment: DisplayState) -> bool:
     faults = [moment.past.blow(name) for name in names]
     return (
         healed is not None
+        and not any(_is_harmful(event) for event in moment.past.events if event.stamp > healed.stamp)
         and len(names) == len(moment.named(*_TROUBLES))
         and all(fault is not None and fault.data["fault"] in CUTS and fault.stamp < healed.stamp for fault in faults)
     )
+
+
+def _is_harmful(event: Event) -> bool:
+    return event.kind == "fault" and event.data["fault"] not in HARMLESS
 
 
 _TROUBLES: Final = ("down", "paused", "suspected", "starting", "joining", "leaving")
@@ -108,17 +194,16 @@ def _what_next(moment: DisplayState) -> str:
 
 def _after_a_death(moment: DisplayState, down: Sequence[str]) -> list[str]:
     """Return a few sentences for the live view that explain the consequences of the nodes ``down`` being down."""
-    lost = [group["name"] for group in moment.groups if group["state"] == "no quorum"]
-    if lost:
-        return [
-            f"{_count(len(lost), 'group')} cannot commit, because a majority of the voters is down.",
-            f"Writes to {names_of(lost, SHARDS_NAMED_MAX)} wait until a majority is back.",
-        ]
+    stuck = _without_quorum(moment)
+    if stuck or _damage(moment):
+        return stuck
     if back := [name for name in down if moment.past.restarted(name)]:
         return [f"{names_of(back)} {_is(back)} being started again."]
     if not all(moment.node(name)["state"] in GONE for name in down):
         return ["The failure has not been confirmed yet."]
     election = _election(moment)
+    if any(shard["state"] not in AVAILABLE for shard in moment.shards):
+        return [*election, _doubt(moment)]
     if replica_shortfall(moment.snapshot):
         more = [f"{_copies(moment.missing).capitalize()} missing."] if moment.missing else []
         return [*election, "Failover is complete, but too few nodes are left to restore all replicas.", *more]
@@ -126,7 +211,7 @@ def _after_a_death(moment: DisplayState, down: Sequence[str]) -> list[str]:
         return [*election, f"Re-replication is in progress: {_copies(moment.missing)} missing."]
     if (moment.snapshot.get("repair") or {}).get("active"):
         return [*election, "Failover is complete; the nodes are checking for missing replicas."]
-    return [*election, "Failover is complete; all files are fully replicated."]
+    return [*election, _doubt(moment) or "Failover is complete; all files are fully replicated."]
 
 
 def _election(moment: DisplayState) -> list[str]:
@@ -178,6 +263,11 @@ def _partition(moment: DisplayState) -> tuple[str, str]:
             f"{election}The side of {number_of(len(first.nodes))} can write to {first.shards} of "
             f"{snapshot.get('shards') or 0} shards; the other {number_of(len(rest))} can still write to {others}.",
         )
+    if first.shards < len(moment.shards):
+        writable = (
+            f"The side of {number_of(len(first.nodes))} can write to {first.shards} of {len(moment.shards)} shards"
+        )
+        return head, f"{election}{writable}; no side has a majority in the rest."
     refusal = f"{names_of(rest)} {_do(rest, 'reject')} them, which prevents split brain."
     return head, f"{election}{names_of(first.nodes)} {_do(first.nodes, 'accept')} writes. {refusal}"
 

@@ -26,7 +26,9 @@ The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
 ``groups``            the consensus groups, ``masters`` first, then the shards by number; see below
 ``links``             the links with a fault: ``from``, ``to``, ``blocked``, ``drop``, ``delay_s``; also ``rates``
 ``partition``         the nodes of each side, where ``links`` cannot tell: on a graph, or with too many links to list
-``repair``            ``active``, ``missing`` (chunks with too few copies), ``copied`` (since this repair began)
+``repair``            ``active``, ``missing`` (copies of chunks), ``copied`` (since this repair began)
+``health``            ``state`` (the worst), ``wanted`` (copies of each item), ``shards`` and ``chunks``; see below
+``beliefs``           for each answering node, the state in which it sees each member, or ``suspect``
 ====================  ==================================================================================================
 
 Only ``name`` and the nodes' ``name`` and ``state`` are required.
@@ -34,7 +36,13 @@ Only ``name`` and the nodes' ``name`` and ``state`` are required.
 A group has ``name``, ``kind`` (``raft``, or the policy), ``state``, ``leader``, ``term``, ``quiet``, ``last`` and
 ``committed`` (log indices), ``voters``, ``learners``, ``outgoing``, ``decides_alone`` (the only voter, or ``None``) and
 ``replicas``. Its ``state`` is ``led``, ``election`` (there is a candidate), ``leaderless`` (no candidate yet),
-``no quorum`` (too few voters are alive) or ``unknown`` (no replica responds).
+``no quorum`` (too few voters are alive) or ``unknown`` (no replica responds). Under a leaderless policy, a shard with
+a quorum is ``serving``. A shard's group also has its ``health`` and the number of its ``objects``.
+
+:mod:`gostore.core.health` defines the states of ``health``. Each of its ``shards`` has ``state``, ``leader``,
+``leaderless``, ``voters``, ``holders`` (the voters that report a replica), ``reached`` (the most holders that one of
+them reaches), ``needed`` (for a write) and ``missing``. Its ``chunks`` have ``state``, the numbers of ``copies`` and
+``missing`` copies, those of ``unreachable`` and ``lost`` chunks, and ``exact``, which is false until all are counted.
 
 A group's ``replicas`` maps each node to ``last`` (its last log index as known to the leader; ``None`` if unknown),
 ``state`` (the leader's progress state for it: ``probe``, ``replicate``, ``snapshot`` or ``None``), ``member``, ``down``

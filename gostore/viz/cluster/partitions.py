@@ -92,8 +92,12 @@ def replica_shortfall(snapshot: Mapping[str, Any]) -> int:
 
 
 def _side(nodes: Sequence[str], voters: Collection[str], snapshot: Mapping[str, Any]) -> PartitionSide:
-    groups = snapshot.get("groups") or ()
-    shards = sum(majority(nodes, group["voters"]) for group in groups if group["name"] != "masters")
+    if "health" in snapshot:  # A voter counts only while it has its replica.
+        health = snapshot["health"]["shards"]
+        shards = sum(sum(node in shard["holders"] for node in nodes) >= shard["needed"] for shard in health)
+    else:
+        groups = snapshot.get("groups") or ()
+        shards = sum(majority(nodes, group["voters"]) for group in groups if group["name"] != "masters")
     return PartitionSide(tuple(nodes), majority(nodes, voters), shards)
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
 
+from gostore.core.health import chunk_summary
 from gostore.viz.cluster.partitions import PartitionSide, majority, sides_of
 from gostore.viz.cluster.recent_events import RecentEvents
 
@@ -58,6 +59,20 @@ class DisplayState:
         """Return the names of the nodes that are in one of these states, in launch order."""
         return [name for name, state in self.states.items() if state in words]
 
+    @property
+    def shards(self) -> Sequence[Mapping[str, Any]]:
+        """The health of each shard. It is empty if the snapshot has none."""
+        return list(self.snapshot.get("health", {}).get("shards", ()))
+
+    @cached_property
+    def chunks(self) -> Mapping[str, Any]:
+        """The health of the chunks. It is not ``exact`` if an event has reported a death since the snapshot."""
+        chunks = self.snapshot.get("health", {}).get("chunks")
+        if chunks is None:
+            return chunk_summary(copies=0, missing=self.missing, unreachable=0, lost=0, exact=False)
+        is_outdated = any(node.get("stale") is False and not node["alive"] for node in self.snapshot["nodes"])
+        return {**chunks, "exact": chunks["exact"] and not is_outdated}
+
     def node(self, name: str) -> Mapping[str, Any]:
         """Return the entry for the node ``name`` in the cluster snapshot."""
         return self._nodes[name]
@@ -100,8 +115,14 @@ def moment_of(snapshot: Mapping[str, Any], past: RecentEvents | None = None) -> 
         doubts=doubts,
         groups=groups,
         master=_master(snapshot, groups, states),
-        missing=int((snapshot.get("repair") or {}).get("missing", 0) if below is None else below),
+        missing=missing_copies(snapshot) if below is None else int(below),
     )
+
+
+def missing_copies(snapshot: Mapping[str, Any]) -> int:
+    """Return the number of missing chunk copies. A snapshot of an earlier release has only the count of repair."""
+    counts = snapshot["health"]["chunks"] if "health" in snapshot else snapshot.get("repair") or {}
+    return int(counts.get("missing", 0))
 
 
 def state_of(node: Mapping[str, Any], side: PartitionSide | None = None, *, doubted: bool | None = None) -> str:

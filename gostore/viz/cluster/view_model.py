@@ -297,6 +297,7 @@ def _summary(moment: DisplayState) -> list[list[str]]:
     shares = [data["share"] for data in nodes if data["share"] or data.get("state") == "online"]
     if any(shares):
         facts.append(["balance", f"a node owns {min(shares) * 100:.0f} to {max(shares) * 100:.0f} % of the ring"])
+    nodes = [data for data in nodes if data.get("alive", True)]
     chunks = [data["chunks"] for data in nodes if "chunks" in data]
     if chunks:
         total = sum(data.get("bytes", 0) for data in nodes)

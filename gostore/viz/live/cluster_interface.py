@@ -36,7 +36,7 @@ class ViewSource(Protocol):
         """Return the cluster's current state, in the schema of :mod:`gostore.viz.cluster.networkx_graph`."""
         ...
 
-    def locate_sync(self, key: str) -> Mapping[str, Any]:
+    def locate_sync(self, key: str, *, container: str | None = None) -> Mapping[str, Any]:
         """Return a key's token ring position and replicas as ``{"token": 16 hex digits, "owners": [name...]}``."""
         ...
 

@@ -236,15 +236,17 @@ class LiveViewController(Following, Filming):
             return True
         return any(seen and max(reported_s, self._cell_s) > since_s for seen, reported_s in self._visibility.values())
 
-    def show_key(self, key: str) -> None:
-        """Mark a key's position on the live view's token ring and highlight its replicas.
+    def show_key(self, key: str, container: str | None = None) -> None:
+        """Mark an object's shard and its holders on the token ring or, without ``container``, a key's preference list.
 
         Errors from the cluster propagate.
 
         Args:
             key: Any key. No object needs to have it.
+            container: The container of the object. Without one, the mark does not say where any data is.
         """
-        self._track_location(lambda: self._source.locate_sync(key), partial(key_mark, key))
+        options = {} if container is None else {"container": container}
+        self._track_location(lambda: self._source.locate_sync(key, **options), partial(key_mark, key))
 
     def show_file(self, path: str) -> None:
         """Mark where a file is stored on the live view's token ring, and highlight its replicas.
@@ -706,4 +708,4 @@ class LiveViewController(Following, Filming):
 def _data_placement(snapshot: Mapping[str, Any]) -> list[Any]:
     """Return the parts of a cluster snapshot that change when data moves: token ring, repair status, chunk counts."""
     nodes = [[node["name"], node.get("alive"), node.get("chunks")] for node in snapshot["nodes"]]
-    return [snapshot.get("arcs"), snapshot.get("repair"), nodes]
+    return [snapshot.get("arcs"), snapshot.get("repair"), snapshot.get("health"), nodes]

@@ -15,8 +15,8 @@ from typing import Any, Final
 from gostore.client.status.raft_groups import with_leader
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
-from gostore.viz.cluster.partitions import replica_shortfall
 from gostore.viz.cluster.recent_events import DEADLY, affected_nodes
+from gostore.viz.cluster.state import missing_copies
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.event_ticker import Ticker
 from gostore.viz.spacetime.labels import PROTOCOL
@@ -140,8 +140,6 @@ class Gauges:
         self.points: dict[str, deque[float]] = {name: deque(maxlen=points_max) for name in GAUGES}
         self.below = 0
         """The number of chunk copies that are currently missing."""
-        self._copies = 0
-        self._repaired = True
         self._time_s: float | None = None
         self._counts: dict[tuple[str, int, str], int] = {}
 
@@ -152,6 +150,9 @@ class Gauges:
         """
         time_s = float(snapshot.get("time_s", 0.0))
         if self._time_s is not None and time_s <= self._time_s:
+            if time_s == self._time_s:  # A simulated fault takes no time.
+                self.below = missing_copies(snapshot)
+                self.points["missing"][-1] = float(self.below)
             return
         first = self._time_s is None
         elapsed_s = time_s - (self._time_s or 0.0)
@@ -166,34 +167,10 @@ class Gauges:
                     if key[2] in counters
                 )
                 self.points[name].extend([0.0 if first else round(grown / max(elapsed_s, RATE_S_MIN), 2)] * points)
-        self.below = self._missing(snapshot)
+        self.below = missing_copies(snapshot)
         self.points["missing"].extend([float(self.below)] * points)
         self._time_s = time_s
         self._counts = counts
-
-    def _missing(self, snapshot: Mapping[str, Any]) -> int:
-        """Estimate how many replicas of file chunks are missing, for the live view's chart.
-
-        This is the count that replica repair reports or, before repair has run, the number of replicas on dead nodes.
-        """
-        repair = snapshot.get("repair") or {}
-        reported = int(repair.get("missing", 0))
-        down = [node for node in snapshot["nodes"] if not node.get("alive", True) and node.get("life") != "stopped"]
-        held = sum(int(node.get("chunks", 0)) for node in snapshot["nodes"] if node not in down)
-        lost = sum(int(node.get("chunks", 0)) for node in down)
-        if short := replica_shortfall(
-            snapshot
-        ):  # every remaining node holds every chunk, so repair has no target for new copies
-            return max(reported, short * held // sum(bool(node.get("alive", True)) for node in snapshot["nodes"]))
-        if not lost:
-            self._copies = held
-            self._repaired = True
-            return reported
-        if repair.get("active") or reported:
-            self._repaired = False
-        elif not self._repaired:
-            self._copies = 0  # repair has run and finished
-        return max(reported, min(self._copies - held, lost), 0)
 
     def shown(self) -> list[dict[str, Any]]:
         """Return ``{"id", "label", "text", "points"}`` for each live view gauge (a chart of the last minute).

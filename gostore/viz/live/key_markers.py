@@ -22,9 +22,14 @@ def key_mark(key: str, found: Mapping[str, Any]) -> Mark:
 
     The marker is ``{"name", "owners", "ranks", "ticks": [{"turn", "owners", "main"}]}``, where ``turn`` is the token's
     position as a fraction of the ring. ``ranks`` is the preference list, by which the view numbers the ``owners``.
+    An object of a container is marked at the token of its ``shard``. Any other key is only looked up on the ring.
     """
     owners = list(found["owners"])
-    return {"name": key, "owners": owners, "ranks": owners, "ticks": [_tick(found["token"], owners, main=True)]}
+    ticks = [_tick(found["token"], owners, main=True)]
+    mark = {"name": key, "owners": owners, "ranks": list(found.get("planned", owners)), "ticks": ticks}
+    if "container" in found:
+        return {**mark, "shard": found["shard"], "leader": found["leader"]}
+    return mark
 
 
 def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
@@ -34,17 +39,18 @@ def file_mark(path: str, found: Mapping[str, Any]) -> Mark:
     """
     chunks = list(found.get("chunks", ()))
     if not chunks:
-        return key_mark(path, found)
+        return {**key_mark(path, found), "chunks": 0}
     holders: dict[str, None] = {}
     ticks = []
-    for chunk in chunks[:CHUNKS_MARKED_MAX]:
-        holding = chunk.get("held") or chunk["owners"]
+    for chunk in chunks:
+        holding = chunk.get("held", chunk["owners"])
         held = [name for name in dict.fromkeys([*chunk["owners"], *holding]) if name in holding]
         holders.update(dict.fromkeys(held))
         ticks.append(_tick(chunk["token"], held, main=len(chunks) == 1))
     ranks = list(chunks[0]["owners"])
     owners = [name for name in dict.fromkeys([*ranks, *holders]) if name in holders]
-    return {"name": path, "owners": owners, "ranks": ranks, "ticks": ticks, "chunks": len(chunks)}
+    mark = {"name": path, "owners": owners, "ranks": ranks, "ticks": ticks[:CHUNKS_MARKED_MAX], "chunks": len(chunks)}
+    return {**mark, "absent": sum(not tick["owners"] for tick in ticks)}
 
 
 def shown_mark(mark: Mark | None, picture: Mapping[str, Any], ring: Mapping[str, Any] | None = None) -> Mark | None:
@@ -60,12 +66,24 @@ def shown_mark(mark: Mark | None, picture: Mapping[str, Any], ring: Mapping[str,
     away = {node["id"] for node in picture["nodes"] if node["look"] == "gone"}
     owners = [owner for owner in mark["owners"] if owner not in away]
     ticks = [{**tick, "owners": [owner for owner in tick["owners"] if owner not in away]} for tick in mark["ticks"]]
-    parts = (
-        f", in {mark['chunks']:,} chunks; the ranks shown are for the first chunk" if mark.get("chunks", 1) > 1 else ""
-    )
-    words = f"{name} is on {names_of(owners, len(owners))}{parts}" if owners else f"No running node holds {name}"
+    words = _caption(name, mark, owners)
     walk = None if ring is None else clockwise_walk(ring, ticks[0]["turn"], mark["ranks"])
     return {"name": name, "words": words, "owners": owners, "ranks": mark["ranks"], "ticks": ticks, "walk": walk}
+
+
+def _caption(name: str, mark: Mark, owners: Sequence[str]) -> str:
+    nodes = names_of(owners, len(owners)) if owners else "no running node"
+    if "shard" in mark:
+        leader = f"; {mark['leader']} leads it" if mark["leader"] in owners else ""
+        return f"{name} belongs to shard {mark['shard']}, which is on {nodes}{leader}"
+    if "chunks" not in mark:
+        return f"The ring maps {name} to {nodes}"
+    if not owners:
+        return f"No running node holds {name}"
+    if mark.get("absent"):
+        return f"No running node holds {mark['absent']:,} of the {mark['chunks']:,} chunks of {name}"
+    parts = f", in {mark['chunks']:,} chunks; the ranks shown are for the first chunk" if mark["chunks"] > 1 else ""
+    return f"{name} is on {nodes}{parts}"
 
 
 def _tick(token: str, owners: Sequence[str], *, main: bool) -> dict[str, Any]:

@@ -10,7 +10,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import Unavailable
-from gostore.core.ring_tokens import token_of
+from gostore.core.health import shard_location
+from gostore.core.ring_tokens import shard_key, shard_of, token_of
 from gostore.services.fs.header import Header
 from gostore.services.fs.namespace.sharding import ENTRIES, ROOT_ID, entry_key
 
@@ -32,14 +33,22 @@ async def relocate(cluster: SimCluster, found: Mapping[str, Any]) -> Mapping[str
     def holders(key: str) -> list[str]:
         return [name for name in view.online if name in nodes and nodes[name].fs.holder.has(key)]
 
+    async def shard_place(shard: int) -> dict[str, Any]:
+        health = (await cluster.snapshot())["health"]["shards"][shard]
+        return shard_location(shard, health, view.resolve(shard_key(shard)).owners)
+
+    if "container" in found:
+        return {**found, **await shard_place(found["shard"])}
     if "key" in found:
         return {**found, **place(found["key"])}
     keys = [chunk["chunk"] for chunk in found["chunks"]]
+    shard = found["shard"]
     if entry := _read_entry(nodes, found["path"]):  # The file may have been overwritten.
         directory_id, header = entry
-        found = {**found, **place(directory_id)}
+        shard = shard_of(directory_id, None, len(view.founders))
         keys = [chunk.key for chunk in header.chunks]
-    return {**found, "chunks": [{"chunk": key, **place(key), "held": holders(key)} for key in keys]}
+    chunks = [{"chunk": key, **place(key), "held": holders(key)} for key in keys]
+    return {**found, **await shard_place(shard), "chunks": chunks}
 
 
 def _read_entry(nodes: Mapping[str, Node], path: str) -> tuple[str, Header] | None:

@@ -391,8 +391,16 @@ class Node:
             name=name, secret=SECRET, data_dir="unused", fs=cluster.config, rest=RestConfig(body_size_bytes_max=100_000)
         )
         local = cluster.local(name)
-        self.fs = FsService(self.env, self.endpoint, self, cluster.kv, blobs, self.config, local=local)
+        self.fs = FsService(self.env, self.endpoint, self, cluster.kv, blobs, self.config, local=local, shards=self)
         self.endpoint.register(self.fs)
+
+    is_linearizable = True
+
+    def may_hide_writes(self, nodes_away: int) -> bool:
+        return False
+
+    async def locate(self, number: int) -> dict[str, Any]:
+        return {"shard": number, "owners": list(self.view.resolve(b"shard:%d" % number).owners)}
 
     def suspected(self) -> list[str]:
         return self.suspects

@@ -581,7 +581,7 @@ def test_whoever_stopped_waiting_for_a_put_collects_again_when_no_older_request_
             def call(source: str, to: str, _service: str, function: str, args: Any) -> Any:
                 if function == "put_all" and to == slow:
                     return asyncio.Event().wait()
-                if function == "names" and not args[0] and (source, to) == ("n1", slow):
+                if function == "names" and args[2] and not args[0] and (source, to) == ("n1", slow):  # not the census
                     marks.append(loop.time())
                     if len(marks) == 2:
                         enough.set()

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import gostore as gs
 from gostore.core.events import Event
 from gostore.viz.cluster.explanations import why
 from gostore.viz.cluster.headline import story_of
@@ -183,16 +184,19 @@ def test_what_happens_to_a_group_asks_for_its_figures_anew(feed: ModuleType, kin
     assert [event.kind for event in sampler.take()[2]] == [kind]
 
 
-def test_copies_are_missing_while_too_few_nodes_are_left_to_hold_them(feed: ModuleType) -> None:
-    gauges, snapshot = Gauges(), feed.snapshot(3)
-    for node in snapshot["nodes"]:
-        node["chunks"] = 100
-    gauges.add(snapshot)
-    assert gauges.below == 0
-    snapshot["nodes"][2].update(alive=False, life="killed", state="offline")
-    for repaired_s in (1, 2):  # repair has looked, and found nothing to do
-        gauges.add({**snapshot, "time_s": snapshot["time_s"] + repaired_s})
-        assert gauges.below == 100
+def test_copies_are_missing_while_too_few_nodes_are_left_to_hold_them() -> None:
+    gauges = Gauges()
+    with gs.simulate(3, seed=1, db={"shards": 1}, fs={"chunk_size_bytes": 4096}) as cluster:
+        cluster.fs.write_sync("/a", b"".join(b"%04096d" % number for number in range(100)))
+        cluster.wait_settled_sync()
+        gauges.add(cluster.snapshot_sync())
+        assert gauges.below == 0
+        cluster.faults.kill_sync("n3")
+        for _ in range(2):  # at once, and after repair has found nothing to do
+            snapshot = cluster.snapshot_sync()
+            gauges.add(snapshot)
+            assert gauges.below == 100
+            cluster.wait_settled_sync()
     moment = moment_of({**snapshot, "below": gauges.below})
     told = story_of(moment)
     assert (

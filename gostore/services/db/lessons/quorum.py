@@ -162,6 +162,8 @@ class Quorum:
         self._turn = 0
         self._quiet = False
         self._late = 0
+        self._has_history = False
+        """Whether this replica has the shard's earlier commands, as far as it can tell. Only reports depend on it."""
         self._open()
 
     def _open(self) -> None:
@@ -170,6 +172,7 @@ class Quorum:
             entry = unpack_entry(record.payload)
             self._log.add(entry)
             self._clock.last = max(self._clock.last, entry.stamp)
+            self._has_history = True
         self._new_origin()
 
     def _new_origin(self) -> None:
@@ -385,6 +388,8 @@ class Quorum:
                 await self._group.wal.sync()
                 self._look_if_former()
                 return Reply(vector)
+            case ["history"]:
+                return Reply(self._has_history)
             case ["pull" | "read" as kind, dict(vector)]:
                 if kind == "read":
                     self._check(1, "read")
@@ -463,6 +468,7 @@ class Quorum:
                 done = await self._catch_up()
             else:
                 await self._compare()
+                await self._find_history()
                 done = False
             if not done:
                 await self._pause()
@@ -484,11 +490,36 @@ class Quorum:
         """Exchange log entries with all other online replicas, and return whether this one can now serve requests."""
         owners = self._owners
         self._obstacle = "the other replicas are being asked"
-        if not await self._exchange_all(self._online) or self._owners != owners:
+        if not await self._exchange_all(self._online):
+            return False
+        await self._find_history()
+        if self._owners != owners:
             return False
         self._ready = True
         self._group.machine.serving()
         return True
+
+    async def _find_history(self) -> None:
+        """Find out whether this replica continues the shard, or substitutes for replicas that have all failed."""
+        if self._has_history:
+            return
+        view = self._group.view()
+        founders = view.founders[self._group.shard] if view.founders else ()
+        away = [name for name in view.members if name not in (*view.online, *view.in_states(NodeState.LEFT))]
+        accounted_for = [member.replica for name, member in view.members.items() if name not in away]
+        has_founder = any(founder in accounted_for for founder in founders)
+        is_founder = self._group.groups.replicas.me in founders and self._origin_count == 1  # It has never left.
+        if is_founder or not founders or (has_founder and len(away) < view.rings[GLOBAL_RING].replicas):
+            self._has_history = True
+            return
+        for name in self._online:
+            try:
+                has_history = (await self._group.send(name, ["history"], b"", SEND_TIMEOUT_S)).value
+            except GoStoreError as error:
+                has_history = isinstance(error, BadRequest)  # An earlier release cannot tell.
+            if has_history and await self._exchange(name):
+                self._has_history = True
+                return
 
     async def _compare(self) -> None:
         """Run one round of anti-entropy with the next online replica, round-robin."""
@@ -521,6 +552,7 @@ class Quorum:
         if self._group.view().version != view.version or self._log.vector != held:
             return False
         self._log = TimestampedLog()
+        self._has_history = False
         self._new_origin()
         self._checkpoints.clear()
         self._applied = self._index = 0
@@ -561,7 +593,9 @@ class Quorum:
     def status(self) -> ShardStatus:
         role = self.role
         held = len(self._log.entries)
-        details: dict[str, Any] = {"late": self._late}
+        details: dict[str, Any] = {"late": self._late, "write_quorum": self._group.write_quorum}
+        if not self._has_history and (self._ready or self._group.view().in_states(NodeState.OFFLINE)):
+            details["substitute"] = True
         if role == "recovering":
             details["obstacle"] = self._obstacle
         return ShardStatus(

@@ -52,11 +52,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+import itertools
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeVar
 
-from gostore.core.errors import Conflict, Corrupt, Fenced, GoStoreError, NotFound, TooLarge
+from gostore.core.errors import Conflict, Corrupt, Fenced, GoStoreError, NotFound, TooLarge, Unavailable
 from gostore.core.keyvalue import Entry, LocalKeyValue, PointRead, ReadAhead, Write
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import (
@@ -69,7 +71,6 @@ from gostore.services.fs.cluster_interfaces import (
 )
 from gostore.services.fs.content.chunks import KEYS_MAX, CollectionMark
 from gostore.services.fs.header import Chunk, Header, chunks_from_value
-from gostore.services.fs.maintenance.lost_files import LostFile, lost_files
 from gostore.services.fs.maintenance.replica_survey import IncompleteKnowledge, ReplicaSurvey
 from gostore.services.fs.namespace.lookup import MOVED
 from gostore.services.fs.namespace.sharding import ENTRIES, INTENTS
@@ -77,6 +78,9 @@ from gostore.services.fs.namespace.transactions import Transactions
 from gostore.services.fs.namespace.tree import Tree
 
 T = TypeVar("T")
+
+References = dict[str, list[tuple[str, int]]]
+"""For each chunk, the key and the version in db of every header that names it."""
 
 SCAN_PAGE: Final = 256
 """Number of headers that a garbage collection reads from db per page, about 1 MiB with inline data.
@@ -199,6 +203,8 @@ class Collector:
         self._late: asyncio.TimerHandle | None = None
         self._running = False
         self._is_unfinished = False
+        self._scan_begun = asyncio.Event()
+        self._scan_wanted: asyncio.Future[References | None] | None = None  # see next_references
         self.collections = 0
         self.survey: ReplicaSurvey | None = None
         """Confirms deletions with all replicas. It is None if db is linearizable, so that a scan is proof enough."""
@@ -378,9 +384,35 @@ class Collector:
         For safety, the intents must have been read before this scans the headers (see the module docstring).
         """
         keys = [chunk.key for entry in intents for chunk in _intent_chunks(entry)]
-        async for entry in self.scan(ENTRIES, work):
-            keys += [chunk.key for chunk in _entry_chunks(entry)]
-        return frozenset(keys)
+        return frozenset(keys).union(await self.references(work))
+
+    async def references(self, work: WorkTimer) -> References:
+        """Scan all headers, and return the chunks that they name."""
+        wanted = self._scan_wanted
+        self._scan_wanted = None
+        self._scan_begun.set()
+        references: References = {}
+        is_complete = False
+        try:
+            async for entry in self.scan(ENTRIES, work):
+                for chunk in _entry_chunks(entry):
+                    references.setdefault(chunk.key, []).append((entry.key, entry.version))
+            is_complete = True
+        finally:
+            if wanted is not None and not wanted.done():
+                wanted.set_result(references if is_complete else None)
+        return references
+
+    async def next_references(self, patience_s: float) -> References | None:
+        """Share the next scan of the headers, or scan if none begins in time. None means that a shared scan failed."""
+        self._scan_wanted = wanted = asyncio.get_running_loop().create_future()
+        self._scan_begun.clear()
+        try:
+            async with asyncio.timeout(patience_s):
+                await self._scan_begun.wait()
+        except TimeoutError:
+            return await self.references(WorkTimer())
+        return await wanted
 
     async def _reap(self, intents: Sequence[Entry], done: CollectionResult) -> list[Entry]:
         """Delete the intents (db records of unfinished writes) whose writers have failed, and return the remaining
@@ -417,45 +449,6 @@ class Collector:
         except Conflict:
             return False
         return True
-
-    async def lost_files(self) -> list[LostFile]:
-        """Return the files that have a chunk known to be corrupt on every node that holds it."""
-        chunks: dict[str, list[str]] = {}
-        view = self._cls.view
-        answers = await gather_bounded([functools.partial(self._lost_at, node) for node in view.online])
-        for node, keys in zip(view.online, answers, strict=True):
-            for key in keys:
-                chunks.setdefault(key, []).append(node)
-        return await lost_files(self.scan(ENTRIES, WorkTimer()), chunks) if chunks else []
-
-    async def files_elsewhere(self) -> list[LostFile]:
-        """Return the files that need a chunk of which no online node has an intact copy.
-
-        Offline members may still have these chunks. Raises ``Unavailable`` if a node does not reply, and the errors of
-        db.
-        """
-        intact: dict[str, None] = {}
-        damaged: dict[str, list[str]] = {}
-        work = WorkTimer()
-        for node in self._cls.view.online:
-            corrupt_keys = (await self._peers.call(node, "chunks", "lost", True, timeout_s=NODE_TIMEOUT_S)).value
-            bad = dict.fromkeys(corrupt_keys)
-            for key in await self._names(node, work):
-                if key in bad:
-                    damaged.setdefault(key, []).append(node)
-                else:
-                    intact[key] = None
-        referenced = await self._referenced(await self._intents(work), work)
-        missing = [key for key in sorted(referenced) if key not in intact]
-        chunks = {key: damaged.get(key, []) for key in missing}
-        return await lost_files(self.scan(ENTRIES, work), chunks) if chunks else []
-
-    async def _lost_at(self, node: str) -> list[str]:
-        try:
-            keys: list[str] = (await self._peers.call(node, "chunks", "lost", timeout_s=NODE_TIMEOUT_S)).value
-        except GoStoreError:  # also raised if the node runs an earlier release
-            return []
-        return keys
 
     async def _alive(self, node: str, keys: list[str]) -> Sequence[bool]:
         if node not in self._cls.view.online:
@@ -494,6 +487,48 @@ class Collector:
 
     # --- checking
 
+    async def count_copies(
+        self, nodes: Collection[str], work: WorkTimer, keys: list[str] | None = None
+    ) -> Counter[str]:
+        """Count the nodes that hold each chunk, or each of ``keys``. Raises ``Unavailable`` if one does not reply."""
+
+        async def held_by(node: str, timer: WorkTimer) -> list[str]:
+            if keys is None:
+                return await self._names(node, timer)
+            held: list[str] = []
+            for first in range(0, len(keys), KEYS_MAX):
+                batch = keys[first : first + KEYS_MAX]
+                with timer.question():
+                    reply = await self._peers.call(node, "chunks", "has", batch, timeout_s=NODE_TIMEOUT_S)
+                held += itertools.compress(batch, reply.value)
+            return held
+
+        if keys == []:
+            return Counter()
+        asked = CollectionResult(work=work)
+        answers = await self._ask_all(list(nodes), held_by, asked)
+        if asked.unreached:
+            raise Unavailable(f"the chunks of {', '.join(asked.unreached)} are unknown for lack of a reply; try again")
+        return Counter(itertools.chain.from_iterable(answers.values()))
+
+    async def confirm_absent(
+        self, references: References, held: Collection[str], nodes: Collection[str], work: WorkTimer
+    ) -> References:
+        """Return those ``references`` beyond ``held`` that the nodes still lack, and that an unchanged header names."""
+        candidates = [key for key in references if key not in held]
+        arrived = await self.count_copies(nodes, work, candidates)
+        versions: dict[str, int] = {}
+        absent: References = {}
+        for key in candidates:
+            for header, version in () if key in arrived else references[key]:
+                if header not in versions:
+                    with work.question():
+                        versions[header] = (await self._kv.get(ENTRIES, header)).version
+                if versions[header] == version:
+                    absent[key] = references[key]
+                    break
+        return absent
+
     async def check(self) -> dict[str, Any]:
         """Check the consistency of the file system, like fsck, and return counts of files, chunks and problems.
 
@@ -523,6 +558,9 @@ class Collector:
         async for entry in self.scan(ENTRIES, work):
             census.add(entry)
         lost = [key for key in census.chunks if key not in holders]
+        if lost:  # Their files may have been written after the nodes were listed.
+            reached = [node for node in view.online if node not in unreached]
+            lost = list(await self.confirm_absent(census.chunks, holders, reached, work))
         under = [
             key
             for key in census.chunks
@@ -554,7 +592,7 @@ class EntryCounter:
     """
 
     def __init__(self) -> None:
-        self.chunks: dict[str, int] = {}
+        self.chunks: References = {}
         self._files = 0
         self._bytes = 0
         self._corrupt = 0
@@ -579,7 +617,7 @@ class EntryCounter:
         self._files += 1
         self._bytes += header.size
         for chunk in header.referenced():
-            self.chunks[chunk.key] = chunk.size
+            self.chunks.setdefault(chunk.key, []).append((entry.key, entry.version))
 
     def figures(self) -> dict[str, int]:
         dangling = sum(count for directory_id, count in self._homes.items() if directory_id not in self._own)

@@ -45,7 +45,7 @@ ABOUT: Final[Mapping[str, str]] = {
     "fs_held_repair_active": "1 while this node finds or re-replicates missing chunk copies, else 0.",
     "fs_held_repair_missing": "Chunk copies that this node still has to re-replicate.",
     "fs_held_repair_copied": "Chunk copies re-replicated since the last membership change.",
-    "fs_held_repair_lost": "Chunks damaged here of which no node has an intact copy.",
+    "fs_held_repair_lost": "Chunks that this node knows to have no intact copy anywhere.",
     "fs_held_repair_healed": "Damaged chunk copies on this node that were replaced by intact ones.",
     "fs_held_repair_damaged": "Damaged chunk copies that were found on this node.",
     "fs_held_disk_free_bytes": "Free bytes of the disk.",
@@ -103,6 +103,8 @@ def _sample(env: Env, metric: str, value: float) -> str:
 
 def _flat(prefix: str, statistics: Mapping[str, Any]) -> Iterator[tuple[str, float]]:
     for name, value in statistics.items():
+        if name == "census":  # It has an entry for each node. The metrics for alerting include its results.
+            continue
         if isinstance(value, Mapping):
             yield from _flat(f"{prefix}_{name}", value)
         elif isinstance(value, (int, float)):

@@ -1,0 +1,260 @@
+"""The census of chunks: counts the copies that are missing, and finds the chunks of files that no node holds.
+
+Repair cannot tell either: it knows only the chunks that its node holds, and does not start without a new membership
+view. So one node, the *taker*, lists the chunks of all reachable members whenever that set of members changes. It then
+asks again only for the chunks that lack copies, until none does. A healthy cluster sends no message for the census, and
+a status only reads its result.
+
+After a member has failed, the taker also needs the chunks that files reference. It takes them from the collector's
+scan, which follows a failure anyway, and scans by itself only if no collection does.
+
+A write in progress is never counted as a loss. A header is committed after its chunks are stored, and they are not
+collected while it exists. So a chunk is *absent* only if one version of a header names it both before and after all
+nodes have denied holding it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Iterable, Mapping
+from functools import partial
+from typing import Any, Final
+
+from gostore.cluster.member_state import NodeState
+from gostore.core.errors import GoStoreError, NotFound
+from gostore.core.health import LOST, chunk_health
+from gostore.env import Env
+from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded
+from gostore.services.fs.content.chunks import LocalChunks
+from gostore.services.fs.maintenance.gc import COLLECT_SHARE, NODE_TIMEOUT_S, Collector, References, WorkTimer
+from gostore.services.fs.maintenance.lost_files import LostFile, lost_files
+from gostore.services.fs.maintenance.repair import Repair
+from gostore.services.fs.namespace.sharding import ENTRIES
+
+PAUSE_S: Final = (0.05, 1.0)
+"""Seconds between two rounds of a census: while the counts change, and at most. The pause doubles in between."""
+CHECK_S: Final = 0.25
+"""Seconds between two checks whether a round in progress still asks the right nodes."""
+SCAN_PATIENCE_S: Final = 2.0
+"""Seconds for which the census waits for a collection to begin its scan of the headers, if one is to be expected."""
+
+
+class Census:
+    """Takes the census of chunks while this node is the first online member that it does not suspect."""
+
+    def __init__(
+        self, env: Env, peers: Peers, cls: ViewSource, collector: Collector, holder: LocalChunks, repair: Repair
+    ) -> None:
+        self._env = env
+        self._peers = peers
+        self._cls = cls
+        self._collector = collector
+        self._holder = holder
+        self._repair = repair
+        self._holdings = (0, 0)  # the numbers of chunks held and removed here, as of the last round
+        self._wake = asyncio.Event()
+        self._counted: dict[str, int] = {}  # the incarnation of each node that the counts cover
+        self._short: dict[str, int] = {}  # the number of copies of each chunk that has some, but too few
+        self._absent: References = {}
+        self._scan: asyncio.Task[References | None] | None = None
+        self._is_scan_due = True
+        self._is_listing_due = False
+        self._was_partial = False  # whether a member was away in the last round
+        self._rounds = 0
+
+    def _reachable(self) -> dict[str, int]:
+        """Return the incarnation of each member that should answer."""
+        suspected = self._cls.suspected()
+        members = self._cls.view.members
+        return {name: member.incarnation for name, member in members.items() if member.live and name not in suspected}
+
+    def _taker(self) -> str | None:
+        suspected = self._cls.suspected()
+        return next((name for name in self._cls.view.online if name not in suspected), None)
+
+    def _covers_all(self, nodes: Mapping[str, int]) -> bool:
+        members = self._cls.view.members
+        return all(name in nodes or member.state == NodeState.LEFT for name, member in members.items())
+
+    def report(self) -> dict[str, Any] | None:
+        """Return the latest result, or None if another node takes the census.
+
+        ``missing`` counts copies, of which repair can make the ``restorable`` ones. ``unreachable`` and ``lost`` count
+        chunks. ``rounds`` increases with each round that has nothing left to wait for.
+        """
+        if self._taker() != self._env.name:
+            return None
+        wanted = self._cls.view.copies_wanted
+        possible = min(wanted, len(self._counted))
+        is_lost = chunk_health(0, wanted, away=not self._covers_all(self._counted)) == LOST
+        return {
+            "nodes": self._counted,
+            "exact": not self._is_scan_due and self._counted == self._reachable(),
+            "missing": sum(max(wanted - copies, 0) for copies in self._short.values()) + wanted * len(self._absent),
+            "restorable": sum(max(possible - copies, 0) for copies in self._short.values()),
+            "unreachable": 0 if is_lost else len(self._absent),
+            "lost": len(self._absent) if is_lost else 0,
+            "rounds": self._rounds,
+        }
+
+    def wake(self) -> None:
+        """End the pause before the next round."""
+        self._wake.set()
+
+    def recount(self) -> None:
+        """Make the next round list all chunks, because a node may have new ones that lack copies."""
+        self._is_listing_due = True
+
+    async def run(self) -> None:
+        """Take the census in rounds whenever this node is the taker, until cancelled."""
+        shortest_s, longest_s = PAUSE_S
+        pause_s = longest_s
+        while True:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(pause_s):
+                    await self._wake.wait()
+            self._wake.clear()
+            pause_s = min(2 * pause_s, longest_s)
+            taker = self._taker()
+            if taker is not None and self._has_news():
+                self._peers.cast(taker, "fs", "census", True)
+            if taker != self._env.name:
+                self._counted = {}
+                self._short = {}
+                self._absent = {}
+                self._require_scan()
+                continue
+            before = self._short
+            work = WorkTimer()
+            await self._round_while_current(work)
+            if self._scan is None:
+                self._rounds += 1
+            if self._short != before:
+                pause_s = shortest_s
+            await asyncio.sleep(work.seconds * COLLECT_SHARE)
+
+    def _require_scan(self) -> None:
+        """Discard a scan in progress, because it may have missed the headers that matter now."""
+        self._is_scan_due = True
+        if self._scan is not None:
+            self._scan.cancel()
+            self._scan = None
+
+    async def _round_while_current(self, work: WorkTimer) -> None:
+        """Run a round, but abandon it when the reachable members change: it may be waiting for a dead one."""
+        nodes = self._reachable()
+        is_restorable = any(copies < len(nodes) for copies in self._short.values())
+        is_due = is_restorable or self._absent or self._is_scan_due or self._is_listing_due
+        if not is_due and nodes == self._counted:
+            return
+        task = self._env.tasks.start(self._round(nodes, work), name="fs census round")
+        while not task.done() and nodes == self._reachable():
+            await asyncio.wait([task], timeout=CHECK_S)
+        if task.cancel():
+            self.wake()
+
+    def _has_news(self) -> bool:
+        """Return whether this node has copies to make, or its chunks have changed while a write cannot make all."""
+        view = self._cls.view
+        before = self._holdings
+        self._holdings = (self._holder.figures()[0], self._holder.removed)
+        is_degraded = len(view.online) < view.copies_wanted or bool(self._cls.suspected())
+        return self._repair.status().missing > 0 or (is_degraded and self._holdings != before)
+
+    async def _round(self, nodes: dict[str, int], work: WorkTimer) -> None:
+        try:
+            await self._count(nodes, work)
+        except GoStoreError as error:
+            self._env.log.info("census: %s", error)
+            self._require_scan()
+
+    async def _count(self, nodes: dict[str, int], work: WorkTimer) -> None:
+        view = self._cls.view
+        has_changed = nodes != self._counted
+        has_failure = not self._counted.items() <= nodes.items()
+        # Under a sloppy quorum, a returning member may bring headers that the last scan could not see.
+        if has_changed and (has_failure or self._absent or self._was_partial):
+            self._require_scan()
+        if self._is_scan_due and self._scan is None:
+            self._scan = self._env.tasks.start(self._references(), name="fs census scan")
+        scanned = None
+        if self._scan is not None and self._scan.done():
+            scanned = self._scan.result()
+            self._scan = None
+        candidates = self._absent if scanned is None else scanned
+        if has_changed or scanned or self._is_listing_due:
+            self._is_listing_due = False
+            copies = await self._collector.count_copies(nodes, work)
+        else:
+            copies = await self._collector.count_copies(nodes, work, list({**self._short, **candidates}))
+        self._short = {key: count for key, count in copies.items() if count < view.copies_wanted}
+        self._absent = {key: headers for key, headers in self._absent.items() if key not in copies}
+        self._counted = nodes
+        self._was_partial = not self._covers_all(nodes)
+        if self._is_scan_due and scanned is None:
+            return
+        absent = await self._collector.confirm_absent(candidates, copies, nodes, work)
+        # If the header of an absent chunk has changed, only a scan tells whether the file was deleted or renamed.
+        self._is_scan_due = scanned is None and absent.keys() != self._absent.keys()
+        if not self._is_scan_due:
+            self._absent = absent
+
+    async def _references(self) -> References | None:
+        """Return the chunks of all files from a scan that begins after this call, or None if db cannot be read."""
+        expects_collection = bool(self._cls.suspected()) or not self._collector.idle
+        try:
+            references = await self._collector.next_references(SCAN_PATIENCE_S if expects_collection else 0.0)
+        except NotFound:  # No file has ever been written.
+            references = {}
+        except GoStoreError as error:
+            self._env.log.info("census: %s", error)
+            return None
+        if references is not None:
+            self.wake()
+        return references
+
+    async def lost_files(self, *, away: bool) -> list[LostFile]:
+        """Return the files that need a chunk of which no member has an intact copy; with ``away``, no reachable one.
+
+        Raises the errors of db, and those of a node that should answer if the result depends on it.
+        """
+        nodes = self._reachable()
+        work = WorkTimer()
+        damaged = await self._damaged(nodes, away=away)
+        if away or (self._covers_all(nodes) and await self._may_have_absent_chunks()):
+            try:
+                references = await self._collector.references(work)
+            except NotFound:
+                return []
+            copies = await self._collector.count_copies(nodes, work)
+            if away:
+                damaged = {key: holders for key, holders in damaged.items() if len(holders) >= copies[key]}
+            damaged |= {key: [] for key in await self._collector.confirm_absent(references, copies, nodes, work)}
+        return await lost_files(self._collector.scan(ENTRIES, work), damaged) if damaged else []
+
+    async def _may_have_absent_chunks(self) -> bool:
+        """Return False if a current census rules out absent chunks, which saves a scan of all headers."""
+        try:
+            taker = self._taker() or self._env.name
+            census = (await self._peers.call(taker, "fs", "census", timeout_s=NODE_TIMEOUT_S)).value
+        except GoStoreError:  # also raised if the node runs an earlier release
+            return True
+        return not census or not census["exact"] or census["nodes"] != self._reachable() or census["lost"] > 0
+
+    async def _damaged(self, nodes: Iterable[str], *, away: bool) -> dict[str, list[str]]:
+        """Return the holders of the corrupt copies that cannot be healed; with ``away``, of all corrupt copies."""
+        damaged: dict[str, list[str]] = {}
+
+        async def ask(node: str) -> None:
+            try:
+                reply = await self._peers.call(node, "chunks", "lost", away, timeout_s=NODE_TIMEOUT_S)
+            except GoStoreError:
+                if away:
+                    raise
+                return  # A member that does not answer may have an intact copy.
+            for key in reply.value:
+                damaged.setdefault(key, []).append(node)
+
+        await gather_bounded([partial(ask, node) for node in nodes])
+        return damaged
