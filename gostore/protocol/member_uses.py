@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator
 from types import CodeType, FunctionType
 from typing import Final
 
+from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.free_names import codes_in
 
 METHOD_TYPES: Final = (
@@ -91,3 +92,11 @@ class MemberUses:
             owner = name[-1] if "FAST" in step.opname and isinstance(name, tuple) else name
             is_copied = False
         self.read |= read
+
+
+@self_test("tell a subclass's own members from its overrides")
+def _finds_each_use() -> bool:
+    scope: dict[str, FunctionType] = {}
+    exec("def sample(self, x): self.a = x; self.b += self.c(); super().d()", scope)
+    uses = MemberUses([scope["sample"]])
+    return (set(uses.assigned), uses.changed, uses.read, uses.inherited) == ({"a"}, {"b"}, {"b", "c"}, {"d"})

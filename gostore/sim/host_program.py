@@ -15,6 +15,7 @@ from types import CodeType
 from typing import Any, Final
 
 from gostore.core.errors import ConfigError
+from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.module_origin import home_of, is_library
 
 Program = Callable[[], Any]
@@ -117,3 +118,8 @@ def _global_names(code: CodeType) -> Iterator[str]:
     yield from (step.argval for step in dis.get_instructions(code) if step.opname in ("LOAD_GLOBAL", "LOAD_NAME"))
     for inner in filter(inspect.iscode, code.co_consts):
         yield from _global_names(inner)
+
+
+@self_test("find the global variables of a host's program")
+def _finds_global_names() -> bool:
+    return list(_global_names(compile("a.b(lambda c: c + d)", "<sample>", "eval"))) == ["a", "d"]

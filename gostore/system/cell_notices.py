@@ -9,10 +9,11 @@ from __future__ import annotations
 import dis
 import sys
 from collections.abc import Iterator
-from types import TracebackType
+from types import CodeType, TracebackType
 from typing import Any, ClassVar, NoReturn
 
 from gostore.core.errors import NotSupported
+from gostore.system.bytecode_self_tests import self_test
 
 
 class CellNotice(NotSupported):
@@ -59,7 +60,16 @@ def _print_notice(shell: Any, _: type, error: CellNotice, trace: TracebackType |
 
 
 def _unassigned_names(trace: TracebackType) -> Iterator[str]:
-    """Yield the variable names that the cell would have assigned after the call that failed."""
-    for step in dis.get_instructions(trace.tb_frame.f_code):
-        if step.offset > trace.tb_lasti and step.opname in ("STORE_NAME", "STORE_GLOBAL"):
+    """Return the variable names that the cell would have assigned after the call that failed."""
+    return _assigned_after(trace.tb_frame.f_code, trace.tb_lasti)
+
+
+def _assigned_after(code: CodeType, offset: int) -> Iterator[str]:
+    for step in dis.get_instructions(code):
+        if step.offset > offset and step.opname in ("STORE_NAME", "STORE_GLOBAL"):
             yield str(step.argval)
+
+
+@self_test("tell which cells depend on a skipped one")
+def _finds_later_assignments() -> bool:
+    return list(_assigned_after(compile("global b; a = c; b = c", "<sample>", "exec"), 0)) == ["a", "b"]

@@ -19,6 +19,7 @@ from typing import Any, Final
 from weakref import WeakKeyDictionary, WeakMethod, WeakSet, ref
 
 from gostore.core.errors import ConfigError
+from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.free_names import codes_in
 from gostore.usercode.literals import ATOMS, NOTHING
 from gostore.usercode.protocol_code import is_foreign
@@ -372,3 +373,12 @@ def _name_of(value: object, otherwise: str) -> str:
     if isinstance(value, enum.Enum):
         return f"{type(value).__name__}.{value.name}"
     return value.__name__ if isinstance(value, type) else otherwise
+
+
+@self_test("warn of a property that compares the classes of different nodes")
+def _finds_comparisons() -> bool:
+    text = "lambda a, b: (a.x is b.x, type(a.y) == type(b.y), a.z == 1, named)"
+    named = object()
+    found = _Uses(eval(text, {"__name__": "__main__", "named": named}))  # noqa: S307
+    attributes = (found.identical_attributes, found.typed_attributes, found.bare_attributes)
+    return (named, "named") in found.values and attributes == ({"x"}, {"y"}, {"x", "y"})

@@ -16,6 +16,7 @@ import sys
 import types
 from typing import Final
 
+from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.module_origin import is_installed_source, is_library, is_own
 
 CALLBACKS: Final = {"on_start": 0, "on_message": 2, "on_timer": 1, "on_request": 1, "on_call": 2}
@@ -52,7 +53,8 @@ def is_protocol_library(name: object) -> bool:
     if not isinstance(name, str) or (module := sys.modules.get(name)) is None:
         return False
     if name.partition(".")[0] == "gostore":
-        return name.startswith(_PROTOCOL_PACKAGES) and "__path__" not in vars(module)
+        # The name may be the old path of a module that has left the library.
+        return module.__name__.startswith(_PROTOCOL_PACKAGES) and "__path__" not in vars(module)
     return is_installed_source(name) and _defines_protocol_class(name, len(vars(module)))
 
 
@@ -109,3 +111,9 @@ def _uses_me(code: types.CodeType) -> bool:
         if access.argval == "me" and variables[-1:] == code.co_varnames[:1]:
             return True
     return False
+
+
+@self_test("recognize the protocol classes of an installed package")
+def _finds_only_own_me() -> bool:
+    samples = [lambda self, other: (other, self.me), lambda self, other: (self, other.me)]
+    return [_uses_me(sample.__code__) for sample in samples] == [True, False]

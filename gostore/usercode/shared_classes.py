@@ -20,6 +20,7 @@ import types
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.assigned_names import AssignedNames, assigned_in_module, assigned_in_source
 from gostore.usercode.free_names import codes_in, names_in
 from gostore.usercode.literals import ATOMS, is_fixed
@@ -273,3 +274,11 @@ def _global_accesses(code: types.CodeType) -> tuple[tuple[str, str], ...]:
 
 def _is_code(value: Any) -> bool:
     return callable(value) or isinstance(value, types.ModuleType | property | classmethod | functools.cached_property)
+
+
+@self_test("tell which classes the nodes may share")
+def _finds_globals_and_sets() -> bool:
+    sample = compile("global a, b; import a; del a; {b, c}", "<sample>", "exec")
+    operations = [operation for operation, _ in _global_accesses(sample)]
+    expected = ["IMPORT_NAME", "STORE_GLOBAL", "DELETE_GLOBAL", "LOAD_GLOBAL", "LOAD_NAME"]
+    return operations == expected and ("BUILD_SET", 2) in _instructions(sample)

@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from types import BuiltinMethodType, CodeType, CoroutineType, FunctionType, MethodType
 from typing import Any, Final
 
+from gostore.system.bytecode_self_tests import self_test
+
 _RETURNS: Final = ("RETURN_VALUE", "RETURN_CONST")
 _RAISES: Final = ("RAISE_VARARGS", "RERAISE", "CLEANUP_THROW")
 _JUMPS: Final = ("JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
@@ -87,3 +89,11 @@ def _reaches_return(code: CodeType, offset: int, after_error: bool, may_suppress
             seen.add(number)
             pending += graph.successors(number, may_suppress=may_suppress, may_exhaust=may_exhaust)
     return False
+
+
+@self_test("recognize a service's main loop")
+def _finds_only_reachable_returns() -> bool:
+    samples = ["while x: x()", "while True: x()", "raise x", "with x:\n  while True: x()"]
+    codes = [compile(sample, "<sample>", "exec") for sample in samples]
+    found = [_reaches_return(code, 0, after_error=False, may_suppress=False, may_exhaust=True) for code in codes]
+    return found == [True, False, False, False]

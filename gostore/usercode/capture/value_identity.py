@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.compat import released_name
+from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode import literals
 from gostore.usercode.capture.clock_readings import is_clock_reading
 from gostore.usercode.capture.fingerprint import is_written, without_comments
@@ -335,3 +336,9 @@ def _bytes_of(atom: Any) -> bytes:
     if type(atom) is int:
         return b"%x" % atom  # Python limits the number of decimal digits
     return repr(atom).encode()
+
+
+@self_test("tell whether the code of a stored result has changed")
+def _finds_globals_and_imports() -> bool:
+    sample = compile("import a; from .b import c; d(lambda: e)", "<sample>", "exec")
+    return globals_and_imports(sample) == (("d", "e"), ("a", ".b", ".b.c"))
