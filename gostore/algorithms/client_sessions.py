@@ -41,15 +41,26 @@ class Expired(Result):
     error: str = "later commands of this client have overtaken the command, and its outcome is unknown"
 
 
-@dataclass(frozen=True)
-class SessionCommand(Command):
+class _AnnotatedCommand(Command):
+    """A command with a note for the sessions. It equals the plain command, so that its sender finds it in the log."""
+
+    __hash__ = Command.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, _AnnotatedCommand):
+            return vars(self) == vars(other)
+        return Command(self.id, self.origin, self.kind, self.args) == other
+
+
+@dataclass(frozen=True, eq=False)
+class SessionCommand(_AnnotatedCommand):
     """A command whose ID does not tell its ``place``: a session, and its number there."""
 
     place: tuple[Hashable, int] = (None, 0)
 
 
-@dataclass(frozen=True)
-class SeriesCommand(Command):
+@dataclass(frozen=True, eq=False)
+class SeriesCommand(_AnnotatedCommand):
     """A submitted command with a numbered ID. Its result is kept until the next command with the same ``slot``."""
 
     slot: Hashable = None

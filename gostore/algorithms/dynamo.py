@@ -285,7 +285,12 @@ class Dynamo(QuorumRegister):
     async def present_versions(self, key: str) -> list[Version]:
         """Return the versions that a write should rank above. A write never needs more than ``w`` replicas."""
         replies = None
-        if self.w < self.r and type(self).get is Dynamo.get:  # a subclass has its own way to ask the replicas
+        if self.w < self.r and type(self).get is not Dynamo.get:
+            self.me.notify(
+                f"A write asks the replicas through {type(self).__name__}.get, so it may need r of them, where Dynamo "
+                "needs only w. To choose the replicas that a write asks, replace present_versions too."
+            )
+        elif self.w < self.r:
             try:
                 replies = await self.me.quorum(Get(key), self.r, self.timeout_s, nodes=self.replicas(key))
             except TimeoutError:
@@ -387,13 +392,17 @@ class Dynamo(QuorumRegister):
 
     def compacted(self, key: str, versions: list[Version]) -> list[Version]:
         """Reconcile the siblings from ``write``, if there are too many or too large ones. Raises :class:`Overflow`."""
-        if len(versions) <= 1 or (len(versions) <= SIBLINGS_MAX and fits_into_message(self.me, (key, versions))):
-            return versions
+        # Only these count. Older disks have unmarked versions from put, which a further put must not reconcile.
         written = [version for version in versions if not isinstance(version, PutVersion)]
-        if len(written) <= 1:
+        if len(written) <= 1 or (len(written) <= SIBLINGS_MAX and fits_into_message(self.me, (key, versions))):
             return versions
         self.me.explain("reconciles {} siblings, which are too many or too large to keep apart", len(written))
         version = merged(written, self.reconcile([version.value for version in written]))
+        if type(self).reconcile is not Dynamo.reconcile and version.value is written[-1].value:
+            self.me.notify(
+                f"{type(self).__name__}.reconcile has kept only the last of a key's siblings. An override also gets "
+                "the values of put, which Dynamo keeps apart; return a merged value, or remove the override."
+            )
         if not fits_into_message(self.me, (key, version)):
             raise Overflow(f"the reconciled value of the siblings {TOO_LARGE}")
         return siblings([version, *[other for other in versions if isinstance(other, PutVersion)]])

@@ -12,9 +12,9 @@ from gostore.algorithms.admission import BYTES_MIN, LARGE_BYTES
 from gostore.algorithms.batches import BATCH_CHARACTERS_MAX, batch_of
 from gostore.algorithms.blockchain import Block, Blockchain, common_prefix
 from gostore.algorithms.certificates import OMITTED, Signatures, are_signatures, first_signatures, is_number, is_text
-from gostore.algorithms.log_members import takes_arguments
 from gostore.algorithms.signed_replica import History
 from gostore.algorithms.state_machines import Command
+from gostore.compat.log_members import takes_arguments
 
 EPOCHS_PER_LEADER: Final = 5
 """The liveness proof needs five consecutive epochs with correct leaders. Each leader provides them on its own."""

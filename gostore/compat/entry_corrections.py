@@ -25,6 +25,7 @@ class Correction(NamedTuple):
 
 FIRST_LIBRARY_RELEASE: Final = "0.3.0.post2572+g7f63e5d95"
 SECOND_LIBRARY_RELEASE: Final = "0.3.0.post3022+g7bdb763b7"
+THIRD_LIBRARY_RELEASE: Final = "0.3.0.post3265+g86cd62d8c"
 
 CORRECTIONS: Final[list[Correction]] = [
     Correction("heartbeat_detector", FIRST_LIBRARY_RELEASE, "HeartbeatDetector now suspects a node that was removed"),
@@ -65,4 +66,6 @@ CORRECTIONS: Final[list[Correction]] = [
     Correction("raft_membership", SECOND_LIBRARY_RELEASE, "Raft now checks its quorum before it removes a server"),
     Correction("raft_snapshots", SECOND_LIBRARY_RELEASE, "a snapshot now keeps shared parts and all IDs of submit"),
     Correction("shards", SECOND_LIBRARY_RELEASE, "Shards now has sessions, and trusts no single Byzantine replica"),
+    Correction("kademlia", THIRD_LIBRARY_RELEASE, "a subclass of Kademlia now fills its buckets and joins like it"),
+    Correction("dynamo", THIRD_LIBRARY_RELEASE, "a put of Dynamo no longer counts toward the 16 siblings of write"),
 ]

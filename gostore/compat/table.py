@@ -7,6 +7,7 @@ from typing import Final
 
 # fmt: off
 MOVED_MODULES: Final[dict[str, str]] = {
+    "gostore.algorithms.log_members": "gostore.compat.log_members",
     "gostore.bench.cases": "gostore.bench.result_format",
     "gostore.bench.libraries": "gostore.bench.rpc_adapters",
     "gostore.bench.recovery": "gostore.bench.replica_restart",
@@ -426,8 +427,8 @@ MERGED_MODULES: Final[dict[str, str]] = {
 DEFINITIONS: Final[dict[str, str]] = {
     "gostore.algorithms.client_path:BURST_MIN": "gostore.algorithms.admission:BURST_MIN",
     "gostore.algorithms.client_path:BUSY_MIN": "gostore.algorithms.admission:BUSY_MIN",
-    "gostore.algorithms.client_path:SINGLE_COMMAND_RULES": "gostore.algorithms.log_members:BATCH_RULES",
-    "gostore.algorithms.client_path:expects_single_commands": "gostore.algorithms.log_members:single_command_rule",
+    "gostore.algorithms.client_path:SINGLE_COMMAND_RULES": "gostore.compat.log_members:BATCH_RULES",
+    "gostore.algorithms.client_path:expects_single_commands": "gostore.compat.log_members:single_command_rule",
     "gostore.algorithms.nakamoto:GetBlock": "gostore.algorithms.blockchain:GetBlock",
     "gostore.algorithms.pbft:Checkpoint": "gostore.algorithms.pbft_messages:Checkpoint",
     "gostore.algorithms.pbft:Commit": "gostore.algorithms.pbft_messages:Commit",

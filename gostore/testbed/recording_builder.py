@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Mapping
+from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.nodes import ProcessState
@@ -13,6 +14,7 @@ from gostore.protocol.values import pack, short
 from gostore.recordings.input_log import InputLogFile
 from gostore.recordings.recording import ExternalEvent, RecordedRequest, Recording
 from gostore.trace.export import TESTBED
+from gostore.usercode.module_bundle import without_installation
 
 if TYPE_CHECKING:
     from gostore.check.history import Operation
@@ -43,7 +45,8 @@ def recording_of(
     ended = {name: cluster.why_ended(name) for name in cluster.nodes if cluster.process_state(name) in _ENDED}
     external_events = _external_events(cluster, until_s)
     operations = [operation for operation in cluster.history if (operation.invoked_s or 0.0) <= until_s]
-    source_texts = {name: (sources[name].name, sources[name].source) for name in names if name in sources}
+    shareable = cache(without_installation)  # Most nodes have the same source.
+    source_texts = {name: (sources[name].name, shareable(sources[name].source)) for name in names if name in sources}
     requests = tuple(_request(operation, until_s) for operation in operations)
     missing_logs = {name: NO_NOTES for name in names if name not in logged_nodes}
     final_attributes = {name: dict(values) for name, values in attributes.items()}

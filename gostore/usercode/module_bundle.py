@@ -13,7 +13,7 @@ import linecache
 import sys
 import types
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib.machinery import ModuleSpec
 from typing import Any, Final, cast
 
@@ -51,9 +51,20 @@ def without_bundle(source: str) -> str:
     return source.rpartition(_BEGIN)[0] if _BEGIN in source else source
 
 
+def without_installation(source: str) -> str:
+    """Return ``source`` without the paths of GoStore's own modules, which often contain the user's name."""
+    for module in read(source):
+        if module.name.startswith("gostore."):
+            source = source.replace(_head(module), _head(replace(module, file="", folder="")))
+    return source
+
+
+def _head(module: BundledModule) -> str:
+    return f"#: {(module.name, module.file, module.folder)!r}\n"
+
+
 def _written(module: BundledModule) -> str:
-    head = f"#: {(module.name, module.file, module.folder)!r}\n"
-    return head + "".join(f"{_LINE}{line}\n" for line in module.text.split("\n"))
+    return _head(module) + "".join(f"{_LINE}{line}\n" for line in module.text.split("\n"))
 
 
 def read(source: str) -> Iterator[BundledModule]:

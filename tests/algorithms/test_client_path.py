@@ -101,6 +101,8 @@ def test_requests_wait_until_a_node_has_caught_up():
 
 
 class LocalReads(gs.algorithms.MultiPaxos):
+    handles_batches = False
+
     def propose(self, command):
         if command.kind == "read":
             self.proposed.remove(command.id)
@@ -110,6 +112,8 @@ class LocalReads(gs.algorithms.MultiPaxos):
 
 
 class OwnReport(gs.algorithms.MultiPaxos):
+    handles_batches = False
+
     def report(self, command):
         if command.id in self.proposed:
             self.proposed.remove(command.id)
@@ -117,6 +121,8 @@ class OwnReport(gs.algorithms.MultiPaxos):
 
 
 class NotesProposals(gs.algorithms.MultiPaxos):
+    handles_batches = False
+
     def propose(self, command):
         self.kinds = {*getattr(self, "kinds", ()), command.kind}
         super().propose(command)

@@ -78,7 +78,10 @@ def test_the_library_uses_only_the_public_api():
             elif isinstance(node, ast.Import):
                 imported.update(alias.name for alias in node.names)
     public = {f"gostore.{name}" for name in gs.__all__}
-    assert [name for name in imported - public if re.match(r"gostore\.(?!algorithms\.)", name)] == []
+    # The one exception serves the subclasses of earlier releases, and no algorithm.
+    assert [
+        name for name in imported - public if re.match(r"gostore\.(?!algorithms\.|compat\.log_members\.)", name)
+    ] == []
 
 
 @every_entry

@@ -169,7 +169,8 @@ def test_a_program_with_present_paths_never_loads_the_table():
 import sys, gostore as gs, gostore.cli, gostore.launch.process_cluster, gostore.node
 with gs.simulate(1) as cluster:
     cluster.fs.write_sync("/a", b"a")
-print([name for name in sys.modules if name.startswith("gostore.compat") and name != "gostore.compat.renames"])
+without_table = ("gostore.compat.renames", "gostore.compat.log_members")
+print([name for name in sys.modules if name.startswith("gostore.compat") and name not in without_table])
 """
     assert run_python("-c", program) == "['gostore.compat']\n"
 

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import pytest
 
-from gostore.algorithms.log_members import IN_ADMISSION
+from gostore.compat.log_members import IN_ADMISSION
 from gostore.protocol.later_names import TABLE
 from gostore.usercode.protocol_code import CALLBACKS
 from tests.formats.write_corpus import CORPUS, LIBRARY, bases_of, own_members, programs_in
@@ -55,6 +55,8 @@ CHANGED_MEMBERS: dict[str, str] = {
     "post2572/streamlet.Vote.__init__": "the messages of post3022 have digests and signatures",
     "post2572/streamlet.Vote.block": "the messages of post3022 have digests and signatures",
     "post2572/streamlet.Streamlet.tally": "it has an optional parameter, which an override need not take",
+    "post3265/admission.Window.is_overloaded": "it was inside the private _admission, and only delayed a warning",
+    "post3265/delay_control.DelayControl.delayed": "it was inside the private _admission, and only delayed a warning",
 }
 """The members that are gone or have other parameters, as "release/module.Class.member", each with the reason."""
 
@@ -102,7 +104,8 @@ def present_members(path):
         cls = pkgutil.resolve_name(f"{LIBRARY}.{path}")
     except AttributeError:
         return {}
-    return {name: signature for base in reversed(bases_of(cls)) for name, signature in own_members(base).items()}
+    bases = bases_of(cls) or [cls]  # It may have moved out of the library.
+    return {name: signature for base in reversed(bases) for name, signature in own_members(base).items()}
 
 
 def is_compatible(name, released, present):

@@ -190,13 +190,14 @@ def test_an_assignment_to_the_library_changes_the_hash(constant, monkeypatch):
     [
         ("client_path.REQUEST_DEPTH_MAX", 7),
         ("client_path.ClientPath.request_characters_max", 500),
-        ("log_members.BATCH_RULES", frozenset()),
+        ("ghs.NO_EDGE", (1, "", "")),
     ],
 )
 def test_an_assignment_to_a_computed_constant_changes_the_hash(constant, value, monkeypatch):
-    before = hash_of(Program.of(gs.algorithms.Raft))
+    entry = gs.algorithms.GHS if constant.startswith("ghs.") else gs.algorithms.Raft
+    before = hash_of(Program.of(entry))
     monkeypatch.setattr(f"gostore.algorithms.{constant}", value)
-    assert not has_hash(Program.of(gs.algorithms.Raft), before)
+    assert not has_hash(Program.of(entry), before)
 
 
 @pytest.mark.slow

@@ -18,9 +18,12 @@ from gostore.lab.gradebook.class_tables import Table, plain, read_table
 from gostore.lab.gradebook.roster_columns import OPTION, Columns, columns_of, filled, header_score, parse_named_columns
 
 _NOT_WESTERN: Final = re.compile(
-    r"[^\x00-\x7f]{4}|\b[À-ÿ]{2,}\b|[a-z][À-ÞŠŽŸŒ]|[^\x00-\x7fÀ-ÖØ-öø-ÿŠšŽžŒœŸªº\xa0´·‘’“”–]"
+    r"[^\x00-\x7f]{4}|\b[À-ÿ]{2,}\b|[a-z][À-Þ](?![a-zß-ÿ])|[a-z][ŠŽŸŒ]|[^\x00-\x7fÀ-ÖØ-öø-ÿŠšŽžŒœŸªº\xa0´·‘’“”–]"
 )
-"""What names in another code page look like if they are read as Windows-1252."""
+"""What names in another code page look like if they are read as Windows-1252.
+
+A capital inside a word may begin a part of a name, as in MacÉinrí, so it counts only if no small letter follows.
+"""
 
 _CANVAS_COLUMNS: Final = frozenset({"id", "section"})
 _CANVAS_OTHER_ROWS: Final = frozenset({"", "pointspossible"})

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final
@@ -41,8 +42,8 @@ BATCH_RULES: Final = frozenset({
 
 _MADE_PRIVATE: Final = frozenset({
     "admit", "calm_periods", "complete_future", "finish", "free_place", "has_room", "heard_followers", "is_in_burst",
-    "late_elections", "next_batch", "note_burst", "propose_waiting", "refusal_of_batch", "release", "send_waiting",
-    "silent_beats", "under_way", "watch_burst", "window_size",
+    "late_elections", "next_batch", "note_burst", "pack", "propose_waiting", "refusal_of_batch", "release",
+    "send_waiting", "silent_beats", "under_way", "watch_burst", "window_size",
 })
 # fmt: on
 
@@ -54,7 +55,6 @@ IN_ADMISSION: Final = {
     "busy_beats": "busy_beats",
     "is_beat_late": "is_in_burst",
     "is_unpacking": "is_unpacking",
-    "pack": "pack",
     "replicating": "leader.flights",
     "show_life_at": "sign_at",
     "show_life_period_s": "sign_period_s",
@@ -94,12 +94,42 @@ def moved_member(log: object, name: str) -> Any:
     return object.__getattribute__(log, name)  # This repeats the original error, which may be that of a property.
 
 
+def moved_attributes(holder: object) -> dict[str, Any]:
+    """Return the data that a log once had in public attributes, or nothing if ``holder`` is not a log."""
+    values = {}
+    if hasattr(type(holder), "_ADAPTIVE_WINDOW"):
+        for name in sorted({*_MADE_PRIVATE, *IN_ADMISSION}):
+            with suppress(AttributeError):  # Some exist only in the logs with a leader.
+                values[name] = getattr(holder, name)
+    return {name: value for name, value in values.items() if not callable(value)}
+
+
 def single_command_rule(log: type) -> str:
     """Return an override through which batches would pass, although its class lacks ``handles_batches``, or ""."""
     declaring = [cls for cls in log.__mro__ if vars(cls).get("handles_batches")]
     rules = BATCH_RULES & {"propose", "on_command"}.union(*map(vars, declaring))
     undeclared = [cls for cls in log.__mro__ if cls not in declaring]
     return next((f"{cls.__name__}.{name}" for cls in undeclared for name in vars(cls) if name in rules), "")
+
+
+def warn_of_single_commands(log: Any) -> None:
+    """Warn that an override has turned batching off, unless its class asks for that."""
+    if log.handles_batches:
+        text = (
+            f"Commands wait, and batching is off, because {log._admission.single_rule} may expect single commands. "
+            "Set handles_batches = True in its class if it accepts batches, and otherwise handles_batches = False."
+        )
+        log.me.notify(text, topic="batching is off")
+
+
+def warn_of_further_answers(log: Any) -> None:
+    """Warn that an override of ``answer`` gets a result for which no client waits, unless its class asks for that."""
+    owner = next(cls for cls in type(log).__mro__ if "answer" in vars(cls))
+    if log.handles_batches and "handles_batches" not in vars(owner):
+        log.me.notify(
+            f"{owner.__name__}.answer also gets the results for the clients of other nodes. Set handles_batches = True "
+            "in its class to get only those of this node, or handles_batches = False to keep all."
+        )
 
 
 def takes_arguments(method: Callable[..., object], count: int) -> bool:
