@@ -354,9 +354,7 @@ class Bystander:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "start", [gs.simulate, pytest.param(gs.launch, marks=[pytest.mark.slow, pytest.mark.processes])]
-)
+@pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
 def test_two_groups_run_beside_another_node_and_each_survives_a_crash(start):
     roles = {"a": gs.role(EPaxos, 3, group="a"), "b": gs.role(EPaxos, 3, group="b"), "other": Bystander}
     with start(roles) as cluster:

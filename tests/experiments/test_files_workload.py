@@ -22,7 +22,7 @@ def test_no_acknowledged_file_is_lost(profile: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [96, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (36, 60, 92))])
+@pytest.mark.parametrize("seed", [96, 36, 60, 92])
 def test_lost_and_copied_disks_lose_no_acknowledged_file(seed: int) -> None:
     """With these seeds, the last intact copy of a piece was removed for a damaged one, or damaged by the test."""
     assert run_files(seed, nodes=3, seconds=3.0, profile="disks").wrong == []

@@ -78,7 +78,7 @@ def test_max_memory_may_exceed_the_limit_of_a_node(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process cap its memory")
-@pytest.mark.parametrize("room", [1 << 27, pytest.param(1 << 29, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("room", [1 << 27, 1 << 29])
 def test_a_search_whose_allocation_fails_returns_its_findings(tmp_path, room):
     stopped, _ = explore_hoarder(tmp_path, f"cap_memory(before + {room})")
     assert "reached its memory limit" in stopped

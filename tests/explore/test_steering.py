@@ -113,7 +113,7 @@ def grade(protocol, nodes=2, **fields):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mode", ["exhaustive", pytest.param("random", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("mode", ["exhaustive", "random"])
 def test_a_lab_checks_the_predicates_in_the_sandbox(mode):
     assert grade(Retransmits, sometimes=confirms, eventually=confirms, peek="ask", mode=mode) is None
     with pytest.raises(Wrong, match="confirms stays false for ever"):

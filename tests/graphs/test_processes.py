@@ -11,9 +11,7 @@ pytestmark = pytest.mark.processes
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "graph", [nx.grid_2d_graph(2, 3), pytest.param(nx.karate_club_graph(), marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("graph", [nx.grid_2d_graph(2, 3), nx.karate_club_graph()])
 def test_echo_sends_two_messages_on_each_edge(graph):
     with gs.launch(ImportCheckingEcho, graph) as cluster:
         cluster.wait_settled_sync()

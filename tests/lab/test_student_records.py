@@ -83,7 +83,7 @@ def inbox(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("count", [10, pytest.param(100, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("count", [10, 100])
 def test_every_student_gets_a_row_and_a_page(five, inbox, count):
     expected = {f"s{number}": hand_in(inbox, f"s{number}", number % 10) for number in range(count)}
     rows, _ = grade(five, inbox, "--feedback", inbox / "pages")

@@ -66,7 +66,7 @@ def simulate(protocol, byzantine, requests, check, seed=0):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("check", ["byzantine-broadcast", pytest.param("reliable-broadcast", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("check", ["byzantine-broadcast", "reliable-broadcast"])
 @pytest.mark.parametrize(("quorum", "outcomes"), [(2, {"holds", "violated"}), (3, {"holds"})])
 def test_simulated_twins_break_only_a_small_quorum(check, quorum, outcomes):
     requests = [("n1", "a"), ("n1", "b"), ("n2", "c")]
@@ -90,7 +90,7 @@ def test_two_silent_nodes_of_four_prevent_delivery():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("nodes", "mode"), [(3, {}), pytest.param(4, {"mode": "random"}, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(("nodes", "mode"), [(3, {}), (4, {"mode": "random"})])
 def test_a_search_finds_the_equivocation_and_its_token_replays(nodes, mode):
     small = gs.role(Bracha, quorum=2)
     found = gs.explore(

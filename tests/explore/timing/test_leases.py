@@ -38,8 +38,8 @@ def test_timers_are_exact_in_continuous_time(seconds):
     "classes",
     [
         (ClockServer, ClockHolder),
-        pytest.param((ClockServer, TimerHolder), marks=pytest.mark.slow),
-        pytest.param((TimerServer, ClockHolder), marks=pytest.mark.slow),
+        (ClockServer, TimerHolder),
+        (TimerServer, ClockHolder),
     ],
 )
 def test_a_lease_by_clock_readings_has_the_same_limit(classes):

@@ -151,7 +151,7 @@ def test_the_log_of_the_first_version_is_replayed_as_it_was() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("seed", [0, 1])
 def test_a_node_that_stood_still_executes_nothing_a_second_time(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """It reads requests from its socket which others have served meanwhile; and much has been done since."""
     monkeypatch.setattr(machine_module, "SESSION_OUTCOMES_MAX", 16)

@@ -597,7 +597,7 @@ def test_whoever_stopped_waiting_for_a_put_collects_again_when_no_older_request_
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("deleted", [1, pytest.param(5, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("deleted", [1, 5])
 def test_what_was_deleted_before_a_long_outage_is_collected_after_it(deleted: int) -> None:
     """Nobody is expelled, and nobody comes back: no change of the view asks for a collection."""
 
