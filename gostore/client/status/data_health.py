@@ -94,7 +94,8 @@ def _chunks(
         queued = sum(repair["missing"] for repair in repairs)
         return chunk_summary(copies=copies, missing=queued, unreachable=0, lost=lost, exact=False)
     counted = census["nodes"]
-    gone = [name for name in counted if answers.get(name, {}).get("incarnation") != counted[name]]
+    # A member that rejoins without a restart has a higher incarnation in the view than its process has.
+    gone = [name for name in counted if name not in answers or answers[name]["incarnation"] > counted[name]]
     is_split = any(source in counted and target in counted for source, target in cut)
     dead = [name for name in gone if name in known and name not in answers and name not in silent]
     return chunk_summary(
