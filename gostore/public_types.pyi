@@ -156,4 +156,5 @@ class PlotOptions(ViewOptions, total=False):
 
     ax: Axes | None
     key: str | None
+    container: str | None
     file: str | None

@@ -531,7 +531,11 @@ class DbHandle(ObjectReader):
         )
 
     async def shards(self) -> list[Report]:
-        """Return the leader (``primary``) and the replicas of every shard."""
+        """Return the leader (``primary``) and the replicas of every shard.
+
+        ``holders`` are the ``replicas`` that answer, and ``health`` is the shard's state. ``primary`` is None while the
+        shard cannot commit. Under a leaderless policy it is any replica that serves, and ``leader`` is None.
+        """
         return list((await self._connection().call("db", "shards", repeatable=True)).value)
 
     shards_sync = sync_twin(shards)

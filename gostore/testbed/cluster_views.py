@@ -224,7 +224,8 @@ class ClusterViews(ClusterQueries):
 
         Args:
             **options: A protocol takes ``color``, ``label``, ``edges``, ``log``, ``layout``, ``show`` and ``hide``, as
-                in :meth:`view`. For the store, ``key`` or ``file`` marks the replicas. ``ax`` draws into existing axes.
+                in :meth:`view`. For the store, ``file``, or ``key`` with ``container``, marks the replicas, and ``key``
+                alone its owners on the ring. ``ax`` draws into existing axes.
 
         Raises:
             BadRequest: An option does not fit this cluster.

@@ -47,11 +47,19 @@ def plot(what: Mapping[str, object] | nx.Graph, ax: Axes | None = None, *, layou
 
 
 def plot_cluster(
-    cluster: Any, ax: Axes | None = None, *, key: str | None = None, file: str | None = None, **encodings: Any
+    cluster: Any,
+    ax: Axes | None = None,
+    *,
+    key: str | None = None,
+    container: str | None = None,
+    file: str | None = None,
+    **encodings: Any,
 ) -> Axes:
     """Draw a cluster; see :meth:`gostore.testbed.base.Cluster.plot`."""
     if not isinstance(cluster, UserCodeCluster) and encodings.keys() == {"layout"}:
         encodings = {}  # the store's ring has one layout
+    if container is not None and key is None:
+        raise BadRequest("container= says where a key is stored; pass key= too")
     watch = watch_of(cluster, encodings)
     if watch is None:
         graph = ClusterGraph(cluster.snapshot_sync())
@@ -60,7 +68,7 @@ def plot_cluster(
         if key is not None and file is not None:
             raise BadRequest("plot() marks either a key or a file; pass one of them")
         if key is not None:
-            picture["mark"] = shown_mark(key_mark(key, cluster.locate_sync(key)), picture, ring)
+            picture["mark"] = shown_mark(key_mark(key, cluster.locate_sync(key, container=container)), picture, ring)
         if file is not None:
             picture["mark"] = shown_mark(file_mark(file, cluster.locate_file_sync(file)), picture, ring)
         return _draw_picture(picture, ring, ax)

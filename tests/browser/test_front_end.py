@@ -346,7 +346,7 @@ def test_a_key_lights_up_its_replicas_in_their_order(opened: Open, feed: ModuleT
     assert {name: text.split()[-1] for name, text in ranks.items()} == {"n3": "1", "n1": "2", "n5": "3"}
     assert len(query(page, ".gs-tick")) == 1
     assert len(query(page, ".gs-thread")) == 3
-    assert query(page, ".gs-answer")[0].text == "user:7 is on n3, n1 and n5"
+    assert query(page, ".gs-answer")[0].text == "The ring maps user:7 to n3, n1 and n5"
     found["picture"]["mark"] = None
     put(page, found)
     assert not query(page, ".gs-asked, .gs-tick, .gs-thread")

@@ -67,7 +67,7 @@ def test_the_page_shows_a_living_cluster(tools: ModuleType, chromium: Any, serve
 
     chromium.find_element("css selector", ".gs-more").click()
     chromium.find_element("css selector", ".gs-ask input").send_keys("user:7", tools.Keys.ENTER)
-    tools.wait_for("the answer", lambda: text(".gs-answer").startswith("user:7 is on "))
+    tools.wait_for("the answer", lambda: text(".gs-answer").startswith("The ring maps user:7 to "))
     tools.wait_for("three replicas", lambda: len(chromium.find_elements("css selector", ".gs-asked")) == 3)
 
     cluster.nodes["n3"].kill_sync()

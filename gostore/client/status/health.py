@@ -269,7 +269,7 @@ def notes(answers: Mapping[str, Status]) -> list[str]:
     """Return non-urgent warnings about a cluster: settings that differ between nodes, and disks that corrupt data."""
     warnings = []
     if newest_census(answers) is None and any("census" not in status for status in answers.values()):
-        warnings.append("missing chunks are not counted until all nodes are upgraded; `gostore fs check` finds them")
+        warnings.append("missing chunks are not counted until all nodes are upgraded; fs.check() finds them")
     for name, status in answers.items():
         if healed := status["repair"].get("healed"):
             what = "1 damaged piece" if healed == 1 else f"{healed} damaged pieces"

@@ -117,9 +117,12 @@ def not_counted() -> Condition:
     def missing(statuses: Statuses) -> Missing:
         replies = successful_statuses(statuses)
         census = newest_census(replies)
-        if census is None or (census["exact"] and not census["restorable"]):
+        if census is None:
             return []
-        first = first_rounds.setdefault(tuple(census["nodes"].items()), census["rounds"])
+        if census["exact"] and not any(census[count] for count in ("restorable", "unreachable", "lost")):
+            return []
+        findings = (*census["nodes"].items(), census["exact"], census["lost"])
+        first = first_rounds.setdefault(findings, census["rounds"])
         if census["rounds"] > first + 1:
             return []
         return [(name, "counts the copies of chunks") for name, status in replies.items() if status.get("census")]

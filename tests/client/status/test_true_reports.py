@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
+import inspect
+import pkgutil
 import random
+from collections import deque
+from collections.abc import Awaitable, Iterator
+from typing import Any
 
 import pytest
 
+import gostore as gs
+from gostore.testbed.write_probe import WriteOutcome
 from tests.support.store_audit import Audit
-from tests.support.store_oracle import POLICIES, QUIET_S, filled_store
+from tests.support.store_oracle import POLICIES, QUIET_S, Oracle, filled_store
 
 QUICK_SEEDS = 3
 
@@ -28,3 +36,144 @@ def test_reports_are_true_under_random_faults(seed: int) -> None:
         assert not after.run(), f"after {fault}: {after.false}"
         called_lost = {shard["shard"] for shard in during.snapshot["health"]["shards"] if shard["state"] == "lost"}
         assert called_lost <= after.stuck
+
+
+def spare_holders(oracle: Oracle) -> set[str]:
+    """Three nodes that have all copies of a chunk, but no majority of any Raft group."""
+    groups = [set(group["voters"]) for group in oracle.cluster.snapshot_sync()["groups"]]
+    holders = oracle.holders(oracle.up()).values()
+    return next(nodes for nodes in holders if all(2 * len(nodes & group) < len(group) for group in groups))
+
+
+@pytest.fixture(scope="module")
+def lost_file() -> Iterator[Oracle]:
+    with filled_store(shards=1) as oracle:
+        oracle.inject("wipe", spare_holders(oracle))
+        oracle.cluster.wait_settled_sync()
+        assert not Audit(oracle).run()
+        yield oracle
+
+
+@pytest.fixture(scope="module")
+def dead_shard() -> Iterator[Oracle]:
+    with filled_store(9, shards=1) as oracle:
+        oracle.inject("kill", oracle.keepers(0))
+        oracle.cluster.sleep_sync(QUIET_S)
+        assert not Audit(oracle).run()
+        yield oracle
+
+
+CENSUS = "services.fs.maintenance.census.Census"
+SHARDS = "services.db.status_reports.ReportingShardHost"
+INVENTED = WriteOutcome(False, "it reaches 9 of 9 voters of shard 0")
+
+PLANTED = {
+    # the false statement: the state, the part of the audit, the function, and how its result is falsified
+    "metric of loss": ("lost_file", "chunks", f"{CENSUS}.report", lambda said: said and {**said, "lost": 0}),
+    "missing copies": ("lost_file", "chunks", f"{CENSUS}.report", lambda said: said and {**said, "missing": 0}),
+    "fs.lost": ("lost_file", "chunks", f"{CENSUS}.lost_files", lambda said: said[1:]),
+    "status": ("lost_file", "status", "client.status.health.losses", lambda said: []),
+    "headline": ("lost_file", "view", "viz.cluster.headline._damage", lambda said: []),
+    "locate_file": ("lost_file", "places", f"{SHARDS}.locate", lambda said: {**said, "owners": said["owners"][1:]}),
+    "db.shards": ("dead_shard", "shards", f"{SHARDS}.all_shards", lambda said: [{**said[0], "primary": "n1"}]),
+    "groups": ("dead_shard", "shards", "client.status.snapshot.with_health", lambda said: said[:1]),
+    "wait_settled": ("dead_shard", "status", "client.status.wait_conditions.not_served", lambda said: []),
+    "try_write": ("dead_shard", "writes", "testbed.store_cluster.describe_failed_write", lambda said: INVENTED),
+}
+
+
+@pytest.mark.parametrize("statement", PLANTED)
+def test_a_planted_false_report_is_caught(
+    statement: str, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    state, part, name, falsify = PLANTED[statement]
+    oracle = request.getfixturevalue(state)
+    original = pkgutil.resolve_name(f"gostore.{name}")
+
+    async def falsify_later(said: Awaitable[Any]) -> Any:
+        return falsify(await said)
+
+    def planted(*args: Any, **options: Any) -> Any:
+        said = original(*args, **options)
+        return falsify_later(said) if inspect.isawaitable(said) else falsify(said)
+
+    monkeypatch.setattr(f"gostore.{name}", planted)
+    assert statement in Audit(oracle).run(part)
+
+
+@pytest.mark.slow_except("1")
+@pytest.mark.parametrize("seed", range(1, 7))
+def test_counts_are_at_most_two_seconds_old_and_never_hide_a_failure(seed: int) -> None:
+    with filled_store(seed=seed, shards=1) as oracle:
+        for name in oracle.up():
+            oracle.cluster.faults.slow_disk_sync(name, 0.05)
+        oracle.inject("kill", spare_holders(oracle) if seed % 2 else [f"n{seed - 1}"])
+        truths: deque[int] = deque(maxlen=20)
+        for _ in range(100):
+            truths.append(oracle.missing(oracle.up()))
+            said = oracle.cluster.snapshot_sync()["health"]["chunks"]
+            assert said["state"] != "healthy" or not truths[-1]
+            assert not said["exact"] or min(truths) <= said["missing"] <= max(truths)
+            oracle.cluster.sleep_sync(0.1)
+        assert (said["exact"], said["unreachable"]) == (True, len(oracle.absent(oracle.up())))
+
+
+def test_a_loss_outlasts_a_change_of_the_header_and_ends_when_the_content_is_written_again() -> None:
+    with filled_store(shards=1) as oracle:
+        cluster = oracle.cluster
+        oracle.inject("wipe", spare_holders(oracle))
+        cluster.wait_settled_sync()
+        first, *others = oracle.absent(cluster.nodes)
+        cluster.call_sync("n1", "fs", "update", first, "text/plain")
+        for path in others:
+            cluster.fs.delete_sync(path)
+        cluster.sleep_sync(4)
+        assert cluster.snapshot_sync()["health"]["chunks"]["lost"] == 1
+        assert [file["path"] for file in cluster.fs.lost_sync()] == [first]
+        cluster.fs.write_sync(first, oracle.contents[first])
+        cluster.wait_settled_sync()
+        assert cluster.snapshot_sync()["health"]["state"] == "healthy"
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_files_that_are_being_written_and_replaced_are_never_lost(policy: str) -> None:
+    async def overwrite(path: str) -> None:
+        for number in range(12):
+            await cluster.fs.write(path, f"{path} {number % 3}" * 3000)
+
+    async def race() -> None:
+        writing = asyncio.gather(*map(overwrite, ("/a", "/b", "/c")))
+        while not writing.done():
+            lost, check, _ = await asyncio.gather(cluster.fs.lost(away=True), cluster.fs.check(), cluster.fs.collect())
+            assert (lost, check["lost"]) == ([], 0)
+        await writing
+
+    with gs.simulate(7, seed=1, db={"shards": 2, "replication": policy}) as cluster:
+        cluster.fs.write_sync("/first", b"")
+        cluster.run(race())
+
+
+def test_copies_that_a_write_could_not_make_are_counted() -> None:
+    with gs.simulate(3, seed=1, db={"shards": 1}, fs={"chunk_size_bytes": 4096}) as cluster:
+        cluster.faults.kill_sync("n1")
+        cluster.wait_settled_sync()
+        cluster.fs.write_sync("/a", bytes(3 * 4096) + b"end")  # One chunk occurs three times.
+        cluster.sleep_sync(2)
+        assert cluster.snapshot_sync()["health"]["chunks"]["missing"] == 2
+        for chunk in cluster.locate_file_sync("/a")["chunks"]:
+            assert (chunk["held"], chunk["health"]) == (["n2", "n3"], "under-replicated")
+
+
+def test_a_lasting_fault_outranks_a_healed_partition() -> None:
+    with gs.simulate(5, seed=1, db={"shards": 1}) as cluster:
+        view = cluster.view()
+        cluster.faults.partition_sync(["n1", "n4"])
+        view.step(4)
+        cluster.faults.heal_sync()
+        cluster.faults.loss_sync(0.4)
+        for _ in range(20):
+            view.step(0.25)
+            story = " ".join(view.picture["story"].values())
+            assert "40 % of the messages" in story
+            assert "healed" not in story
+        view.close()

@@ -271,7 +271,7 @@ def test_closing_ends_threads_and_subscription_and_may_be_done_twice(cluster: Cl
 def test_a_key_and_its_replicas(view: ClusterView) -> None:
     view.show_key("user:7")
     mark = view.picture["mark"]
-    assert mark["words"] == "user:7 is on n2 and n3"
+    assert mark["words"] == "The ring maps user:7 to n2 and n3"
     assert mark["ticks"] == [{"turn": 0.5, "owners": ["n2", "n3"], "main": True}]
     view.show_nothing()
     assert view.picture["mark"] is None
@@ -295,7 +295,7 @@ def test_a_file_and_its_chunks(view: ClusterView) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("user:7", "user:7 is on n2 and n3"),
+        ("user:7", "The ring maps user:7 to n2 and n3"),
         (" /notes/raft.md ", "/notes/raft.md is on n1"),
         ("/nowhere", "/nowhere: /nowhere: there is no such file"),
     ],
