@@ -149,6 +149,7 @@ class Node(StoppableNode):
             env, self.endpoint, self.wal, self.groups, config, PolicySource.from_wire(policy) if policy else None
         )
         members.address = self.cls.address
+        self.endpoint.online = lambda: self.cls.view.online
         self.cls.drains.append(self._wait_drained)
         self.cls.on_left = self._on_left
         self.db = DbService(env, self.endpoint, self.cls, self.wal, self.groups, config, saved)

@@ -397,7 +397,7 @@ class Connection:
             await asyncio.sleep(PING_S)
             try:
                 ping_timeout_s = self.endpoint.pace.at_least(PING_PATIENCE_S, PING_HOPS) + extra_s
-                reply = await self.call_node(node, "admin", "ping", timeout_s=ping_timeout_s)
+                reply = await self.call_node(node, "admin", "ping", patience_s=ping_timeout_s, repeatable=True)
             except GoStoreError:
                 return False
             if reply.value.get("cut_off"):

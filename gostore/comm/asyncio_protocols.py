@@ -16,6 +16,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final, cast
 
+from gostore.comm.pacing import PACED_SIZE_BYTES, Pacer
 from gostore.comm.stream_framing import Buffers, StreamDecoder
 from gostore.comm.wire import LENGTH_PREFIX_SIZE_BYTES, ProtocolError, length_prefix, read_refusal, refusal
 from gostore.system.socket_options import KEEPALIVE_IDLE_OPTION, STALL_OPTION, STALL_TICKS_PER_S
@@ -100,6 +101,8 @@ class InboundConnection(asyncio.BufferedProtocol):
         self._arriving = arriving
         self.proven = proven
         self.back: Stream | None = None
+        self.sender = ""
+        self.report_due_s: float | None = None  # when to report the progress of the packet that is arriving
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -177,12 +180,16 @@ class Stream(asyncio.BufferedProtocol):
     ``on_refused`` is called with the reason if the peer cannot open our packets.
     """
 
-    def __init__(self, serial: int, preamble: Parts, closed: Callable[[Stream], None]) -> None:
+    def __init__(
+        self, serial: int, preamble: Parts, closed: Callable[[Stream], None], pacer: Pacer | None = None
+    ) -> None:
         self.serial = serial
         self.closed = False
         self.queued_bytes = 0
         self._queue: deque[tuple[Parts, int]] = deque()
         self._transport: asyncio.Transport | None = None
+        self._pacer = pacer
+        self._rest: deque[memoryview] = deque()  # the unwritten parts of the packet that is being paced
         self._full = False
         self._on_closed = closed
         self._waiters: deque[asyncio.Future[None]] = deque()
@@ -208,7 +215,7 @@ class Stream(asyncio.BufferedProtocol):
     @property
     def busy(self) -> bool:
         """Whether some packets queued on this TCP connection have not been handed to the kernel yet."""
-        return self._full or bool(self._queue)
+        return self._full or bool(self._queue or self._rest)
 
     async def writable(self) -> None:
         """Wait until this TCP connection's send queue is no longer congested, or the connection is closed."""
@@ -282,12 +289,36 @@ class Stream(asyncio.BufferedProtocol):
         self._close()
 
     def _pump(self) -> None:
-        while self._transport is not None and not self._full and self._queue:
+        while self._transport is not None and not self._full and (self._queue or self._rest):
+            if self._rest:
+                if not self._write_slice(self._transport):
+                    break
+                continue
             parts, size = self._queue.popleft()
             self.queued_bytes -= size
-            self._transport.writelines(parts)
+            if size < PACED_SIZE_BYTES or self._pacer is None:
+                self._transport.writelines(parts)
+            else:
+                self._rest.extend(memoryview(part) for part in parts if part)
         if not self.congested:
             self._wake()
+
+    def _write_slice(self, transport: asyncio.Transport) -> bool:
+        """Write as much of the current packet as the pacer allows. Return False if it must wait."""
+        assert self._pacer is not None
+        room = self._pacer.allowance(self._pump)
+        if not room or transport.is_closing():
+            return False
+        parts = []
+        while self._rest and room > 0:
+            part = self._rest.popleft()
+            if len(part) > room:
+                self._rest.appendleft(part[room:])
+            parts.append(part[:room])
+            room -= len(part)
+        transport.writelines(parts)
+        self._pacer.written(sum(map(len, parts)))
+        return True
 
     def _wake(self) -> None:
         while self._waiters:
@@ -299,6 +330,7 @@ class Stream(asyncio.BufferedProtocol):
         if not self.closed:
             self.closed = True
             self._queue.clear()
+            self._rest.clear()
             self.queued_bytes = 0
             self._wake()
             self._on_closed(self)

@@ -30,7 +30,8 @@ that it is still working.
 *Patience.* A caller that could try another callee sets ``patience_s``, the time for which this one may be silent. After
 that, the call fails before its deadline: always if the request has not been sent, and otherwise only if it may safely
 run at another callee as well (``repeatable``). A callee does not count as silent while a large reply from it is
-arriving, however slow the link.
+arriving, however slow the link. Nor does it while it reports that a large packet is arriving there: a store's node
+sends WORKING with the id ``PROGRESS_ID``, which belongs to no call, so that earlier releases ignore it.
 
 *Redirected requests* are *passive* calls of the redirecting node. The reply goes directly to the original caller, so a
 passive call ends when that caller acknowledges it, and is retransmitted only when that caller retransmits.
@@ -55,6 +56,7 @@ HELLO_IDLE_S: Final = 3.0
 # The retry interval grows to at most this multiple of attempt_timeout_s: 2 s for a timeout of 0.25 s.
 BACKOFF_MAX: Final = 8
 JITTER: Final = 0.2
+PROGRESS_ID: Final = 0
 # The first retry interval is at least DELAYS times the machine's scheduling delay, and at least DEVIATIONS deviations
 # above the mean reply time.
 DELAYS: Final = 3.0
@@ -119,7 +121,7 @@ class CalleeState:
         self.incarnation = 0  # the callee's, or 0 while unknown
         self.session = 0
         self.heard_s = float("-inf")  # when the callee was last heard
-        self.arriving_s = float("-inf")  # when the latest part of an incomplete packet arrived
+        self.arriving_s = float("-inf")  # when a part of a large packet last arrived, here or at the callee
         self.hello_id = 0  # the id of the unanswered hello, or 0 if there is none
         self.hello_s = float("-inf")  # when that hello was last sent
         self.calls: dict[int, OutCall] = {}  # the pending calls by request id, oldest first

@@ -16,15 +16,17 @@ itself takes the same path, but without packets.
 from __future__ import annotations
 
 import asyncio
+import heapq
 import math
 from collections.abc import Callable, Sequence
 from typing import Any, Final, cast
 
 from gostore.comm import wire
 from gostore.comm.asyncio_protocols import Datagrams, Stream
-from gostore.comm.calls import CallLimits
+from gostore.comm.calls import HELLO_IDLE_S, PROGRESS_ID, CallLimits
 from gostore.comm.dispatch import Dispatcher
 from gostore.comm.link_faults import Links
+from gostore.comm.pacing import Pacer
 from gostore.comm.packet_encryption import AES_256_GCM, CHACHA20_POLY1305, Codec, make_salt
 from gostore.comm.peer_directory import Directory, Resolver
 from gostore.comm.peers import Peer
@@ -75,6 +77,10 @@ from gostore.system.net_interfaces import ALL
 # Limits on the caches of encoded function names (routes) and of the names of the peers at given addresses (contacts).
 ROUTES_CACHED_MAX: Final = 4096
 CONTACTS_CACHED_MAX: Final = 4096
+# The number of nodes that receive each probe of the pacer. The first answer counts, so one may be busy or dead.
+PROBED_NODES: Final = 2
+# A transfer counts as progressing for this many seconds after the latest sign of it.
+PROGRESSING_S: Final = 1.0
 
 
 class Endpoint:
@@ -136,6 +142,8 @@ class Endpoint:
         self._dispatcher = Dispatcher(env, config.message_size_bytes_max, config.udp_size_bytes_max, self.pace)
         self._contacts: dict[Address, str] = {}  # the name that a handshake found at each address
         self._routes: dict[tuple[str, str], bytes] = {}  # (service, function) -> its name on the wire
+        self.online: Callable[[], Sequence[str]] | None = None
+        """Returns the online nodes. If it is set before the start, large packets are paced and report progress."""
         self._closed = False
         self._server: asyncio.Server | None = None
         self._datagrams: Datagrams | None = None
@@ -212,6 +220,9 @@ class Endpoint:
             config.message_size_bytes_max,
             min(config.peers_max, env.connections_max // 2),  # the other half is for the REST server
         )
+        if self.online is not None:
+            self._outbox.pacer = Pacer(self._probe)
+            self._receiver.on_progress = self._on_progress
 
     async def _listen(self) -> tuple[asyncio.DatagramTransport, Datagrams]:
         """Bind the TCP and UDP sockets, and record their ports in ``address``. Return the UDP transport and protocol.
@@ -418,8 +429,7 @@ class Endpoint:
             self._outbox.connect(peer)
         if size > self.config.udp_remote_size_bytes_max:
             # A large request may travel by TCP, so wait until the connection can take it.
-            patience_ends_s = self._loop.time() + (patience_s or math.inf)
-            await self._writable(peer, min(deadline_s, patience_ends_s))
+            await self._writable(peer, deadline_s, patience_s or math.inf)
             if self._closed:
                 raise Unavailable(f"{self.name} has stopped")
         call = self._requests.start(peer, frame, deadline_s, attempts, None, patience_s, repeatable)
@@ -539,19 +549,50 @@ class Endpoint:
         except (TypeError, ValueError, OverflowError) as error:
             raise BadRequest(f"{service}.{function}: an argument cannot be sent: {error}") from None
 
-    async def _writable(self, peer: Peer, deadline_s: float) -> None:
+    async def _writable(self, peer: Peer, deadline_s: float, patience_s: float) -> None:
         """Apply backpressure: wait while the peer's TCP connection is congested.
 
-        Raises ``Timeout`` at ``deadline_s``.
+        Raises ``Timeout`` at ``deadline_s``, or after ``patience_s`` without progress.
         """
-        if peer.stream is not None and peer.stream.congested:
+        ends_s = min(deadline_s, self._loop.time() + patience_s)
+        while peer.stream is not None and peer.stream.congested:
             try:
-                async with asyncio.timeout_at(deadline_s):
+                async with asyncio.timeout_at(ends_s):
                     await peer.stream.writable()
+                return
             except TimeoutError:
-                raise Timeout(
-                    f"{peer.name} is not accepting more data; the request was not sent", definite=True
-                ) from None
+                later_s = min(deadline_s, peer.conversation.arriving_s + patience_s)
+                if patience_s == math.inf or later_s <= ends_s:
+                    raise Timeout(
+                        f"{peer.name} is not accepting more data; the request was not sent", definite=True
+                    ) from None
+                ends_s = later_s
+
+    def is_transferring(self, name: str) -> bool:
+        """Return whether a slow transfer to or from the peer ``name`` is progressing."""
+        peer = self._directory.get(name)
+        return peer is not None and self._loop.time() - peer.conversation.arriving_s < PROGRESSING_S
+
+    def _on_progress(self, sender: str) -> None:
+        """Report a slowly arriving packet to its sender, and to the callers whose requests may be waiting for it."""
+        for peer in self._directory:
+            if peer.name == sender:
+                peer.conversation.arriving_s = self._loop.time()
+            if peer.name == sender or (peer.session is not None and peer.session.running):
+                self._outbox.send(peer, Frame(WORKING, PROGRESS_ID))
+
+    def _probe(self) -> int:
+        """Send the pacer's probe to the nodes that were heard last. Return its id, or 0 if all are silent."""
+        assert self.online is not None
+        since_s = self._loop.time() - HELLO_IDLE_S
+        known = filter(None, map(self._directory.others.get, self.online()))
+        heard = [peer for peer in known if peer.conversation.heard_s > since_s]
+        if not heard or self._closed:
+            return 0
+        probe_id = self._requests.caller.new_id()
+        for peer in heapq.nlargest(PROBED_NODES, heard, key=lambda peer: peer.conversation.heard_s):
+            self._outbox.send(peer, Frame(HELLO, probe_id, remaining_ms=self.founding), now=True)
+        return probe_id
 
     async def _contact(self, address: Address, deadline_s: float) -> str:
         """Handshake with ``address``, and return and cache the name of the RPC endpoint there.
@@ -672,6 +713,10 @@ class Endpoint:
             self._requests.on_answer(peer, frame)
         elif kind == HELLO_ACK:
             self._requests.on_hello_ack(peer, frame)
+            if self._outbox.pacer is not None:
+                self._outbox.pacer.answered(frame.id)
+        elif kind == WORKING and frame.id == PROGRESS_ID:
+            peer.conversation.arriving_s = self._loop.time()
         elif kind == WORKING:
             self._requests.on_working(frame)
         elif kind == UNSEEN:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
 from gostore.comm.asyncio_protocols import InboundConnection, Stream
 from gostore.comm.link_faults import DELAYED_FRAMES_MAX, Links
@@ -24,6 +24,9 @@ from gostore.comm.wire import (
     ProtocolError,
 )
 from gostore.env import Env
+
+# The progress of a packet that takes longer than this to arrive is reported at this interval, in seconds.
+PROGRESS_S: Final = 0.2
 
 
 class Receiver:
@@ -62,6 +65,7 @@ class Receiver:
         # Paused until `resume`, because datagrams may arrive before the endpoint can reply.
         self._paused = True
         self._closed = False
+        self.on_progress: Callable[[str], None] = lambda sender: None
         self._warned = False  # whether a packet with another format version has been logged
 
     def pause(self) -> None:
@@ -83,14 +87,25 @@ class Receiver:
 
     def make_inbound(self) -> InboundConnection:
         """Create the asyncio protocol object for a connection that is about to be accepted."""
-        return InboundConnection(
+
+        def arriving() -> None:
+            now_s = self._loop.time()
+            if inbound.report_due_s is None:
+                inbound.report_due_s = now_s + PROGRESS_S
+            elif now_s >= inbound.report_due_s:
+                inbound.report_due_s = now_s + PROGRESS_S
+                self.on_progress(inbound.sender)
+
+        inbound = InboundConnection(
             self.on_packet,
             self._on_accepted,
             self._forget,
             lambda reason, size: self._outbox.drop("", reason, size),
             self._size_max,
             self._buffers,
+            arriving=arriving,
         )
+        return inbound
 
     def make_reader(self, peer: Peer, lost: Callable[[], None]) -> InboundConnection:
         """Create the protocol object that reads replies on a connection that this endpoint opened to ``peer``."""
@@ -155,6 +170,8 @@ class Receiver:
         (self._by_udp if inbound is None else self._by_tcp).add(size, len(packet.frames))
         if inbound is not None and inbound in self._inbound:  # keep the connections in least-recently-used order
             self._inbound[inbound] = self._inbound.pop(inbound)
+            inbound.sender = sender.name
+            inbound.report_due_s = None
         faulty = sender.name in self._links.incoming
         for frame in packet.frames:
             if inbound is not None and frame.flags & BACK and frame.kind == HELLO:
@@ -187,7 +204,7 @@ class Receiver:
 
         self._last_serial -= 1
         previous = peer.stream
-        stream = peer.stream = Stream(self._last_serial, [], closed)
+        stream = peer.stream = Stream(self._last_serial, [], closed, self._outbox.pacer)
         stream.only = only
         inbound.answer_here(stream)
         if previous is not None:

@@ -15,6 +15,7 @@ from typing import Final
 from gostore.comm.asyncio_protocols import STREAM_QUEUE_SIZE_BYTES_MAX, Datagrams, Stream
 from gostore.comm.counters import Counts
 from gostore.comm.link_faults import DELAYED_FRAMES_MAX, Links
+from gostore.comm.pacing import Pacer
 from gostore.comm.packet_encryption import Codec
 from gostore.comm.peers import Peer
 from gostore.comm.wire import CAST, KIND_NAMES, REQUEST, Frame, Identity
@@ -86,6 +87,7 @@ class Outbox:
 
         It is 0 for a client, and for a node that has no cluster yet.
         """
+        self.pacer: Pacer | None = None
         self.paused = False
         self.closed = False
         self.counts = Counts()
@@ -332,7 +334,7 @@ class Outbox:
                 peer.stream_failed_s = self._loop.time()
 
         self._last_serial += 1
-        stream = Stream(self._last_serial, self._seal(peer, []), closed)
+        stream = Stream(self._last_serial, self._seal(peer, []), closed, self.pacer)
         try:
             self._env.tasks.start(self._connect(stream, address), name=f"connect {peer.name or address}")
         except RuntimeError:  # the node is stopping

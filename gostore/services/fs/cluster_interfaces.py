@@ -37,7 +37,10 @@ class Peers(Protocol):
         *args: Any,
         data: bytes | memoryview = b"",
         timeout_s: float | None = None,
+        patience_s: float | None = None,
+        repeatable: bool = False,
     ) -> Reply: ...
+    def is_transferring(self, name: str) -> bool: ...
     def cast(self, to: str, service: str, function: str, *args: Any) -> None: ...
 
 

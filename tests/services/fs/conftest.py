@@ -328,9 +328,11 @@ class FakeEndpoint:
         assert name not in self.services
         self.services[name] = functions
 
-    async def call(
-        self, to: str, service: str, function: str, *args: Any, data: Any = b"", timeout_s: float | None = None
-    ) -> Reply:
+    def is_transferring(self, name: str) -> bool:
+        return False
+
+    async def call(self, to: str, service: str, function: str, *args: Any, data: Any = b"", **limits: Any) -> Reply:
+        timeout_s = limits.get("patience_s") or limits.get("timeout_s")
         args = msgpack.unpackb(msgpack.packb(args))
         await self.cluster.turns()
         waiting = self.cluster.before_call(self.name, to, service, function, args)

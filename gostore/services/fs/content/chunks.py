@@ -103,6 +103,7 @@ class LocalChunks:
         self.on_stored: Callable[[str, bool], None] = lambda _key, _outdated: None
         self.on_corrupt: Callable[[str], None] = lambda _key: None
         self.on_loose: Callable[[], None] = lambda: None
+        self.is_copying: Callable[[], bool] = lambda: False  # whether this node's repair is making progress
         self.removed = 0  # the number of completed removals
         self.moved = 0  # the number of removals that were begun because the owners have the chunk
 
@@ -409,12 +410,12 @@ class ChunkService:
     async def pin(self, call: Call, keys: list[str]) -> list[Any]:
         """Stamp the chunks held here as in use, so that removals that began their checks earlier spare them.
 
-        Returns ``[epoch, digest, [held, ...]]``: the version of this node's membership view, and whether each chunk is
-        held.
+        Returns ``[epoch, digest, [held, ...], copying]``: the version of this node's membership view, whether each
+        chunk is held, and whether this node's repair is making progress. Earlier releases omit the last.
         """
         self._holder.heard(call.epoch)
         held = [self._holder.pin(key) for key in _checked_keys(keys)]
-        return [*self._cls.view.version, held]
+        return [*self._cls.view.version, held, self._holder.is_copying()]
 
     @remote
     async def verify(self, call: Call, keys: list[str]) -> list[bool]:

@@ -17,16 +17,18 @@ import functools
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Final
+from typing import Any, Final
 
-from gostore.cluster.member_state import NodeState
+from gostore.comm import Reply
 from gostore.core.errors import Corrupt, GoStoreError, NotFound, Unavailable, UnknownFunction
 from gostore.env import Env
-from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of
+from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, members_away, owners_of
 from gostore.services.fs.content.chunks import KEYS_MAX, LocalChunks
 from gostore.services.fs.content.hedging import HedgedReads, ReadRequest
 from gostore.services.fs.header import Chunk
 
+TRANSFER_S_MAX: Final = 600.0
+"""The limit in seconds for a call that keeps progressing. The next three timeouts count only time without progress."""
 PUT_TIMEOUT_S: Final = 4.0
 """Timeout in seconds for storing one chunk on an owner's disk."""
 VERIFY_TIMEOUT_S: Final = 10.0
@@ -48,7 +50,8 @@ STRAGGLER_S: Final = (0.25, 1.0)
 """Minimum and maximum seconds to wait for the slowest owners once a majority has stored the chunks.
 
 Within these bounds, the wait is four times as long as the majority took. Suspected owners are not waited for. A longer
-wait slows writes after a node failure; a shorter one leaves more copies to repair.
+wait slows writes after a node failure; a shorter one leaves more copies to repair. The maximum does not apply
+to an owner that is still receiving, because repair would send its bytes again.
 """
 SPREAD_PAUSE_S: Final = (0.5, 30.0)
 """Initial and maximum backoff, in seconds, between attempts to notify a holder of an under-replicated chunk."""
@@ -75,8 +78,24 @@ class Replicas:
         self._cls = cls  # the membership service
         self._holder = holder  # this node's own chunks
         self._reads = HedgedReads(env, cls.suspected)
+        self._abandoned = 0
         self.on_abandoned: Callable[[], None] = lambda: None
         """A callback that is invoked when a chunk put is abandoned although it may still reach its target."""
+
+    async def transfer(self, node: str, function: str, *args: Any, data: bytes = b"", patience_s: float) -> Reply:
+        """Call a function of a node's ``chunks`` service. Raises ``Timeout`` after ``patience_s`` without progress."""
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        abandoned = self._abandoned
+        try:
+            return await self._peers.call(
+                node, "chunks", function, *args,
+                data=data, timeout_s=TRANSFER_S_MAX, patience_s=patience_s, repeatable=True,
+            )  # fmt: skip
+        finally:
+            # Acknowledgements are cumulative, so until now the node would have accepted a later, abandoned put.
+            if self._abandoned != abandoned and loop.time() - started_s > VERIFY_TIMEOUT_S:
+                self.on_abandoned()
 
     # --- storing
 
@@ -165,8 +184,8 @@ class Replicas:
 
     async def _request_pins(self, node: str, keys: list[str]) -> list[bool]:
         """Ask another node to pin these chunks, and return for each whether the node holds it."""
-        reply = await self._peers.call(node, "chunks", "pin", keys, timeout_s=PUT_TIMEOUT_S)
-        held: list[bool] = reply.value[2]  # the reply is [epoch, digest, held]
+        reply = await self.transfer(node, "pin", keys, patience_s=PUT_TIMEOUT_S)
+        held: list[bool] = reply.value[2]  # the reply is [epoch, digest, held, ...]
         return held
 
     async def _store_round(
@@ -232,6 +251,10 @@ class Replicas:
             least_s, most_s = STRAGGLER_S
             majority_took_s = asyncio.get_running_loop().time() - started_s
             await asyncio.wait(stragglers, timeout=min(max(least_s, 4 * majority_took_s), most_s))
+            for _ in range(int(4 * majority_took_s / most_s)):
+                if not any(self._peers.is_transferring(tasks[task]) for task in stragglers if not task.done()):
+                    break
+                await asyncio.wait(stragglers, timeout=most_s)
 
     def _spread_later(self, holders: Mapping[str, Sequence[str]]) -> None:
         """Request, in the background, that holders copy these chunks to the owners that lack them.
@@ -329,7 +352,7 @@ class Replicas:
             return list(filter(self._holder.is_intact, keys))
         try:
             try:
-                reply = await self._peers.call(node, "chunks", "verify", list(keys), timeout_s=VERIFY_TIMEOUT_S)
+                reply = await self.transfer(node, "verify", list(keys), patience_s=VERIFY_TIMEOUT_S)
                 intact = reply.value
             except UnknownFunction:  # the node runs an earlier release
                 intact = [await self._intact_on(node, key) for key in keys]
@@ -344,7 +367,7 @@ class Replicas:
         This reads 0 bytes at offset 0, because even an empty read makes the node verify the whole chunk.
         """
         try:
-            await self._peers.call(node, "chunks", "get", key, 0, 0, timeout_s=PUT_TIMEOUT_S)
+            await self.transfer(node, "get", key, 0, 0, patience_s=PUT_TIMEOUT_S)
         except (NotFound, Corrupt):
             return False
         return True
@@ -354,7 +377,7 @@ class Replicas:
         sizes = [len(data) for data in batch.values()]
         data = b"".join(batch.values())
         with self._abandoning():
-            await self._peers.call(node, "chunks", "put_all", list(batch), sizes, data=data, timeout_s=PUT_TIMEOUT_S)
+            await self.transfer(node, "put_all", list(batch), sizes, data=data, patience_s=PUT_TIMEOUT_S)
 
     async def put_on(self, node: str, key: str, data: bytes, *, timeout_s: float, repair: bool = False) -> None:
         """Store one chunk on another node. Raises the node's error, or ``Timeout``.
@@ -366,7 +389,7 @@ class Replicas:
         then drops. Another collection must therefore follow.
         """
         with self._abandoning():
-            await self._peers.call(node, "chunks", "put", key, repair, data=data, timeout_s=timeout_s)
+            await self.transfer(node, "put", key, repair, data=data, patience_s=timeout_s)
 
     @contextmanager
     def _abandoning(self) -> Iterator[None]:
@@ -379,6 +402,7 @@ class Replicas:
         except BaseException as error:  # including cancellation
             certainly_failed = isinstance(error, GoStoreError) and error.definite
             if not certainly_failed:
+                self._abandoned += 1
                 self.on_abandoned()
             raise
 
@@ -459,7 +483,7 @@ class Replicas:
         Returns ``fetched`` if it now has all these chunks, and None if it does not or if the call fails.
         """
         try:
-            reply = await self._peers.call(name, "chunks", "get_all", list(keys), timeout_s=FETCH_TIMEOUT_S)
+            reply = await self.transfer(name, "get_all", list(keys), patience_s=FETCH_TIMEOUT_S)
         except GoStoreError:
             return None
         # The reply's value lists the sizes of the chunks, and its data is their concatenation.
@@ -528,10 +552,7 @@ class Replicas:
         if data is not None:
             return data
         # A member that is down may hold the chunk, so the chunk does not count as lost yet.
-        offline = [
-            name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT
-        ]
-        silent = sorted({*silent, *offline})
+        silent = sorted({*silent, *members_away(view)})
         if silent:
             raise Unavailable(
                 f"no online node returned the chunk {key}; no answer from {', '.join(silent)}: "
@@ -560,7 +581,7 @@ class Replicas:
         ``chunk_size`` of None means that the whole chunk is wanted and its size is unknown.
         """
         try:
-            reply = await self._peers.call(name, "chunks", "get", key, offset, size, timeout_s=FETCH_TIMEOUT_S)
+            reply = await self.transfer(name, "get", key, offset, size, patience_s=FETCH_TIMEOUT_S)
         except NotFound:
             return None
         except Corrupt:

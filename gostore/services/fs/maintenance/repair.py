@@ -9,8 +9,8 @@ passes over them until none is pending:
 * The node *pins* the pending chunks at their owners, in batches. Each owner reports which chunks it holds and protects
   them from removal (:mod:`gostore.services.fs.content.chunks`).
 * If an owner lacks a chunk, the first owner that has it makes the copy. If no owner has it, another holder does. Later
-  holders wait for some passes, and step in if the first one has failed. If two nodes copy at once, the second copy is
-  not stored again.
+  holders wait for some passes, and for as long as an earlier one reports progress. They step in if it has failed. If
+  two nodes copy at once, the second copy is not stored again.
 * A chunk that this node owns is done once all other owners hold it. A chunk that it does not own is then removed (see
   below).
 * An owner that rejects a copy, for example because its disk is full, is skipped for the rest of the pass.
@@ -38,6 +38,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -65,6 +66,7 @@ PIN_TIMEOUT_S: Final = 5.0
 CHECKED_SIZE_BYTES: Final = 16 * 1024 * 1024
 """Maximum total size of the chunks that repair has an owner read and verify in one request."""
 COPY_TIMEOUT_S: Final = 10.0
+"""Seconds without progress after which a copy is given up."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +98,8 @@ class _Copies:
     silent: list[str]
     agreed: bool
     """Whether all owners replied with the same membership view as this node's."""
+    is_left_to_others: bool = False
+    """Whether a holder that precedes this node is making copies, so that this chunk's turn will come there."""
 
 
 def may_remove(view: View) -> bool:
@@ -138,7 +142,14 @@ class Repair:
         self.copied = 0
         self.removed = 0
         self._healer = healer
+        self._targets: list[str] = []  # the receiver of each running copy
+        self._copied_s = -math.inf
         holder.on_stored = self._stored
+        holder.is_copying = self._is_copying
+
+    def _is_copying(self) -> bool:
+        has_just_copied = asyncio.get_running_loop().time() - self._copied_s < PASS_PAUSE_S_MAX
+        return has_just_copied or any(map(self._peers.is_transferring, self._targets))
 
     def status(self) -> RepairStatus:
         pending = len(self._pending) + self._healer.pending
@@ -232,7 +243,7 @@ class Repair:
             batch = [key for key in keys[first : first + BATCH] if self._held(key)]
             for key, copies in (await self._look(view, batch)).items():
                 lost = self._healer.is_lost(key)
-                if self._patience(copies) <= number and not lost:
+                if self._patience(copies) <= number and not lost and not copies.is_left_to_others:
                     jobs += [(key, owner) for owner in copies.lacking]
                 if copies.silent or (copies.lacking and not lost):
                     continue
@@ -317,7 +328,7 @@ class Repair:
                 return [*view.version, [self._holder.has(key) for key in keys_by_owner[owner]]]
             try:
                 return (
-                    await self._peers.call(owner, "chunks", "pin", keys_by_owner[owner], timeout_s=PIN_TIMEOUT_S)
+                    await self._replicas.transfer(owner, "pin", keys_by_owner[owner], patience_s=PIN_TIMEOUT_S)
                 ).value
             except GoStoreError:
                 return None
@@ -325,9 +336,11 @@ class Repair:
         answers = await gather_bounded([functools.partial(ask, owner) for owner in keys_by_owner])
         by_owner: dict[str, dict[str, bool] | None] = {}
         agreed: dict[str, bool] = {}
+        copying: dict[str, bool] = {}
         for owner, answer in zip(keys_by_owner, answers, strict=True):
             by_owner[owner] = dict(zip(keys_by_owner[owner], answer[2], strict=True)) if answer is not None else None
             agreed[owner] = answer is not None and tuple(answer[:2]) == view.version
+            copying[owner] = answer is not None and any(answer[3:4])
         for key, copies in by_key.items():
             for owner in copies.owners:
                 held = by_owner[owner]
@@ -335,6 +348,7 @@ class Repair:
                     copies.silent.append(owner)
                 elif held[key]:
                     copies.holding.append(owner)
+                    copies.is_left_to_others |= copying[owner] and self._peers.name not in copies.holding
                 else:
                     copies.lacking.append(owner)
                 copies.agreed = copies.agreed and agreed[owner]
@@ -363,6 +377,7 @@ class Repair:
         except GoStoreError as error:
             self._env.log.info("repair: chunk %s: %s", key, error)
             return
+        self._targets.append(owner)
         try:
             with self._holder.lent(key):
                 await self._replicas.put_on(owner, key, data, timeout_s=COPY_TIMEOUT_S, repair=True)
@@ -371,6 +386,9 @@ class Repair:
                 refused[owner] = None
             self._env.log.info("repair: could not copy chunk %s to %s: %s", key, owner, error)
             return
+        finally:
+            self._targets.remove(owner)
+        self._copied_s = asyncio.get_running_loop().time()
         self._missing -= 1
         self.copied += 1
         self._copied += 1

@@ -48,6 +48,11 @@ BATCH_CHUNKS: Final = 4
 
 A higher value needs fewer commits of the intent, but more memory.
 """
+SLOW_BATCH_BYTES: Final = 1024 * 1024
+"""The size of a batch until a write has stored at least this much per second.
+
+A client's request waits for up to two batches, which must fit into its deadline on a slow link too.
+"""
 BULK_FROM_BYTES: Final = 16 * 1024 * 1024
 BULK_CHUNK_S_MAX: Final = 0.2
 """A write continues *in bulk* once it has stored this much, while a chunk takes at most this long on average.
@@ -143,6 +148,7 @@ class Writer:
         """For a partial write, the charset detector for the file's entire new content, if that was available."""
         self._buffer = ChunkBuffer(self.chunk_size_bytes)
         self._is_bulk = False
+        self._may_be_slow = True
         self._chunks: list[Chunk] = []  # the chunks that are stored, in the order of the file
         self._intent: Intent | None = None  # None before the first chunk, and after the write has ended
         # The background task that stores the previous batch, until its result is collected.
@@ -185,13 +191,20 @@ class Writer:
                 await self._take_in_bulk(data)
             else:
                 self.take(data)
-            if len(self._buffer) >= (BULK_BATCH_CHUNKS if self._is_bulk else BATCH_CHUNKS) * self.chunk_size_bytes:
+            if len(self._buffer) >= self._batch_chunks() * self.chunk_size_bytes:
                 # Only one batch is stored at a time, which bounds the memory and keeps the chunks in order.
                 await self._wait_until_stored()
                 self._store_full_chunks()
         except BaseException:  # including cancellation: discard the partial write
             self.abort()
             raise
+
+    def _batch_chunks(self) -> int:
+        if self._is_bulk:
+            return BULK_BATCH_CHUNKS
+        if self._may_be_slow:
+            return min(max(SLOW_BATCH_BYTES // self.chunk_size_bytes, 1), BATCH_CHUNKS)
+        return BATCH_CHUNKS
 
     async def ready(self) -> None:
         """Wait until the node's memory budget for file transfers allows more content.
@@ -433,6 +446,7 @@ class Writer:
         started_s = loop.time()
         window = BULK_WINDOW if self._is_bulk else 1
         await self._context.replicas.store(pieces, wanted=lambda: self.wanted, window=window)
+        self._may_be_slow = loop.time() - started_s > len(pieces) * self.chunk_size_bytes / SLOW_BATCH_BYTES
         is_fast = loop.time() - started_s <= BULK_CHUNK_S_MAX * len(pieces)
         is_long = (len(self._chunks) + len(pieces)) * self.chunk_size_bytes >= BULK_FROM_BYTES
         self._is_bulk = is_fast and is_long and self._context.env.offload is not None

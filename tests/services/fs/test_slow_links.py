@@ -1,0 +1,66 @@
+"""At 4 Mbit/s, transfers finish without being repeated, and the failure detector is not disturbed."""
+
+import random
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import Timeout
+from gostore.sim.net import CLIENT, Network
+
+MIB = 1 << 20
+
+
+@pytest.fixture
+def sent(monkeypatch):
+    """The sizes of all packets that nodes put on the simulated network."""
+    sizes = []
+    transit = Network.transit
+
+    def count(self, link, source, target, data):
+        if source.name != CLIENT:
+            sizes.append(len(data))
+        return transit(self, link, source, target, data)
+
+    monkeypatch.setattr(Network, "transit", count)
+    return sizes
+
+
+def simulate(seed=1, **options):
+    return gs.simulate(5, seed=seed, bandwidth=500_000, db={"shards": 2}, **options)
+
+
+def offline(cluster):
+    return {event.data["name"] for event in cluster.events.of_kind("member") if event.data["state"] == "offline"}
+
+
+@pytest.mark.parametrize(("seed", "size"), [(1, 3 * MIB), (2, 8 * MIB - 1)])
+def test_a_write_and_a_repair_send_each_copy_once(sent, seed, size):
+    content = random.Random(seed).randbytes(size)
+    with simulate(seed) as cluster:
+        cluster.wait_settled_sync()
+        sent.clear()
+        cluster.fs.write_sync("/file", content, via="n1")
+        cluster.wait_settled_sync()
+        copies = cluster.events.of_kind("chunk_stored")
+        assert sum(event.data["bytes"] for event in copies) == 3 * size
+        assert sum(sent) <= 1.3 * sum(event.data["bytes"] for event in copies if event.node != "n1")
+
+        sent.clear()
+        victim = copies[-1].node
+        cluster.faults.kill_sync(victim)
+        cluster.wait_settled_sync()
+        assert sum(sent) <= 1.3 * sum(event.data["bytes"] for event in copies if event.node == victim)
+        assert cluster.fs.check_sync()["under_replicated"] == 0
+        assert cluster.fs.read_sync("/file") == content
+        assert offline(cluster) == {victim}
+
+
+def test_progress_does_not_extend_the_deadline_of_a_call():
+    with simulate() as cluster:
+        cluster.wait_settled_sync()
+        with pytest.raises(Timeout):
+            cluster.call_sync("n1", "fs", "write", "/file", data=bytes(MIB), timeout_s=3)
+        cluster.sleep_sync(20)
+        assert not cluster.fs.exists_sync("/file")
+        assert cluster.fs.check_sync()["orphans"] == 0
