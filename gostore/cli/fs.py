@@ -252,8 +252,9 @@ def fs_du(path: str, at: str) -> None:
 @click.argument("target")
 @click.option("--delete", is_flag=True, help="Also delete entries that exist only in TARGET.")
 @click.option("--dry-run", "-n", is_flag=True, help="Change nothing; only report what would be done.")
+@click.option("--attributes", is_flag=True, help="Also save or restore MIME types, meta and keep, as a backup needs.")
 @on_cluster
-def fs_sync(source: str, target: str, delete: bool, dry_run: bool, at: str) -> None:
+def fs_sync(source: str, target: str, delete: bool, dry_run: bool, attributes: bool, at: str) -> None:
     """Make the directory TARGET equal to SOURCE, copying only the differences.
 
     One of them is local, and the other is in the cluster, written as gostore:/path.
@@ -263,7 +264,7 @@ def fs_sync(source: str, target: str, delete: bool, dry_run: bool, at: str) -> N
         raise BadRequest(f"write {PREFIX} in front of the one path that is in the cluster, e.g. {PREFIX}/notes")
 
     async def job(c: Any, progress: Any) -> dict[str, Any]:
-        options = {"delete": delete, "dry_run": dry_run, "progress": progress}
+        options = {"delete": delete, "dry_run": dry_run, "attributes": attributes, "progress": progress}
         if up:
             return dict(await c.fs.sync_up(source, _cluster_path(target), **options))
         return dict(await c.fs.sync_down(_cluster_path(source), target, **options))

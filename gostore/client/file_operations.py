@@ -12,15 +12,21 @@ import io
 import os
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
 from contextlib import aclosing
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, BinaryIO, Final
 
 from gostore.client.call_recording import recorded_as
+from gostore.client.caller_thread import run_source
 from gostore.client.connection import Connection
 from gostore.client.transfer.batch_read import folder_of, read_together
-from gostore.client.transfer.batch_write import SmallFile, batch_small_files, directory_and_size
+from gostore.client.transfer.batch_write import (
+    LocalFileCopy,
+    SmallFile,
+    batch_small_files,
+    write_as_yielded,
+)
 from gostore.client.transfer.bounded_tasks import map_as_completed, map_in_order
 from gostore.client.transfer.consistent_read import check_same, read_verified
-from gostore.client.transfer.local_files import attributes
+from gostore.client.transfer.local_files import attributes, is_stream
 from gostore.client.transfer.range_reads import ReadRange, owners_of, pieces, read_parts
 from gostore.client.transfer.upload import FileWriter, Header, stored_path, write_options
 from gostore.client.transfer.upload_sources import Content, open_source
@@ -41,6 +47,7 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_iterator_twin, sync_twin
+from gostore.system.files.local_paths import expand_home
 
 if TYPE_CHECKING:
     from gostore.public_types import Report
@@ -164,7 +171,7 @@ class FileOperations(SyncTwins):
         Raises:
             PreconditionFailed: The condition of ``if_match`` or ``if_none_match`` does not hold.
         """
-        source = open_source(content)
+        source = await _open(content)
         try:
             # A local file that is given by its path supplies the default mode and modification time.
             local_attributes = attributes(os.fstat(source.fileno())) if isinstance(content, os.PathLike) else {}
@@ -237,7 +244,7 @@ class FileOperations(SyncTwins):
 
         With ``cut``, the file ends after the written bytes. ``options`` are sent to the node with the write.
         """
-        source = open_source(content)
+        source = await _open(content)
         try:
             unchanged_type = ""
             place = [offset, cut]
@@ -437,7 +444,7 @@ class FileOperations(SyncTwins):
             progress: A function that is called with the size in bytes of each part that was transferred.
         """
         path = stored_path(path)
-        return await trees.get_file(self, path, trees.directory_target(path, target), progress=progress)
+        return await trees.get_file(self, path, trees.directory_target(path, expand_home(target)), progress=progress)
 
     get_sync = sync_twin(get)
 
@@ -691,7 +698,8 @@ class FileOperations(SyncTwins):
         """Write many files. The first error stops the call, and the files that were already written remain.
 
         Args:
-            files: Pairs of a path and its content, as for :meth:`write`.
+            files: Pairs of a path and its content, as for :meth:`write`. Each content is stored as it was when it was
+                yielded, so a generator may reuse a buffer or a scratch file.
             in_flight: The number of transfers that run at the same time.
 
         Returns:
@@ -708,14 +716,12 @@ class FileOperations(SyncTwins):
                     total["bytes"] += sum(len(file.data) for file in batch)
                     return
             for path, content in group:
-                header = await self.write(path, content)
+                options = content.attributes if isinstance(content, LocalFileCopy) else {}
+                header = await self.write(path, content, **options)
                 total["files"] += 1
                 total["bytes"] += header["size"]
 
-        groups = batch_small_files(files, directory_and_size)
-        async with aclosing(map_as_completed(groups, write, in_flight)) as done:
-            async for _ in done:  # Iterating runs the writes, which add to ``total``.
-                pass
+        await write_as_yielded(files, write, in_flight)
         return total
 
     write_many_sync = sync_twin(write_many)
@@ -784,7 +790,9 @@ class FileOperations(SyncTwins):
         Raises:
             BadRequest: ``source`` is not a directory.
         """
-        return await trees.put_tree(self, source, stored_path(path), in_flight=in_flight, progress=progress)
+        return await trees.put_tree(
+            self, expand_home(source), stored_path(path), in_flight=in_flight, progress=progress
+        )
 
     put_tree_sync = sync_twin(put_tree)
 
@@ -808,7 +816,9 @@ class FileOperations(SyncTwins):
             A dictionary with the numbers of ``files`` and ``bytes``. Entries that cannot be copied are listed under
             ``skipped``.
         """
-        return await trees.get_tree(self, stored_path(path), target, in_flight=in_flight, progress=progress)
+        return await trees.get_tree(
+            self, stored_path(path), expand_home(target), in_flight=in_flight, progress=progress
+        )
 
     get_tree_sync = sync_twin(get_tree)
 
@@ -820,6 +830,7 @@ class FileOperations(SyncTwins):
         *,
         delete: bool = False,
         dry_run: bool = False,
+        attributes: bool = False,
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
     ) -> Report:
@@ -830,6 +841,7 @@ class FileOperations(SyncTwins):
             path: The absolute path in the cluster.
             delete: If true, whatever exists only in the cluster is deleted.
             dry_run: If true, nothing is changed, and the result reports what would be done.
+            attributes: If true, the attributes that :meth:`sync_down` has saved with this option are restored.
             in_flight: The number of transfers that run at the same time.
             progress: A function that is called with the size in bytes of each part that was transferred.
 
@@ -837,8 +849,9 @@ class FileOperations(SyncTwins):
             A dictionary with the keys ``copied``, ``deleted`` and ``same``.
         """
         return await sync.upload(
-            self, source, stored_path(path), delete=delete, dry_run=dry_run, in_flight=in_flight, progress=progress
-        )
+            self, expand_home(source), stored_path(path),
+            delete=delete, dry_run=dry_run, attributes=attributes, in_flight=in_flight, progress=progress,
+        )  # fmt: skip
 
     sync_up_sync = sync_twin(sync_up)
 
@@ -849,6 +862,7 @@ class FileOperations(SyncTwins):
         *,
         delete: bool = False,
         dry_run: bool = False,
+        attributes: bool = False,
         in_flight: int = IN_FLIGHT,
         progress: trees.Progress = lambda size: None,
     ) -> Report:
@@ -859,6 +873,7 @@ class FileOperations(SyncTwins):
             target: The local directory.
             delete: If true, whatever exists only in the local directory is deleted.
             dry_run: If true, nothing is changed, and the result reports what would be done.
+            attributes: If true, MIME types, ``meta`` and ``keep`` are saved too, in ``.gostore-attributes.json``.
             in_flight: The number of transfers that run at the same time.
             progress: A function that is called with the size in bytes of each part that was transferred.
 
@@ -866,8 +881,9 @@ class FileOperations(SyncTwins):
             A dictionary with the keys ``copied``, ``deleted`` and ``same``.
         """
         return await sync.download(
-            self, stored_path(path), target, delete=delete, dry_run=dry_run, in_flight=in_flight, progress=progress
-        )
+            self, stored_path(path), expand_home(target),
+            delete=delete, dry_run=dry_run, attributes=attributes, in_flight=in_flight, progress=progress,
+        )  # fmt: skip
 
     sync_down_sync = sync_twin(sync_down)
 
@@ -967,6 +983,13 @@ class FileOperations(SyncTwins):
         return dict(await self._ask("collect", via=None))
 
     collect_sync = sync_twin(collect)
+
+
+async def _open(content: Content) -> BinaryIO:
+    """Open a content like :func:`open_source`. Opening a named pipe waits for its writer, so another thread does it."""
+    if isinstance(content, os.PathLike) and is_stream(content):
+        return await run_source(lambda: open_source(content))
+    return open_source(content)
 
 
 async def _concatenate(pieces: AsyncIterator[tuple[Header, bytes | memoryview]]) -> bytes:

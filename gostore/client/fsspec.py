@@ -19,7 +19,7 @@ import os
 import tempfile
 import weakref
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -341,7 +341,9 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
             return _Reader(self, path, mode, block_size or "default", size=header["size"], header=header)
         if mode == "xb" and self._fs_sync().exists_sync(path):
             raise FileExistsError(errno.EEXIST, "it exists", path)
-        if mode in {"wb", "xb", "ab"}:
+        if mode == "ab":
+            return _Appender(self._fs_sync(), path, deferred=not autocommit)
+        if mode in {"wb", "xb"}:
             return _Writer(self._fs_sync(), path, mode, deferred=not autocommit)
         raise ValueError(f"mode must be one of rb, wb, xb, ab, got {mode!r}")
 
@@ -435,6 +437,43 @@ class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
         """Close the file and drop its buffered content, so that nothing is stored in the cluster."""
         self.wanted = False
         self.close()
+
+
+class _Appender(_Writer):
+    """A file that is open for appending. It buffers only the new bytes, but its positions count the stored ones too."""
+
+    def __init__(self, fs: FileOperations, path: str, *, deferred: bool) -> None:
+        super().__init__(fs, path, "ab", deferred=deferred)
+        self._start = 0
+        try:
+            with _as_os_errors(path), suppress(NotFound):
+                self._start = fs.header_sync(path)["size"]
+        except BaseException:
+            self.discard()
+            raise
+
+    def tell(self) -> int:
+        return self._start + super().tell()
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        if whence != os.SEEK_SET:
+            super().seek(offset, whence)
+        elif offset >= self._start:
+            super().seek(offset - self._start)
+        else:  # As in a local file, the next write still appends.
+            super().seek(0, os.SEEK_END)
+        return self.tell()
+
+    def truncate(self, size: int | None = None) -> int:
+        size = self.tell() if size is None else size
+        if size < self._start:
+            raise OSError(errno.EINVAL, "an append cannot remove stored bytes; open the file with 'wb'", self.path)
+        super().truncate(size - self._start)
+        return size
+
+    def _store(self) -> None:
+        self._start = 0  # The upload reads only the buffer.
+        super()._store()
 
 
 class _CompressedWriter(_DiscardOnError, io.BufferedIOBase):

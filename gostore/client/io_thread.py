@@ -12,9 +12,12 @@ import asyncio
 import importlib
 import os
 import threading
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
+from contextvars import copy_context
+from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
+from gostore.client.caller_thread import CallerThread, current_caller
 from gostore.client.interrupts import explain, wake_on_signals
 from gostore.core.errors import Unavailable
 from gostore.core.tracebacks import hide_internal_frames
@@ -91,12 +94,16 @@ class ClientThread:
         if asyncio.get_running_loop() is self.loop:
             return await coroutine
         wake_on_signals()
+        caller = CallerThread(self.loop, asyncio.get_running_loop().call_soon_threadsafe, is_blocked=False)
+        context = copy_context()
+        context.run(current_caller.set, caller)
         try:
-            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, self.loop))
+            return await asyncio.wrap_future(context.run(asyncio.run_coroutine_threadsafe, coroutine, self.loop))
         except asyncio.CancelledError as error:
             explain(error, getattr(coroutine, "__qualname__", "the call"))
             raise
         finally:
+            caller.submit = None
             self.finished_calls += 1
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
@@ -109,11 +116,10 @@ class ClientThread:
             coroutine.close()
             raise RuntimeError("a _sync method was called on gostore's own thread; await the coroutine instead")
         wake_on_signals()
-        waiting = _BlockingCall(coroutine)
+        waiting = _BlockingCall(coroutine, self.loop)
         try:
             self.loop.call_soon_threadsafe(waiting.start)
-            while not waiting.done.acquire(timeout=SIGNAL_CHECK_S):
-                pass
+            waiting.serve()
         except BaseException as error:
             self.loop.call_soon_threadsafe(waiting.cancel)
             explain(error, getattr(coroutine, "__qualname__", "the call"))
@@ -129,17 +135,34 @@ class _BlockingCall(Generic[T]):
     the wait ends, and one that arrives during its bookkeeping may leave its lock held forever.
     """
 
-    def __init__(self, coroutine: Coroutine[Any, Any, T]) -> None:
+    def __init__(self, coroutine: Coroutine[Any, Any, T], loop: asyncio.AbstractEventLoop) -> None:
         self._coroutine = coroutine
         self._task: asyncio.Task[T] | None = None
-        self.done = threading.Lock()
-        self.done.acquire()
+        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._caller = CallerThread(loop, self._jobs.put, is_blocked=True)
 
     def start(self) -> None:
+        current_caller.set(self._caller)  # This callback has a context of its own, which the task inherits.
         self._task = asyncio.get_running_loop().create_task(self._coroutine)
-        self._task.add_done_callback(lambda _: self.done.release())
+        self._task.add_done_callback(self._finish)
+
+    def _finish(self, _: object) -> None:
+        self._caller.submit = None
+        self._jobs.put(None)
+
+    def serve(self) -> None:
+        """Block until the coroutine has finished, and meanwhile run the jobs that it hands to the calling thread."""
+        while True:
+            try:
+                job = self._jobs.get(timeout=SIGNAL_CHECK_S)
+            except Empty:
+                continue
+            if job is None:
+                return
+            job()
 
     def cancel(self) -> None:
+        self._caller.submit = None
         if self._task is None:
             self._coroutine.close()
         else:

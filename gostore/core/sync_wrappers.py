@@ -114,11 +114,28 @@ def _describe(twin: Any, function: Any) -> Any:
 def _dispatch(function: Callable[..., Coroutine[Any, Any, Any]]) -> Callable[..., Coroutine[Any, Any, Any]]:
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> Any:
-        return await self._runner.run(function(self, *args, **kwargs))
+        try:
+            coroutine = function(self, *args, **kwargs)
+        except TypeError as error:
+            raise _argument_error(error, function, args, kwargs) from None
+        return await self._runner.run(coroutine)
 
     _COROUTINE_NAMES.add(run.__qualname__)
     setattr(run, _DISPATCHED, True)
     return run
+
+
+def _argument_error(error: TypeError, function: Callable[..., Any], args: tuple[Any, ...], kwargs: Any) -> TypeError:
+    """Improve the error for too few arguments. Python blames the last parameter, but any may have been left out."""
+    _, *parameters = inspect.signature(function).parameters.values()
+    required = [one.name for one in parameters if one.default is one.empty and one.kind is one.POSITIONAL_OR_KEYWORD]
+    has_unknown = not kwargs.keys() <= {one.name for one in parameters}
+    if not args or has_unknown or all(name in kwargs for name in required[len(args) :]):
+        return error
+    given = ", ".join(f"{name} = {value!r:.40}" for name, value in zip(required, args, strict=False))
+    return TypeError(
+        f"{function.__name__}({', '.join(required)}) needs {len(required)} arguments, but got only {given}"
+    )
 
 
 def _dispatch_iterator(function: Callable[..., Any]) -> Callable[..., AsyncIterator[Any]]:

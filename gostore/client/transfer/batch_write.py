@@ -5,13 +5,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import io
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Self, TypeVar
 
+from gostore.client.caller_thread import run_source
+from gostore.client.transfer.bounded_tasks import cancel_and_wait, check_in_flight
 from gostore.client.transfer.local_files import attributes
-from gostore.client.transfer.upload_sources import Content, open_source
+from gostore.client.transfer.upload_sources import Content, known_rest, open_source
 
 T = TypeVar("T")
 
@@ -23,6 +27,12 @@ SIZE_BYTES_MAX: Final = 2 * 1024 * 1024
 
 SMALL_SIZE_BYTES: Final = 256 * 1024
 """The size up to which a file is batched. For a larger file, the commit is only a small part of the work."""
+
+
+class LocalFileCopy(bytes):
+    """The content of a local file at one moment, with its ``mode`` and ``modified_ns``."""
+
+    attributes: dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +51,8 @@ class SmallFile:
         The content must be of a kind whose size :func:`directory_and_size` can tell. Raises :class:`BadRequest` if it
         cannot be read.
         """
+        if isinstance(content, LocalFileCopy):
+            return cls(path, content, attributes=content.attributes)
         if isinstance(content, str):
             return cls(path, content.encode())
         if isinstance(content, bytes | bytearray | memoryview):
@@ -88,3 +100,67 @@ def batch_small_files(items: Iterable[T], place: Callable[[T], tuple[str, int] |
         size += where[1]
     if group:
         yield group
+
+
+def _is_immutable(content: Content) -> bool:
+    return isinstance(content.obj if isinstance(content, memoryview) else content, bytes | str)
+
+
+def _frozen(path: str, content: Content) -> Content:
+    """Return an immutable copy of a content that is known to be small, and otherwise the content itself."""
+    if type(content) is io.BytesIO and 0 < known_rest(content) <= SIZE_BYTES_MAX:
+        return content.read()
+    if isinstance(content, memoryview) and _is_immutable(content):
+        return memoryview(content)  # The source may release its own view.
+    place = None if _is_immutable(content) else directory_and_size((path, content))
+    if place is None or place[1] > SIZE_BYTES_MAX:
+        return content
+    file = SmallFile.of(path, content)
+    copy = LocalFileCopy(file.data)
+    copy.attributes = file.attributes
+    return copy
+
+
+async def write_as_yielded(
+    files: Iterable[tuple[str, Content]],
+    write: Callable[[list[tuple[str, Content]]], Coroutine[Any, Any, None]],
+    in_flight: int,
+) -> None:
+    """Call ``write`` with batches of ``files``, and with up to ``in_flight`` batches at once.
+
+    An iterator may change or close a content when it continues. A small content is therefore copied at once, and any
+    other that can change is written before the iterator continues.
+    """
+    check_in_flight(in_flight)
+    is_lazy = type(files) not in (list, tuple, type({}.items()))
+
+    def contents() -> Iterator[tuple[str, Content]]:
+        for path, content in files:
+            yield path, _frozen(path, content) if is_lazy else content
+
+    batches = batch_small_files(contents(), directory_and_size)
+
+    def advance() -> list[tuple[str, Content]]:
+        return next(batches, [])
+
+    running: list[asyncio.Task[None]] = []
+
+    async def wait_for_one() -> None:
+        await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
+        for task in [task for task in running if task.done()]:
+            running.remove(task)
+            task.result()
+
+    try:
+        while batch := (await run_source(advance, on_event_loop=True) if is_lazy else advance()):
+            if any(task.done() for task in running):
+                await wait_for_one()
+            latest = asyncio.ensure_future(write(batch))
+            running.append(latest)
+            may_change = is_lazy and not all(_is_immutable(content) for _, content in batch)
+            while len(running) >= in_flight or (may_change and latest in running):
+                await wait_for_one()
+        while running:
+            await wait_for_one()
+    finally:
+        await cancel_and_wait(running)

@@ -8,8 +8,16 @@ from collections.abc import AsyncGenerator, Callable, Collection, Coroutine, Ite
 from itertools import islice
 from typing import Any, TypeVar
 
+from gostore.core.errors import BadRequest
+
 T = TypeVar("T")
 R = TypeVar("R")
+
+
+def check_in_flight(in_flight: int) -> None:
+    """Raise ``BadRequest`` for a number of concurrent transfers with which nothing would be transferred."""
+    if in_flight < 1:
+        raise BadRequest(f"in_flight = {in_flight}: expected at least 1")
 
 
 async def map_in_order(
@@ -40,6 +48,7 @@ async def map_as_completed(
     ``items`` is consumed lazily. If the caller stops iterating or a task fails, the remaining tasks are cancelled and
     awaited.
     """
+    check_in_flight(in_flight)
     source = iter(items)
     running: dict[asyncio.Task[R], None] = {}
     try:

@@ -8,13 +8,15 @@ from __future__ import annotations
 import asyncio
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, BinaryIO, Final
 
+from gostore.client.caller_thread import run_source
 from gostore.client.connection import BACKOFF_S, PATIENCE_S, TIMEOUT_S, Connection
 from gostore.client.transfer.batch_write import SmallFile
-from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES, read_piece
+from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES, known_rest, position_of, read_piece, warn_if_at_end
 from gostore.core import file_name_encoding, mtime
 from gostore.core.errors import (
     Forgotten,
@@ -25,10 +27,12 @@ from gostore.core.errors import (
     Unreachable,
 )
 from gostore.core.keyvalue import RequestId
-from gostore.system.files.local_metadata import is_seekable
 
 UPLOAD_ATTEMPTS_MAX: Final = 4
 """The maximum number of nodes at which an upload is attempted, when nodes fail during it."""
+
+CHECKED_FROM_BYTES: Final = 64 * 1024 * 1024
+"""The size from which a node is asked in advance whether a file fits. Every cluster accepts a smaller one."""
 
 LOGS_MAX: Final = 4096
 """The maximum number of directories for which a client caches the log that commits their writes."""
@@ -104,6 +108,8 @@ class FileWriter:
         takes effect at most once even if it is retried at other nodes.
         """
         first = await read_piece(source)
+        if not first:
+            await warn_if_at_end(source, path)
         rest = await read_piece(source, 1) if len(first) == PIECE_SIZE_BYTES else b""
         connection = self._connection()
         request = connection.file_requests.new()
@@ -160,7 +166,8 @@ class FileWriter:
         self, connection: Connection, write: _FileWrite, source: BinaryIO, read: bytes, via: str | None
     ) -> Header:
         """Stream the content to one node and commit it. If that node fails, restart the upload at another."""
-        start = source.tell() - len(read) if is_seekable(source) else -1
+        start = await position_of(source) - len(read)  # negative if the source cannot be rewound
+        await self._check_size(connection, write, len(read) + known_rest(source), via)
         indefinite_error: GoStoreError | None = None
         for attempt in range(1, UPLOAD_ATTEMPTS_MAX + 1):
             last = attempt == UPLOAD_ATTEMPTS_MAX or start < 0
@@ -182,9 +189,21 @@ class FileWriter:
                     if not error.definite:
                         indefinite_error = error
                         connection.shun(node)
-            source.seek(start)
+            await run_source(partial(source.seek, start))
             read = b""
         raise AssertionError("UPLOAD_ATTEMPTS_MAX is at least 1")
+
+    async def _check_size(self, connection: Connection, write: _FileWrite, size: int, via: str | None) -> None:
+        """Raise ``TooLarge`` before any content is sent, if ``size`` bytes cannot fit into a file.
+
+        The limit depends on the nodes' settings. Every release applies it to the offset at which an upload is opened.
+        """
+        if size >= CHECKED_FROM_BYTES:
+            offset = write.place[0] if write.place else None
+            at_end = replace(write, place=[(offset or 0) + size, False])
+            node, upload = await self._begin(connection, at_end, via, repeated=False)
+            with suppress(GoStoreError):  # The node aborts the upload anyway when its lease expires.
+                await connection.call_node(node, "fs", "abort", upload, timeout_s=PATIENCE_S)
 
     async def _begin(
         self, connection: Connection, write: _FileWrite, via: str | None, *, repeated: bool
@@ -225,7 +244,7 @@ class FileWriter:
             size = (await connection.call_alive(node, "fs", "append", upload, size, what=path, data=piece)).value
 
         try:
-            piece = read or await read_piece(source)
+            piece = read or await read_piece(source, idle=add)
             while piece:
                 await add(piece)
                 # Do not read again after a short block: a terminal would need a second end-of-file.

@@ -1,7 +1,7 @@
 """The sources of an upload: opens bytes, text, a local path or an open file, and reads it in blocks.
 
-A pipe may have no data for minutes. Waiting for it does not block the event loop, so the caller can keep its upload
-alive.
+A pipe or a download may have no data for minutes. Waiting for it does not block the event loop, so the client keeps
+its upload and its leases alive.
 """
 
 from __future__ import annotations
@@ -10,15 +10,16 @@ import asyncio
 import io
 import os
 import selectors
-import threading
+import warnings
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import Future
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, BinaryIO, Final
 
+from gostore.client.caller_thread import run_in_thread, run_source
 from gostore.core.errors import BadRequest
 from gostore.system.files.local_metadata import is_seekable
-from gostore.system.files.local_paths import long_path
+from gostore.system.files.local_paths import expand_home, long_path
 from gostore.system.platforms import WINDOWS
 
 PIECE_SIZE_BYTES: Final = 1024 * 1024
@@ -54,7 +55,7 @@ def open_source(content: Content) -> BinaryIO:
         return io.BytesIO(content)
     if isinstance(content, os.PathLike):
         try:
-            return open(long_path(os.fspath(content)), "rb")
+            return open(long_path(expand_home(content)), "rb")
         except OSError as error:
             raise BadRequest(f"{os.fspath(content)!r} cannot be read: {error.strerror}") from None
     if not hasattr(content, "read"):
@@ -67,38 +68,86 @@ async def read_piece(
 ) -> bytes:
     """Read the next ``size`` bytes, or fewer at the end of the source.
 
-    ``idle`` is awaited every :data:`IDLE_S` while a pipe or terminal has no data. Raises :class:`BadRequest` if the
+    ``idle`` is awaited every :data:`IDLE_S` while the source has no data. Raises :class:`BadRequest` if the
     source is a text file, or a non-blocking file that has no data.
     """
     if WINDOWS and _pipe_of(source) is not None and isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):
-        return await _read_in_thread(source, size, idle)
+        return await _wait_for(run_in_thread(partial(_read_blocking, source, size)), idle)  # It cannot be polled.
     with _selector(source) as pipe:
-        return await _read(source, size, pipe, idle)
+        if pipe is not None:
+            return await _read_pipe(source, size, pipe, idle)
+    if _is_local(source):
+        return _read_blocking(source, size)
+    return await _wait_for(run_source(partial(_read_blocking, source, size)), idle)
 
 
-async def _read(
-    source: BinaryIO, size: int, pipe: selectors.BaseSelector | None, idle: Callable[[], Awaitable[object]] | None
-) -> bytes:
-    read: Any = source.read if pipe is None else getattr(source, "read1", source.read)
-    most = size if pipe is None else PIPE_SIZE_BYTES
+def _is_local(source: BinaryIO) -> bool:
+    """Return whether a source is plain memory or a plain file. A subclass may do anything when it is read."""
+    opened: Any = source
+    raw = opened.raw if type(opened) in (io.BufferedReader, io.BufferedRandom) else opened
+    return type(raw) in (io.BytesIO, io.FileIO)
+
+
+async def position_of(source: BinaryIO) -> int:
+    """Return the position of a source, or -1 if it cannot be rewound."""
+
+    def tell() -> int:
+        return source.tell() if is_seekable(source) else -1
+
+    return tell() if _is_local(source) else await run_source(tell)
+
+
+def known_rest(source: BinaryIO) -> int:
+    """Return the number of unread bytes in a local file or buffer, or 0 if only reading would tell."""
+    if not _is_local(source) or not is_seekable(source):
+        return 0
+    if not isinstance(source, io.BytesIO):
+        return max(os.fstat(source.fileno()).st_size - source.tell(), 0)
+    position = source.tell()
+    end = source.seek(0, os.SEEK_END)
+    return max(end - source.seek(position), 0)
+
+
+async def warn_if_at_end(source: BinaryIO, path: str) -> None:
+    """Warn if a source that has returned no data has some before its position, like a buffer that was just filled."""
+    if (position := await position_of(source)) > 0:
+        message = f"{path}: no bytes are written, as the content is at its end (byte {position}); call seek(0) first"
+        warnings.warn(message, RuntimeWarning, stacklevel=1)
+
+
+def _checked(piece: bytes | str | None) -> bytes:
+    if piece is None:
+        raise BadRequest("content is a non-blocking file without data at the moment; set it to blocking")
+    if isinstance(piece, str):
+        raise BadRequest("content is a file that was opened as text; open it in binary mode, 'rb'")
+    return bytes(piece)
+
+
+def _read_blocking(source: BinaryIO, size: int) -> bytes:
     pieces: list[bytes] = []
-    missing = size
-    while missing > 0:
-        while pipe is not None and not await _readable(pipe):
+    while size > 0 and (piece := _checked(source.read(size))):
+        pieces.append(piece)
+        size -= len(piece)
+        if isinstance(source, io.BufferedReader):
+            break  # It returns fewer bytes only at its end.
+    return b"".join(pieces)
+
+
+async def _read_pipe(
+    source: BinaryIO, size: int, pipe: selectors.BaseSelector, idle: Callable[[], Awaitable[object]] | None
+) -> bytes:
+    read = getattr(source, "read1", source.read)
+    pieces: list[bytes] = []
+    while size > 0:
+        while not await _readable(pipe):
             if idle is not None:
                 await idle()
-        piece: Any = read(min(missing, most))
-        if piece is None:
-            raise BadRequest("content is a non-blocking file without data at the moment; set it to blocking")
-        if isinstance(piece, str):
-            raise BadRequest("content is a file that was opened as text; open it in binary mode, 'rb'")
+        piece = _checked(read(min(size, PIPE_SIZE_BYTES)))
         if not piece:
             break
         pieces.append(piece)
-        missing -= len(piece)
-        if pipe is None and isinstance(source, io.BufferedIOBase):
-            break  # A buffered file returns fewer bytes only at its end.
-    return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+        size -= len(piece)
+    return b"".join(pieces)
 
 
 def _pipe_of(source: BinaryIO) -> io.FileIO | None:
@@ -107,28 +156,19 @@ def _pipe_of(source: BinaryIO) -> io.FileIO | None:
     return raw if isinstance(raw, io.FileIO) and not is_seekable(raw) else None
 
 
-async def _read_in_thread(source: BinaryIO, size: int, idle: Callable[[], Awaitable[object]] | None) -> bytes:
-    """Read like :func:`read_piece` from a pipe that cannot be polled. The thread does not delay the program's exit."""
-    result: Future[bytes] = Future()
-
-    def read() -> None:
-        if not result.set_running_or_notify_cancel():
-            return
-        data = bytearray()
-        try:
-            while len(data) < size and (more := source.read(size - len(data))):
-                data += more
-        except Exception as error:  # The caller raises it.
-            result.set_exception(error)
-        else:
-            result.set_result(bytes(data))
-
-    threading.Thread(target=read, name="upload source", daemon=True).start()
-    piece = asyncio.wrap_future(result)
-    while not (await asyncio.wait([piece], timeout=IDLE_S))[0]:
-        if idle is not None:
-            await idle()
-    return piece.result()
+async def _wait_for(piece: asyncio.Future[bytes], idle: Callable[[], Awaitable[object]] | None) -> bytes:
+    """Wait for a read in another thread, and await ``idle`` every :data:`IDLE_S` meanwhile."""
+    try:
+        while not piece.done():
+            await asyncio.wait([piece], timeout=IDLE_S)
+            if idle is not None and not piece.done():
+                await idle()
+        return piece.result()
+    except Exception:
+        await asyncio.wait([piece])  # A retry must not rewind the source during this read.
+        raise
+    finally:
+        piece.cancel()
 
 
 @contextmanager

@@ -38,6 +38,7 @@ from gostore.client.transfer.upload import write_options
 from gostore.client.tree.batch_mkdir import mkdir_in_batches
 from gostore.client.tree.listing import ListedEntry, list_tree
 from gostore.client.tree.name_collisions import find_unstorable_names
+from gostore.client.tree.saved_attributes import report_omitted
 from gostore.core import file_name_encoding
 from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge
 from gostore.system.files.local_metadata import read_link
@@ -233,6 +234,7 @@ async def _get_tree(
     into_cluster = may_write_cluster_data(root)
     stack = [(top, root, await fs.header(top))]
     listed = await list_tree(fs, top)
+    report_omitted(entry for entries in listed.values() for entry in entries)
     while stack:
         folder, local, header = stack.pop()
         entries = listed.get(folder)

@@ -34,7 +34,8 @@ class ListedEntry(NamedTuple):
     """A directory entry, with the fields that are needed to copy or compare it.
 
     ``kind`` is ``dir``, ``file`` or ``link``. ``checksum`` is the SHA-256 of the content, or empty if unknown. For a
-    directory, only the first four fields are set.
+    directory, only the first four fields and ``extras`` are set. ``extras`` names what a local copy would lack, and is
+    None if a node of an earlier release has listed the entry.
     """
 
     kind: str
@@ -44,6 +45,7 @@ class ListedEntry(NamedTuple):
     size: int = 0
     mtime_ms: int = 0
     checksum: bytes = b""
+    extras: list[str] | None = None
 
     @classmethod
     def from_header(cls, header: dict[str, Any]) -> ListedEntry:

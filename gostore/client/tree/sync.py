@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
@@ -32,6 +32,7 @@ from gostore.client.transfer.local_files import (
     set_aside,
     temporarily_writable,
 )
+from gostore.client.tree import saved_attributes
 from gostore.client.tree.copy import CHANGED, GONE, Progress, get_file, log, make_directories, make_folder, store_files
 from gostore.client.tree.listing import ListedEntry, list_tree
 from gostore.client.tree.name_collisions import (
@@ -40,8 +41,9 @@ from gostore.client.tree.name_collisions import (
     match_stored_spelling,
     why_no_links,
 )
+from gostore.client.tree.saved_attributes import FILE_NAME, OPTION
 from gostore.core import file_name_encoding
-from gostore.core.errors import BadRequest, NotFound
+from gostore.core.errors import BadRequest, NotFound, Unavailable, UnknownFunction
 from gostore.system.files.local_metadata import has_permissions, latest_change_s, read_link
 from gostore.system.files.local_paths import extended_path
 
@@ -89,6 +91,27 @@ async def tree_of(fs: FileOperations, path: str) -> dict[str, ListedEntry]:
             if entry.kind == "dir":
                 stack.append(f"{relative}/")
     return tree
+
+
+async def _complete_tree_of(fs: FileOperations, path: str) -> dict[str, ListedEntry]:
+    """Like :func:`tree_of`, but raise ``Unavailable`` if the replication policy may have hidden entries."""
+
+    async def check() -> None:
+        with suppress(UnknownFunction):  # The node runs an earlier release.
+            if doubt := await fs._ask("doubt"):
+                raise Unavailable(f"nothing was copied or deleted: {doubt}, or sync without deleting")
+
+    await check()
+    tree = await tree_of(fs, path)
+    await check()
+    return tree
+
+
+def _take_attributes_file(here: dict[str, Entry], there: Mapping[str, ListedEntry], is_needed: bool) -> bool:
+    """Exclude the file of saved attributes from the local tree ``here``, and return whether there is one."""
+    if FILE_NAME in there and is_needed:
+        raise BadRequest(f"the cluster's directory has an entry {FILE_NAME}, but {OPTION} needs that name; rename it")
+    return FILE_NAME not in there and here.pop(FILE_NAME, None) is not None
 
 
 def _checksum(local: Entry) -> bytes:
@@ -225,13 +248,15 @@ async def _scanned(source: Local, skipped: SkippedEntries) -> list[Entry]:
 
 
 async def upload(
-    fs: FileOperations, source: Local, path: str, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
-) -> dict[str, Any]:
+    fs: FileOperations, source: Local, path: str, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress,
+    attributes: bool = False,
+) -> dict[str, Any]:  # fmt: skip
     """Make a directory in the cluster equal to a local directory. See :meth:`FileOperations.sync_up`."""
     root = extended_path(os.fsencode(source))
     if not os.path.isdir(root):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory")
     skipped = SkippedEntries(log.warning)
+    saved = saved_attributes.load(root) if attributes else {}
     listing = asyncio.ensure_future(tree_of(fs, path))
     try:
         scanned = await _scanned(source, skipped)
@@ -241,6 +266,8 @@ async def upload(
     finally:
         listing.cancel()
     here = match_stored_spelling(scanned, there)
+    if _take_attributes_file(here, there, attributes) and not attributes:
+        log.warning("not copied: the attributes in %s; to restore them, sync with %s", FILE_NAME, OPTION)
     hidden = _unstorable(root, here, there) if delete else {}
     for relative, why in hidden.items():
         skipped.add(f"{path.rstrip('/')}/{relative}", f"not deleted: {why}")
@@ -259,17 +286,14 @@ async def upload(
         others = [here[relative] for relative in todo.copy]
         stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
         counts["copied"] = stored.files + stored.links
+        await saved_attributes.restore(fs, base, saved, here.keys() - todo.blocked.keys(), in_flight)
     return {**counts, **skipped.to_figures()}
 
 
-async def download(
-    fs: FileOperations, path: str, target: Local, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress
-) -> dict[str, Any]:
-    """Make a local directory equal to a directory in the cluster. See :meth:`FileOperations.sync_down`."""
-    skipped = SkippedEntries(log.warning)
-    there = await tree_of(fs, path)
-    root = extended_path(os.fsencode(target))
-    here = match_stored_spelling(scan(root, skipped) if os.path.isdir(root) else (), there)
+def _exclude_unwritable(
+    root: bytes, path: str, here: dict[str, Entry], there: dict[str, ListedEntry], skipped: SkippedEntries
+) -> None:
+    """Remove the entries that a download must not replace, or whose names the disk cannot store, from both trees."""
     for tree in (here, there):
         for relative in [relative for relative in tree if relative in skipped.kept or _below(relative, skipped.kept)]:
             del tree[relative]
@@ -277,6 +301,27 @@ async def download(
         skipped.add(f"{path.rstrip('/')}/{relative}", why)
         for hidden in [other for other in there if other == relative or other.startswith(f"{relative}/")]:
             del there[hidden]
+
+
+def _apply_to_directories(there: dict[str, ListedEntry], todo: SyncPlan, local: Callable[[str], bytes]) -> None:
+    """Set the permissions and times of all directories. Replacing an entry changes the time of an unchanged one too."""
+    for relative, entry in reversed(there.items()):
+        if entry.kind == "dir" and relative not in todo.blocked and not _below(relative, todo.blocked):
+            apply(local(relative), entry.attributes())
+
+
+async def download(
+    fs: FileOperations, path: str, target: Local, *, delete: bool, dry_run: bool, in_flight: int, progress: Progress,
+    attributes: bool = False,
+) -> dict[str, Any]:  # fmt: skip
+    """Make a local directory equal to a directory in the cluster. See :meth:`FileOperations.sync_down`."""
+    skipped = SkippedEntries(log.warning)
+    there = await (_complete_tree_of if delete else tree_of)(fs, path)
+    saved_attributes.report_omitted(there.values(), are_saved=attributes)
+    root = extended_path(os.fsencode(target))
+    here = match_stored_spelling(scan(root, skipped) if os.path.isdir(root) else (), there)
+    saved = saved_attributes.load(root) if _take_attributes_file(here, there, attributes) and attributes else {}
+    _exclude_unwritable(root, path, here, there, skipped)
     todo = plan(here, there, upload=False, delete=delete, unread=skipped.unread)
     for relative in todo.blocked:
         skipped.add(here[relative].local, "the cluster has an entry of another kind with this name")
@@ -294,8 +339,9 @@ async def download(
                     link = await fs.read(f"{base}/{relative}") if known is None else known[1]
                     make_link(local(relative), link, there[relative].attributes())
                 else:
-                    where = f"{base}/{relative}"
-                    await get_file(fs, where, local(relative), progress=progress, follow=False, known=known)
+                    await get_file(
+                        fs, f"{base}/{relative}", local(relative), progress=progress, follow=False, known=known
+                    )
         except (BadRequest, *CHANGED) as error:
             counts["copied"] -= 1
             skipped.add(local(relative), error.message)
@@ -327,8 +373,9 @@ async def download(
             for relative in sorted({*todo.drop, *todo.folders, *todo.copy}):
                 unlock(os.path.dirname(local(relative)))
             await change()
-        # Include unchanged directories: replacing an entry has changed their modification time.
-        for relative, entry in reversed(there.items()):
-            if entry.kind == "dir" and relative not in todo.blocked and not _below(relative, todo.blocked):
-                apply(local(relative), entry.attributes())
+            if attributes:
+                unlock(root)
+                kept = {name: saved[name] for name in saved if name not in there and os.path.lexists(local(name))}
+                await saved_attributes.save(fs, base, root, there, kept, in_flight)
+        _apply_to_directories(there, todo, local)
     return {**counts, **skipped.to_figures()}

@@ -11,6 +11,7 @@ import os
 import re
 import stat
 from contextlib import suppress
+from itertools import islice
 from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 from typing import AnyStr, Final
 
@@ -58,6 +59,21 @@ def extended_path(path: AnyStr) -> AnyStr:
 def long_path(path: AnyStr, room: int = 0) -> AnyStr:
     """Return :func:`extended_path` if the path plus ``room`` characters is too long for Windows, or else the path."""
     return extended_path(path) if WINDOWS and len(ntpath.abspath(path)) + room > PATH_LENGTH_MAX else path
+
+
+def expand_home(path: str | os.PathLike[str]) -> str:
+    """Replace a leading ``~`` or ``~user`` in a user's path with that home directory.
+
+    Earlier releases created a folder called ``~`` instead, so a path that exists inside such a folder is kept.
+    """
+    text = os.fspath(path)
+    expanded = os.path.expanduser(text)
+    if expanded == text:
+        return text
+    # The folder itself counts only if it has files of its own, and is not just the parent of older directories.
+    is_top = not os.path.dirname(os.path.normpath(text)) and os.path.isdir(text)
+    has_data = any(files for _, _, files in islice(os.walk(text), 1)) if is_top else os.path.lexists(text)
+    return text if has_data else expanded
 
 
 def plain_path(path: str) -> str:

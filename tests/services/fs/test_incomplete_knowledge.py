@@ -83,3 +83,12 @@ def test_only_a_linearizable_policy_frees_space_while_a_node_is_down(policy, is_
         cluster.faults.restart_sync("n5")
         cluster.wait_settled_sync()
         assert cluster.fs.check_sync()["orphans"] == 0
+
+
+def test_a_mirror_is_not_emptied_while_substitutes_serve_a_shard(tmp_path):
+    (tmp_path / "folder0").mkdir()
+    with simulate(9, "quorum") as cluster:
+        kill_a_shard(cluster)
+        with pytest.raises(Unavailable, match="nothing was copied or deleted"):
+            cluster.fs.sync_down_sync("/", tmp_path, delete=True)
+    assert (tmp_path / "folder0").exists()

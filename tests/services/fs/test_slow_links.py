@@ -26,18 +26,19 @@ def sent(monkeypatch):
     return sizes
 
 
-def simulate(seed=1, **options):
-    return gs.simulate(5, seed=seed, bandwidth=500_000, db={"shards": 2}, **options)
+def simulate(seed=1):
+    return gs.simulate(5, seed=seed, bandwidth=500_000, db={"shards": 2})
 
 
 def offline(cluster):
-    return {event.data["name"] for event in cluster.events.of_kind("member") if event.data["state"] == "offline"}
+    return {event.data["member"] for event in cluster.events.of_kind("member") if event.data["state"] == "offline"}
 
 
 @pytest.mark.parametrize(("seed", "size"), [(1, 3 * MIB), (2, 8 * MIB - 1)])
 def test_a_write_and_a_repair_send_each_copy_once(sent, seed, size):
     content = random.Random(seed).randbytes(size)
     with simulate(seed) as cluster:
+        cluster.watch_sync("fs")
         cluster.wait_settled_sync()
         sent.clear()
         cluster.fs.write_sync("/file", content, via="n1")

@@ -21,7 +21,8 @@ from gostore.core.hlc import stamp_wall_ms
 from gostore.core.keyvalue import Rows
 from gostore.core.values import unpack
 from gostore.services.fs.cluster_interfaces import gather_bounded
-from gostore.services.fs.header import LINK_TYPE, Header
+from gostore.services.fs.header import LINK_TYPE, Header, check_type
+from gostore.services.fs.mime import guess_type
 from gostore.services.fs.namespace.sharding import ENTRIES, own_key
 from gostore.services.fs.namespace.tree import Tree
 
@@ -57,9 +58,10 @@ def is_pending_listing(wire: Any) -> bool:
 
 def entry_of(name: str, value: Any) -> list[Any]:
     """Convert the stored metadata (header) of a file or directory to the listing entry
-    ``[kind, name, mode, modified, size, mtime_ms, checksum]``.
+    ``[kind, name, mode, modified, size, mtime_ms, checksum, extras]``.
 
-    A directory gets only the first four fields. ``kind`` is ``dir``, ``file`` or ``link``. ``mode`` and ``modified``
+    ``extras`` names what a copy on a local disk would lack. A directory has no size, time or checksum.
+    ``kind`` is ``dir``, ``file`` or ``link``. ``mode`` and ``modified``
     are as in :mod:`gostore.services.fs.attributes`, or null if unset. Raises ``KeyError`` or ``TypeError`` if ``value``
     is not a header.
     """
@@ -70,9 +72,12 @@ def entry_of(name: str, value: Any) -> list[Any]:
     else:
         kind = "file"
     about = [kind, name, value.get("mode"), value.get("modified_ns", value.get("modified_far"))]
+    extras = [field for field in ("meta", "keep", "encoding", "past") if value.get(field) not in (None, [])]
     if kind == "dir":
-        return about
-    return [*about, value["size"], stamp_wall_ms(value["mtime"]), value["checksum"]]
+        return [*about, 0, 0, b"", extras]
+    if kind == "file" and value["type"] != check_type(guess_type(name)):
+        extras.append("type")
+    return [*about, value["size"], stamp_wall_ms(value["mtime"]), value["checksum"], extras]
 
 
 async def list_together(tree: Tree, places: Sequence[PendingListing]) -> dict[str, Any]:

@@ -78,7 +78,7 @@ _WRITE: Final[dict[str, Any]] = {
         _query("move", "source path to move to this path; send no body", {"type": "string"}),
         _query("copy", "source path to copy to this path; send no body", {"type": "string"}),
         _query("restore", "number of the previous version to restore; send no body", _OFFSET),
-        _query("overwrite", "with `move` and `copy`: replace an existing file at this path", _FLAG),
+        _query("overwrite", "replace an existing file; the default is 0 with `move` and `copy`, otherwise 1", _FLAG),
         _query("recursive", "with `copy`: copy a directory with everything in it", _FLAG),
     ],
     "requestBody": {"content": {"application/octet-stream": {}, "application/json": {}, "multipart/form-data": {}}},

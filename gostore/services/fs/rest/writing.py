@@ -8,6 +8,7 @@ import contextlib
 import hashlib
 import json
 from collections.abc import AsyncGenerator
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, Final
 from urllib.parse import quote
@@ -16,7 +17,7 @@ from aiohttp import web
 
 from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, IsADirectory, NotFound
 from gostore.services.fs import path as paths
-from gostore.services.fs.attributes import Attributes, Condition
+from gostore.services.fs.attributes import ANY, KEEP_MAX, Attributes, Condition
 from gostore.services.fs.filesystem import FileSystem
 from gostore.services.fs.header import Header, check
 from gostore.services.fs.ops.write_path import WritePosition, Writer
@@ -24,6 +25,7 @@ from gostore.services.fs.rest import query
 from gostore.services.fs.rest.conditional_requests import write_condition
 from gostore.services.fs.rest.connection_limits import BoundedServer
 from gostore.services.fs.rest.request_bodies import Body
+from gostore.services.fs.rest.write_parameters import check_parameters, is_denied
 
 PARTS: Final = ("data", "head", "directory", "flush")
 HEAD_SIZE_BYTES_MAX: Final = 64 * 1024
@@ -44,13 +46,19 @@ class WriteHandler:
 
     async def write(self, request: web.BaseRequest, path: str) -> web.StreamResponse:
         """Handle a POST or PUT request (they are equivalent) by dispatching on its query parameters."""
-        condition = write_condition(request.headers, request.headers)
+        condition = _condition(request)
         sources = [name for name in ("move", "copy", "restore") if name in request.rel_url.query]
         if len(sources) > 1:
             raise BadRequest(f"{' and '.join(sources)} exclude each other: give only one")
         if sources:
+            check_parameters(request, sources[0])
             return await self._without_data(request, path, sources[0], condition)
-        match query.choice(request, "part", PARTS):
+        part = query.choice(request, "part", PARTS)
+        check_parameters(request, "write" if part == "data" else f"part={part}")
+        may_overwrite = part == "data" and request.rel_url.query.get("off") != "end"
+        if is_denied(request, "exist_ok") or (may_overwrite and is_denied(request, "overwrite")):
+            condition = replace(condition, none_match=(ANY,))
+        match part:
             case "head":
                 return await self._head(request, path, condition)
             case "directory":
@@ -60,12 +68,27 @@ class WriteHandler:
         return await self._data(request, path, condition)
 
     async def delete(self, request: web.BaseRequest, path: str) -> web.StreamResponse:
-        condition = write_condition(request.headers, request.headers)
+        condition = _condition(request)
         if query.choice(request, "part", ("data", "versions")) == "versions":
+            check_parameters(request, "part=versions")
             await self._fs.prune(path, query.number(request, "keep", 0, 0, 1000), condition)
         else:
+            check_parameters(request, "delete")
+            if "version" in request.rel_url.query:
+                condition = await self._only_version(path, query.number(request, "version", 0), condition)
             await self._fs.remove(path, recursive=query.flag(request, "recursive"), condition=condition)
         return web.Response(status=HTTPStatus.NO_CONTENT)
+
+    async def _only_version(self, path: str, version: int, condition: Condition) -> Condition:
+        """Return the condition under which deleting the file deletes just this version. Raises ``BadRequest``."""
+        header = await self._fs.find(path)
+        check(condition, path, header)
+        if header.is_directory or header.past or version not in (0, header.version):
+            raise BadRequest(
+                f"version = {version}: a single version cannot be deleted, so nothing was changed; delete older "
+                "versions with ?part=versions&keep=N, or the file with all its versions without a parameter"
+            )
+        return Condition(match=(header.etag,))
 
     async def _without_data(
         self, request: web.BaseRequest, path: str, what: str, condition: Condition
@@ -75,6 +98,8 @@ class WriteHandler:
         source = request.rel_url.query[what]
         overwrite = query.flag(request, "overwrite")
         if what == "move":
+            if is_denied(request, "recursive") and (await self._fs.find(source)).is_directory:
+                raise BadRequest("recursive=0: a directory moves with its content; leave the parameter out")
             return _written(await self._fs.move(source, path, overwrite=overwrite, replacing=condition))
         recursive = query.flag(request, "recursive")
         header = await self._fs.copy(source, path, recursive=recursive, overwrite=overwrite, replacing=condition)
@@ -107,6 +132,9 @@ class WriteHandler:
             raise BadRequest("Content-Range: a part of a file is written with ?part=data&off=OFFSET")
         body = Body(request, self._server, self._size_max)
         position = _place(request)
+        attributes: dict[str, Any] = {}
+        if "keep" in request.rel_url.query:
+            attributes["keep"] = query.number(request, "keep", 0, 0, KEEP_MAX)
         existing = await self._known(path)
         if existing is None or not existing.is_directory:
             check(condition, path, existing)  # checked again at commit; failing early avoids the upload
@@ -114,10 +142,9 @@ class WriteHandler:
             if position is not None:
                 raise BadRequest("a form can only write whole files; for a partial write, send a raw body")
             into = request.rel_url.raw_path.endswith("/") or (existing is not None and existing.is_directory)
-            return await self._form(body, path, query.mime_type(request), condition, into=into)
+            return await self._form(body, path, query.mime_type(request), attributes, condition, into=into)
         if existing is not None and existing.is_directory and existing.path != paths.ROOT:
             raise IsADirectory(f"{existing.path} is a directory; name a file in it")
-        attributes = {}
         type_ = query.mime_type(request)
         if position is None:  # the headers of a partial write do not describe the whole file
             type_ = type_ or _content_type(request)
@@ -137,7 +164,7 @@ class WriteHandler:
             return None
 
     async def _form(
-        self, body: Body, path: str, type_given: str, condition: Condition, *, into: bool
+        self, body: Body, path: str, type_given: str, attributes: dict[str, Any], condition: Condition, *, into: bool
     ) -> web.StreamResponse:
         """Store the files of a multipart form: with ``into``, in the directory ``path``; otherwise one file at
         ``path``.
@@ -154,7 +181,7 @@ class WriteHandler:
                         f"the form has several files, but {path} is not a directory; end the path with a slash"
                     )
                 target = paths.child(paths.normalise(path), _base_name(name)) if into else path
-                writer = self._fs.writer(target, type_given or type_, None, condition)
+                writer = self._fs.writer(target, type_given or type_, attributes, condition)
                 await _fill(writer, pieces)
                 if into:
                     written.append(await self._fs.committed(writer))
@@ -172,6 +199,21 @@ class WriteHandler:
         if into:
             return web.json_response({"files": [header.to_wire() for header in written]}, status=HTTPStatus.CREATED)
         return _written(written[0], HTTPStatus.CREATED if written[0].version == 1 else HTTPStatus.OK)
+
+
+def _condition(request: web.BaseRequest) -> Condition:
+    """Return the precondition in a request's header fields, and in ``if_match=`` and ``if_none_match=``."""
+    condition = write_condition(request.headers, request.headers)
+
+    def tags(name: str, in_header: tuple[str, ...] | None) -> tuple[str, ...] | None:
+        tag = request.rel_url.query.get(name, "").strip('"')
+        if tag and in_header not in (None, (tag,)):
+            raise BadRequest(f"{name} differs from the header field of that name; give only one")
+        return (tag,) if tag else in_header
+
+    match = tags("if_match", condition.match)
+    none_match = tags("if_none_match", condition.none_match)
+    return Condition(match, none_match, condition.unmodified_ms) if match or none_match else condition
 
 
 def _changes(text: bytes) -> tuple[str, dict[str, Any]]:

@@ -1,0 +1,112 @@
+"""A write stores what its source held, without occupying the client's thread."""
+
+import asyncio
+import io
+import sqlite3
+from contextlib import closing
+from itertools import accumulate
+
+import pytest
+
+import gostore as gs
+from gostore.client.transfer.batch_write import write_as_yielded
+from gostore.core.errors import BadRequest, TooLarge
+
+
+@pytest.mark.parametrize("size", [10, 2_200_000])
+@pytest.mark.parametrize("kind", ["path", "open", "bytearray", "view", "buffer"])
+def test_write_many_stores_each_content_as_it_was_yielded(tmp_path, kind, size):
+    scratch = tmp_path / "scratch"
+    array = bytearray(size)
+    buffer = io.BytesIO()
+
+    def frames():
+        for number in range(3):
+            array[:] = bytes([number]) * size
+            scratch.write_bytes(array)
+            buffer.seek(0)
+            buffer.write(array)
+            buffer.seek(0)
+            with scratch.open("rb") as file, memoryview(array).toreadonly() as view:
+                contents = {"path": scratch, "open": file, "bytearray": array, "view": view, "buffer": buffer}
+                yield f"/{number}", contents[kind]
+
+    with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
+        assert cluster.fs.write_many_sync(frames()) == {"files": 3, "bytes": 3 * size}
+        assert [set(cluster.fs.read_sync(f"/{number}")) for number in range(3)] == [{0}, {1}, {2}]
+        assert ("modified_ns" in cluster.fs.header_sync("/0")) == (kind == "path")
+
+
+@pytest.mark.parametrize(("source", "content", "most"), [(iter, bytes, 4), (list, bytearray, 4), (iter, bytearray, 1)])
+def test_only_large_contents_that_can_change_are_written_one_by_one(source, content, most):
+    steps = []
+
+    async def write(batch):
+        steps.append(1)
+        await asyncio.sleep(0)
+        steps.append(-1)
+
+    asyncio.run(write_as_yielded(source([("/a", content(3_000_000))] * 9), write, 4))
+    assert max(accumulate(steps)) == most
+
+
+def test_write_many_refuses_to_have_nothing_in_flight(cluster):
+    with pytest.raises(BadRequest, match="in_flight"):
+        cluster.fs.write_many_sync([("/a", "")], in_flight=0)
+
+
+@pytest.mark.parametrize("is_awaited", [False, True])
+def test_a_cursor_and_a_file_of_the_cluster_can_be_sources(cluster, is_awaited):
+    def call(name, *args):
+        if is_awaited:
+            return asyncio.run(getattr(cluster.fs, name)(*args))
+        return getattr(cluster.fs, f"{name}_sync")(*args)
+
+    with closing(sqlite3.connect(":memory:")) as database:
+        call("write_many", database.execute("select '/row', zeroblob(?)", [1_500_000 + is_awaited]))
+    with cluster.fs.to_fsspec().open("/row") as source:  # Its reads need the client's thread.
+        call("write", "/copy", source)
+    assert cluster.fs.read_sync("/copy") == bytes(1_500_000 + is_awaited)
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, OSError])
+def test_the_error_of_a_source_reaches_the_caller(cluster, error):
+    class Failing:
+        def read(self, size):
+            raise error
+
+    with pytest.raises(error):
+        cluster.fs.write_sync("/failed", Failing())
+    assert not cluster.fs.exists_sync("/failed")
+
+
+def test_a_filled_buffer_at_its_end_gets_a_warning(cluster):
+    buffer = io.BytesIO()
+    buffer.write(b"abc")
+    with pytest.warns(RuntimeWarning, match="seek"):
+        cluster.fs.write_sync("/buffer", buffer)
+
+
+def test_an_append_counts_its_position_from_the_start_of_the_file(cluster):
+    fs = cluster.fs.to_fsspec()
+    for text in "ab":
+        with fs.open("/log", "a", encoding="utf-16") as file:
+            file.write(text)
+    with fs.open("/log", "ab") as file:
+        assert file.seek(file.tell()) == 6
+    assert fs.cat_file("/log") == "ab".encode("utf-16")
+
+
+def test_a_file_that_cannot_fit_is_refused_before_its_upload(tmp_path):
+    with (tmp_path / "sparse").open("wb") as file:
+        file.truncate(100_000_000)
+    with gs.simulate(1, seed=1, fs={"chunk_size_bytes": 4096}) as cluster:
+        cluster.watch_sync("fs")
+        with pytest.raises(TooLarge, match="100000000 bytes"):
+            cluster.fs.write_sync("/large", tmp_path / "sparse")
+        assert not cluster.events.of_kind("chunk_stored")
+
+
+def test_a_call_without_its_container_shows_how_it_was_understood(cluster):
+    with pytest.raises(TypeError, match=r"set\(container, key, value\).*container = 'alice'"):
+        cluster.db.set_sync("alice", 100)

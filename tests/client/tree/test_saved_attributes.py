@@ -1,0 +1,57 @@
+"""A backup of files keeps their attributes, or says that it omits them."""
+
+from pathlib import Path
+
+import pytest
+
+import gostore as gs
+from gostore.client.tree.saved_attributes import FILE_NAME
+from gostore.core.errors import BadRequest, NotSupported
+
+SAMPLE = Path(__file__).parents[2] / "formats" / "file_attributes_v1.json"
+
+
+@pytest.fixture
+def fs():
+    with gs.simulate(1, seed=1, db={"shards": 2}) as cluster:
+        cluster.fs.write_sync("/from/d/scan", b"one", type="image/tiff", meta={"sample": "17"}, keep=3)
+        cluster.fs.write_many_sync([("/from/plain.txt", "text"), ("/from/plain", "text")])
+        cluster.fs.update_sync("/from/d", meta={"owner": "x"})
+        yield cluster.fs
+
+
+def test_attributes_survive_repeated_backups_and_a_restore(fs, tmp_path, caplog):
+    fs.sync_down_sync("/from", tmp_path, attributes=True)
+    fs.update_sync("/from/d/scan", meta={"sample": "18"})
+    assert fs.sync_down_sync("/from", tmp_path, attributes=True, delete=True) == {"copied": 0, "deleted": 0, "same": 3}
+    fs.delete_sync("/from/d/scan")
+    fs.sync_down_sync("/from", tmp_path, attributes=True)
+    fs.sync_up_sync(tmp_path, "/to", attributes=True)
+    header = fs.header_sync("/to/d/scan")
+    assert (header["type"], header["meta"], header["keep"]) == ("image/tiff", {"sample": "18"}, 3)
+    assert fs.header_sync("/to/d")["meta"] == {"owner": "x"}
+    assert not fs.exists_sync(f"/to/{FILE_NAME}")
+    assert "not copied" not in caplog.text
+
+
+def test_a_plain_copy_says_what_it_omits(fs, tmp_path, caplog):
+    fs.write_sync("/from/d/scan", b"two", type="image/tiff")
+    fs.sync_down_sync("/from", tmp_path)
+    assert "keep (1), meta (2), type (1)" in caplog.text
+    assert "previous versions of 1" in caplog.text
+
+
+def test_the_first_format_is_restored(fs, tmp_path):
+    (tmp_path / FILE_NAME).write_bytes(SAMPLE.read_bytes())
+    (tmp_path / "scan").touch()
+    fs.sync_up_sync(tmp_path, "/to", attributes=True)
+    assert fs.header_sync("/to/scan")["encoding"] == "gzip"
+
+
+@pytest.mark.parametrize("text", [None, "{", "[]", '{"version": 2}', '{"version": 1, "attributes": {"a": {"x": 1}}}'])
+def test_a_restore_without_readable_attributes_changes_nothing(fs, tmp_path, text):
+    if text is not None:
+        (tmp_path / FILE_NAME).write_text(text, encoding="utf-8")
+    with pytest.raises((BadRequest, NotSupported), match=FILE_NAME):
+        fs.sync_up_sync(tmp_path, "/to", attributes=True)
+    assert not fs.exists_sync("/to")
