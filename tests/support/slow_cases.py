@@ -25,5 +25,6 @@ def _mark_slow_cases(items):
             raise pytest.Collector.CollectError(
                 f"{marker.name} names {sorted(unknown)}, but the cases of {items[0].originalname} are {list(cases)}"
             )
-        for name in named if marker.name == "slow_for" else cases.keys() - named:
+        slow = named if marker.name == "slow_for" else cases.keys() - named
+        for name in slow:
             cases[name].add_marker(pytest.mark.slow)
