@@ -23,6 +23,7 @@ from typing import Any, Self, TypeGuard, TypeVar
 from gostore.core.errors import ConfigError
 from gostore.core.policy_slots import PolicySource
 from gostore.core.user_arguments import from_numpy_scalar
+from gostore.system.files.local_paths import expand_home
 
 T = TypeVar("T")
 
@@ -424,6 +425,7 @@ class NodeConfig(Section):
 
     def __post_init__(self) -> None:
         super().__post_init__()
+        object.__setattr__(self, "data_dir", expand_home(self.data_dir))
         if len(self.secret) < 16:
             raise ConfigError(
                 f"secret: {len(self.secret)} characters; at least 16 are needed "
@@ -503,7 +505,7 @@ class NodeConfig(Section):
         values: dict[str, Any] = {}
         if path is not None:
             try:
-                values = tomllib.loads(Path(path).read_text(encoding="utf-8-sig"))
+                values = tomllib.loads(Path(expand_home(path)).read_text(encoding="utf-8-sig"))
             except OSError as error:
                 raise ConfigError(f"{path}: cannot be read: {error.strerror}") from None
             except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:

@@ -58,6 +58,7 @@ from gostore.core.limits import WIDEST
 from gostore.core.optimistic_transaction import transact
 from gostore.core.values import unpack
 from gostore.system.files.durability import replace, sync_directory, sync_file
+from gostore.system.files.local_paths import expand_home
 from gostore.system.files.output_files import FileKind, check_kind
 
 FILES: Final = ("fs", "fs.intents")
@@ -538,7 +539,7 @@ def _checked_path(path: str | os.PathLike[str]) -> str:
     name = os.fspath(path)
     with suppress(UnicodeEncodeError):
         if name and b"\0" not in os.fsencode(name):
-            return name
+            return expand_home(name)
     raise BadRequest(f"path = {name!r:.100}: give the path of a file, without NUL characters")
 
 

@@ -12,6 +12,7 @@ from gostore.config import split_host_port
 from gostore.core.address import Address
 from gostore.core.errors import ConfigError
 from gostore.core.rest_token import rest_token
+from gostore.system.files.local_paths import expand_home
 
 SECRET_VARIABLE = "GOSTORE_SECRET"  # noqa: S105 - the name of a variable
 CLUSTER_VARIABLE = "GOSTORE_CLUSTER"
@@ -51,7 +52,7 @@ def _looks_like_address(text: str) -> bool:
 
 def absolute(at: str | os.PathLike[str]) -> str:
     """Return ``at`` in a form that is independent of the working directory: HOST:PORT, or an absolute path."""
-    text = os.fspath(at)
+    text = expand_home(at)
     is_address = _looks_like_address(text) and not os.path.exists(os.path.join(text, RECORD))
     return text if is_address else os.path.realpath(text)
 
@@ -63,7 +64,7 @@ def read_connection(at: str | os.PathLike[str]) -> Target:
     For addresses, the secret is read from the environment variable ``GOSTORE_SECRET`` and the name of the cluster from
     ``GOSTORE_CLUSTER``. Raises a :class:`ConfigError` that says what to do.
     """
-    record = read_record(Path(at))
+    record = read_record(Path(expand_home(at)))
     if record is not None:
         members = {
             name: Address(facts["host"], facts["ports"]["tcp"], facts["ports"]["udp"])

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from gostore.client.io_thread import client_thread
+from gostore.system.files.local_paths import expand_home
 
 if TYPE_CHECKING:
     from gostore.launch.process_cluster import ProcessClusterBase
@@ -50,7 +51,7 @@ class CellClusterTracker:
         """Stop any cluster in ``path`` that an earlier run of this cell launched, to free the directory."""
         if path is not None:
             for cluster in self._earlier(self._cell()):
-                if cluster._place.root == Path(path).absolute():
+                if cluster._place.root == Path(expand_home(path)).absolute():
                     cluster.stop_sync()
 
     def launched(self, cluster: ProcessClusterBase) -> None:

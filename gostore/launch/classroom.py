@@ -26,6 +26,7 @@ from gostore.core.notebook_markup import html_output, volatile
 from gostore.core.user_arguments import is_exact_int
 from gostore.launch.classroom_code import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
 from gostore.launch.process_cluster import ProcessCluster, weak_callback
+from gostore.system.files.local_paths import expand_home
 from gostore.system.net_interfaces import own_address
 from gostore.testbed.attached import AttachedCluster, AttachedFaults
 from gostore.testbed.transport_faults import send_link_faults
@@ -206,7 +207,7 @@ def classroom(
 
     if not is_exact_int(nodes, at_least=ANCHORS):
         raise ConfigError(f"nodes = {nodes!r}: expected at least {ANCHORS}, so that the cluster survives losing a node")
-    record = read_record(Path(path)) if path is not None else None
+    record = read_record(Path(expand_home(path))) if path is not None else None
     shard_settings: dict[str, Any] = {} if shards is None else {"db": {"shards": shards}}
     if record is None:
         teacher_nodes = launch(

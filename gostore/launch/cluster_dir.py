@@ -21,7 +21,7 @@ from gostore.core.errors import ConfigError
 from gostore.launch.supervisor_start import NODE_ENTRY, explain_start_error, start_supervisor
 from gostore.recovery.removed_marker import has_left
 from gostore.system.files import locks
-from gostore.system.files.local_paths import is_forbidden_name, long_path, remove_tree, temporary_folder
+from gostore.system.files.local_paths import expand_home, is_forbidden_name, long_path, remove_tree, temporary_folder
 from gostore.system.platforms import LINUX, SYSTEM_NAME, machine_time_s
 from gostore.system.private_dirs import check_owner, make_private
 
@@ -88,7 +88,7 @@ class ClusterDirectory:
     ) -> None:
         self.temporary = path is None
         if path is not None:
-            self.root = Path(long_path(str(Path(path).absolute()), _PATH_LENGTH_BELOW))
+            self.root = Path(long_path(str(Path(expand_home(path)).absolute()), _PATH_LENGTH_BELOW))
         else:
             self.root = Path(parent or temporary_folder(), f"gostore-{os.urandom(8).hex()}")
             if not is_remote:

@@ -34,6 +34,7 @@ from gostore.protocol.topology import Topology
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.input_log import InputLogFile, entries_in
 from gostore.recordings.recorder import COPY, DID, timer_of
+from gostore.system.files.local_paths import expand_home
 from gostore.system.files.output_files import FileKind, open_output
 
 MAGIC: Final = b"GSRECORD"
@@ -186,7 +187,7 @@ class Recording:
         Raises:
             ConfigError: The file cannot be written.
         """
-        path = Path(path)
+        path = Path(expand_home(path))
         try:
             with open_output(path, FileKind("a recording", MAGIC)) as file:
                 facts = {name: value for name, value in vars(self).items() if name != "notes"}
@@ -208,7 +209,7 @@ class Recording:
         has a newer format.
         """
         try:
-            with open(path, "rb") as file:
+            with open(expand_home(path), "rb") as file:
                 reader = RecordingReader(file, str(path))
                 return cls._of(reader.facts, tuple(reader.notes()), str(path))
         except OSError as error:

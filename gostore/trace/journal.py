@@ -22,6 +22,7 @@ from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event, ReasonListener
 from gostore.core.plural import plural
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+from gostore.system.files.local_paths import expand_home
 from gostore.system.gc_tuning import collection_paused
 from gostore.system.lazy_views import load_view
 from gostore.trace import journal_file, tables
@@ -421,7 +422,7 @@ class Journal(SyncTwins):
             "gaps": gaps,
         }
         header |= {"origin_s": self.origin_s} if self.origin_s else {}
-        journal_file.write(Path(path), header, events)
+        journal_file.write(Path(expand_home(path)), header, events)
 
     @classmethod
     def load(cls, path: str | Path) -> Journal:
@@ -429,7 +430,7 @@ class Journal(SyncTwins):
 
         Raises ``OSError``, and a :class:`BadRequest` that names the faulty line.
         """
-        header, events = journal_file.read(Path(path))
+        header, events = journal_file.read(Path(expand_home(path)))
         journal = cls(_OfflineRunner(), kept_max=len(events))
         journal._kept.restore(events, max(header["position"], len(events)))
         journal._gaps.extend(Gap(*gap) for gap in header["gaps"])

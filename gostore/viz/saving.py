@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from xml.etree import ElementTree
 
 from gostore.system.browser_stubs import refuse_without
+from gostore.system.files.local_paths import expand_home
 from gostore.system.files.output_files import FileKind, open_output, write_output
 
 if TYPE_CHECKING:
@@ -67,7 +68,7 @@ def figure_of(svg: str, dpi: int = 100) -> Figure:
 
 def check_image_path(path: str | Path) -> Path:
     """Return ``path`` as a ``Path``. Raises ``ValueError`` unless it ends in ``.pdf``, ``.png`` or ``.svg``."""
-    path = Path(path)
+    path = Path(expand_home(path))
     if path.suffix.lower() not in KINDS:
         raise ValueError(
             f"{path}: unsupported file type; use a name that ends in {', '.join(KINDS[:-1])} or {KINDS[-1]}"

@@ -11,7 +11,6 @@ import os
 import re
 import stat
 from contextlib import suppress
-from itertools import islice
 from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 from typing import AnyStr, Final
 
@@ -68,12 +67,7 @@ def expand_home(path: str | os.PathLike[str]) -> str:
     """
     text = os.fspath(path)
     expanded = os.path.expanduser(text)
-    if expanded == text:
-        return text
-    # The folder itself counts only if it has files of its own, and is not just the parent of older directories.
-    is_top = not os.path.dirname(os.path.normpath(text)) and os.path.isdir(text)
-    has_data = any(files for _, _, files in islice(os.walk(text), 1)) if is_top else os.path.lexists(text)
-    return text if has_data else expanded
+    return text if expanded == text or os.path.lexists(text) else expanded
 
 
 def plain_path(path: str) -> str:

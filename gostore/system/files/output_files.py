@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import IO, Final, NamedTuple
 
+from gostore.system.files.local_paths import expand_home
 from gostore.system.files.replacement import replace_file, status_of
 
 HEAD_SIZE_BYTES: Final = 4096
@@ -45,6 +46,7 @@ def open_output(path: str | os.PathLike[str], kind: FileKind | None) -> Iterator
 
     ``kind`` is None if the file's name already determines its kind. Raises ``OSError``; see also :func:`check_kind`.
     """
+    path = expand_home(path)
     if os.path.exists(path) and not _has_content(path):
         # A device, a pipe or an empty file has nothing to lose, and the caller may have it open already.
         try:

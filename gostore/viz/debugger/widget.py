@@ -13,6 +13,7 @@ import traitlets
 
 from gostore.core.errors import GoStoreError
 from gostore.core.notebook_markup import without_formulas
+from gostore.system.files.local_paths import expand_home
 from gostore.system.files.output_files import FileKind, write_output
 from gostore.system.gc_tuning import collection_paused
 from gostore.viz.assets import build_widget_module
@@ -118,7 +119,7 @@ class DebuggerWidget(FallbackWidget):
         Args:
             path: A ``.pdf``, ``.svg`` or ``.png`` file gets the static diagram, and an ``.html`` file the debugger.
         """
-        path = Path(path)
+        path = Path(expand_home(path))
         if path.suffix.lower() != ".html":
             return self.space_time().save(path)
         write_output(path, _SAVED_PAGE, self.html())

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from gostore.system.files.local_paths import expand_home
 from gostore.viz.film.frames import Film
 from gostore.viz.film.gif import write_gif
 from gostore.viz.film.page import write_page
@@ -27,7 +28,7 @@ def is_film_path(path: str | Path) -> bool:
 
 def save_film(film: Film, path: str | Path) -> Path:
     """Write a film to an ``.html`` or ``.gif`` file, and return its path. Raises ``OSError``."""
-    path = Path(path)
+    path = Path(expand_home(path))
     if path.suffix.lower() == ".gif":
         write_gif(shots_of(film), path)
     else:
