@@ -18,13 +18,13 @@ from gostore.viz.palette import TYPE_COLORS
 
 HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
-    "base", "words", "stage", "nodes", "columns", "ring", "links", "pulses", "panels", "consensus", "election",
+    "base", "words", "stage", "nodes", "columns", "ring", "links", "pulses", "panels", "election",
     "rewind", "scenes", "beside", "clock", "walkthrough", "arrows", "protocol_panels", "view",
     "tools", "dock", "places", "mount",
 )  # fmt: skip
 STYLES: Final = (
-    "frame", "stage", "panels", "consensus", "words", "rewind", "walkthrough", "lecture", "scenes", "protocol",
-    "network", "film", "fold", "state_figures", "mistakes",
+    "frame", "stage", "panels", "words", "rewind", "walkthrough", "lecture", "scenes", "protocol",
+    "network", "film", "fold", "state_figures", "mistakes", "table", "store_layout",
 )  # fmt: skip
 _PALETTE: Final = f"const TYPE_COLORS = {json.dumps(TYPE_COLORS)};\n"
 _IMPORT: Final = re.compile(r'^import (\{[\w\s,]*\}) from "(\.[\w./]+)";$', re.MULTILINE)

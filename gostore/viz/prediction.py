@@ -19,6 +19,7 @@ import traitlets
 from gostore.core.errors import BadRequest
 from gostore.core.usage_hints import needs_await
 from gostore.viz.assets import HOME, build_widget_module
+from gostore.viz.live.cell_tracker import CellTracker
 from gostore.viz.static_image import live
 from gostore.viz.widget_base import FallbackWidget
 
@@ -38,6 +39,8 @@ class Prediction(FallbackWidget):
     chosen = traitlets.Int(-1).tag(sync=True)
     right = traitlets.Int(-1).tag(sync=True)
     outcome = traitlets.Unicode().tag(sync=True)
+    skipped = traitlets.Bool().tag(sync=True)
+    """Whether another cell has run since the question was asked. A docked view then no longer hides the answer."""
 
     def __init__(
         self,
@@ -52,6 +55,12 @@ class Prediction(FallbackWidget):
         self._task: asyncio.Future[None] | None = None
         super().__init__(question=question, choices=list(choices))
         self.on_msg(self._on_message)
+        self._cells = CellTracker(self._on_cell)
+
+    def _on_cell(self) -> None:
+        if self._cells.running:
+            self.skipped = self.chosen < 0
+            self._cells.close()
 
     @property
     def choice(self) -> str | None:

@@ -11,6 +11,8 @@ from gostore.viz.assets import script, style
 from gostore.viz.live.controller import TRAITS
 from tests.browser.controls import Controls, set_window
 
+SYNCED = (*TRAITS, "selected_node")
+
 PAGE = """<!doctype html><html lang="en"><meta charset="utf-8"><title>View</title><style>%s
 [data-jp-theme-light=false] { --jp-layout-color0: #111; --jp-ui-font-color0: #fff; background: #111 }</style>
 <body data-jp-theme-light="true" style="margin: 63px auto; width: 900px"><main id="view"></main></html>"""
@@ -21,6 +23,8 @@ const [source, state] = [arguments[0], JSON.parse(arguments[1])];
 const [handlers, outbox] = [{}, []];
 const model = {
   get: (name) => state[name],
+  set: (name, value) => outbox.push({ trait: name, value: (state[name] = value) }),
+  save_changes: () => {},
   on: (name, handler) => (handlers[name] = handler),
   send: (message) => outbox.push(message),
 };
@@ -43,13 +47,17 @@ class ServedView(Controls):
         self.view = view
         self._updates: deque[tuple[str, Any]] = deque()
         view.send = lambda message: self._updates.append(("message", message))
-        view.observe(lambda change: self._updates.append((change["name"], change["new"])), list(TRAITS))
+        view.observe(self._pass_on, SYNCED)
         (page := folder / "view.html").write_text(PAGE % style(), encoding="utf-8")
         set_window(driver, 1366, 768)
         driver.get(page.as_uri())
-        traits = {name: getattr(view, name) for name in (*TRAITS, "docking")}
+        traits = {name: getattr(view, name) for name in (*SYNCED, "docking")}
         driver.execute_script(MOUNT, script(), json.dumps(traits))
         super().__init__(tools, driver, name, self._set_theme)
+
+    def _pass_on(self, change: Any) -> None:
+        if change["name"] not in self.view._property_lock:  # as in ipywidgets, the page's own change does not return
+            self._updates.append((change["name"], change["new"]))
 
     def _set_theme(self, dark: bool) -> None:
         self.driver.execute_script("document.body.dataset.jpThemeLight = !arguments[0]", dark)
@@ -57,7 +65,10 @@ class ServedView(Controls):
     def exchange(self) -> None:
         updates = [self._updates.popleft() for _ in range(len(self._updates))]
         for message in self.driver.execute_script("return exchange(arguments[0])", json.dumps(updates)):
-            self.view.receive(message)
+            if "trait" in message:
+                self.view.set_state({message["trait"]: message["value"]})
+            else:
+                self.view.receive(message)
 
     def wait(self, what: str, condition: Any) -> Any:
         return super().wait(what, lambda: self.exchange() or condition())

@@ -77,7 +77,13 @@ def dot_of(chunk):
 def test_each_node_is_drawn_once_and_stays_in_place(seen):
     claim("The settings give each one a single place in the picture")
     claim("the large circles are nodes")
-    assert re.findall(r"<text[^>]*>(n\d)</text>", seen.still.partition(">Events<")[0]) == ["n1", "n2", "n3", "n4", "n5"]
+    assert re.findall(r"<text[^>]*>(n\d)</text>", seen.still.partition("requests/s")[0]) == [
+        "n1",
+        "n2",
+        "n3",
+        "n4",
+        "n5",
+    ]
     assert turns_of_nodes(seen.repaired) == turns_of_nodes(seen.written)
 
 
@@ -128,7 +134,7 @@ def test_a_dot_moves_to_each_new_owner(seen):
     assert "n2" not in [node for _, node, _ in seen.repaired_ring["tokens"]]
     pairs = zip(seen.chunks, seen.repaired_chunks, strict=True)
     new_owners = [owner for (old,), (new,) in pairs for owner in new["owners"] if owner not in old["owners"]]
-    receivers = [receiver for _, receiver, kind, count, _ in seen.pulses if kind == "chunk" for _ in range(count)]
+    receivers = [receiver for _, receiver, kind, count, *_ in seen.pulses if kind == "chunk" for _ in range(count)]
     assert sorted(receivers) == sorted(new_owners) != []
     assert seen.repaired["chunks"] == seen.written["chunks"]
 

@@ -25,12 +25,13 @@ _SHAPES: Final = {
     "gossip": "m0-5l5 5l-5 5l-5-5z",
     "call": "m-4 0a4 4 0 0 0 8 0a4 4 0 0 0-8 0z",
 }
+_KIND_OF_SERVICE: Final = {"fs": "call", "db": "copy", "cls": "gossip"}
 
 
 def draw_pulses(pulses: Sequence[Sequence[Any]], places: Places) -> list[str]:
     """Return a symbol on the link of each pulse, as in the live view's legend."""
     parts = []
-    for sender, receiver, kind, *_ in pulses:
+    for sender, receiver, kind, *more in pulses:
         start = _centre(sender, places)
         end = _centre(receiver, places)
         at = start + (end - start) * (0.42 if kind == "gossip" else 0.6)
@@ -39,7 +40,7 @@ def draw_pulses(pulses: Sequence[Sequence[Any]], places: Places) -> list[str]:
         elif kind == "chunk":
             parts.append(chunk_dot(at))
         else:
-            shape = _SHAPES.get(kind, _SHAPES["call"])
+            shape = _SHAPES.get(_KIND_OF_SERVICE.get(more[-1], kind), _SHAPES["call"])
             parts.append(f'<path d="M{at.real:.1f} {at.imag:.1f}{shape}" fill="{MUTED if kind == "gossip" else INK}"/>')
     return parts + _clients_label([pulse[:2] for pulse in pulses], places)
 

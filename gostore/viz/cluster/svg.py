@@ -20,6 +20,7 @@ from gostore.viz.cluster.message_svg import draw_pulses, draw_walkthrough, walkt
 from gostore.viz.cluster.protocol_svg import draw_protocol
 from gostore.viz.cluster.ring_svg import NAMES_PX, RingAnnotations, rank_badge
 from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.cluster.table_svg import TABLE_PX, draw_ring_data, draw_table
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
 from gostore.viz.state_figures.shapes import draw_figures
@@ -75,6 +76,13 @@ def svg_of(
     width = RING_PX + 2 * MARGIN_PX + (SIDE_PX if full else 0)
     if full and picture.get("figures") is not None:
         width += SIDE_PX
+    if full and "table" in picture:
+        width += TABLE_PX + MARGIN_PX - SIDE_PX
+    if walkthrough and "table" in walkthrough["steps"][0]:
+        step = walkthrough["steps"][: walkthrough.get("hop", len(walkthrough["steps"])) + 1][-1]
+        story = {"head": f"Replay. {step['head']}", "more": step["caption"]}
+        picture = picture | {"table": step["table"], "story": story}
+        walkthrough = None
     height = RING_PX + 2 * MARGIN_PX + 30 + (HEADLINE_PX if full else 0)
     frames = [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in before]
     frames.append(_moment(picture, ring or {}, stable=stable, pulses=pulses, walkthrough=walkthrough))
@@ -113,7 +121,7 @@ def _moment(
         figures, _ = draw_figures(picture["figures"], left, 48, RING_PX + 2 * MARGIN_PX + 20)
         parts += figures
         left += SIDE_PX
-    parts += _side(picture, left)
+    parts += _store_side(picture, left) if "table" in picture else _side(picture, left)
     return f'{_headline(picture, walkthrough)}<g transform="translate(0 {HEADLINE_PX})">{"".join(parts)}</g>'
 
 
@@ -126,10 +134,11 @@ def _ring_stage(
 ) -> list[str]:
     """Return the store's ring and nodes, or those of a graph."""
     radius = RING_PX / 2
+    table = None if stable or walkthrough else picture.get("table")
     # Names outside the ring need room: those of many nodes, or of a few tokens.
     if len(picture["nodes"]) >= ON_RING_MIN:
         radius -= 18
-    elif ring.get("tokens"):
+    elif ring.get("tokens") or table:
         radius -= NAMES_PX
     positions = node_places(picture, MIDDLE, radius, ringed=bool(ring and ring["arcs"]))
     colors = {node["id"]: node["color"] for node in picture["nodes"]}
@@ -146,6 +155,9 @@ def _ring_stage(
     if mark.get("walk") and not walkthrough:
         parts += [*annotations.walk(mark["walk"], is_outside=is_at_tokens), *annotations.strip(mark["walk"])]
     parts += _nodes(picture, positions, stable=stable)
+    if table:
+        data = table["rows"][table["open"]]["ring"] | ({"dots": ()} if picture.get("chunks") else {})
+        parts += draw_ring_data(data, complex(*MIDDLE), radius, positions)
     for rank, name in enumerate(mark.get("ranks", ()), 1):
         if name in mark["owners"] and name in positions:
             x, y, disc = positions[name]
@@ -489,6 +501,17 @@ def _label(node: Mapping[str, Any], x: float, y: float, radius: float, *, on_rin
 
 def _color_of(look: str) -> str:
     return TROUBLE if look in TROUBLES else MUTED
+
+
+def _store_side(picture: Picture, x: float) -> list[str]:
+    """Return the store's table between its states and rates, and its latest events."""
+    states = " · ".join(words for _, words in picture["chips"])
+    rates = " · ".join(f"{gauge['text']} {gauge['label']}" for gauge in picture["gauges"])
+    out = [text_at(x, y, short(text, 76), size=11, color=MUTED) for y, text in ((44, states), (58, rates))]
+    out += draw_table(picture["table"], {node["id"]: node["color"] for node in picture["nodes"]}, x, 78)
+    for row, line in enumerate(picture["ticker"][:5]):
+        out.append(text_at(x, 454 + 14 * row, short(f"{line['time']}  {line['text']}", 72), size=11, color=MUTED))
+    return out
 
 
 def _side(picture: Picture, x: float) -> list[str]:

@@ -5,7 +5,7 @@ front end formats nothing and knows nothing about clusters. The *ring* is separa
 with the epoch: ``{"owners": [id...], "arcs": [[start, width, first, second...]...]}``, with positions as fractions of a
 turn and owners as indices. :mod:`gostore.viz.cluster.ring_annotations` adds ``tokens`` and ``joined``.
 A picture has a ``disc`` if its nodes stand at their tokens (:mod:`gostore.viz.cluster.token_layout`), and may have
-``chunks`` (:mod:`gostore.viz.live.chunk_dots`).
+``chunks`` (``[turn, lacks a copy]``). The live view adds the store's ``table`` (:mod:`gostore.viz.store_table`).
 Ring tokens are not passed on, as JavaScript's numbers cannot hold 64-bit integers.
 """
 

@@ -67,7 +67,7 @@ class FilmedStep(NamedTuple):
 class Frame:
     """One moment of a run.
 
-    ``pulses`` are the messages that arrived since the previous frame, as ``[from, to, kind, count, time_s]``.
+    ``pulses`` are the messages that arrived since the previous frame, as ``[from, to, kind, count, time_s, service]``.
     ``walkthrough`` is a write or rumour that the user began to follow at this moment.
     """
 
@@ -187,7 +187,7 @@ def frame_signature(picture: Picture) -> list[Any]:
 def _content(picture: Picture) -> list[Any]:
     """Return the parts of a picture that stay the same while a cluster is idle, unlike its clock and counters."""
     protocol_state = [picture["nodes"], picture["motion"]["flights"]] if "motion" in picture else []
-    parts = [picture["story"], picture["links"], picture["ticker"][:1], picture.get("chunks")]
+    parts = [picture["story"], picture["links"], picture["ticker"][:1], picture.get("chunks"), picture.get("table")]
     return [frame_signature(picture), *parts, *protocol_state]
 
 

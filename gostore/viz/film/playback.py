@@ -33,7 +33,7 @@ CAPTION_CHARACTERS_PER_S: Final = 18
 """The speed at which a viewer reads a demonstration's caption, which says something new."""
 FRAME_S_MIN: Final = 0.06
 FRAME_S_MAX: Final = 1.5
-HOP_S: Final = {"write": 3.2, "rumour": 0.8}
+HOP_S: Final = {"write": 3.2, "rumour": 0.8, "transaction": 3.2, "repair": 1.5}
 """The time for one step of each kind of walkthrough."""
 STORED_FRAMES_MAX: Final = 10
 
@@ -216,7 +216,7 @@ def player_data(shots: Sequence[Shot]) -> list[Delta]:
         time_s = 0.0
         for shot in shots:
             data = _frame_data(shot.frame, round(time_s, 3))
-            data["pulses"] = [[*pulse[:4], data["t"]] for pulse in shot.frame.pulses]
+            data["pulses"] = [[*pulse[:4], data["t"], *pulse[5:]] for pulse in shot.frame.pulses]
             data["waits"] = shot.caption is not None and shot.caption.waits
             data["is_stop"] = shot.is_stop
             yield data | {"walkthrough": shot.frame.walkthrough, "hop": shot.hop}

@@ -10,7 +10,8 @@ has missed when it becomes visible, so that the user can rewind through them.
 
 A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which the first thread advances. The third
 attribute, ``walkthrough``, holds a write or a rumour that is being followed (:mod:`gostore.viz.live.following`). For
-a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes' states to the picture.
+a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes' states to the picture. For the store,
+:mod:`gostore.viz.live.store_following` adds the table.
 """
 
 from __future__ import annotations
@@ -35,13 +36,12 @@ from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, f
 from gostore.viz.cluster.ring_annotations import joined_keys
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
 from gostore.viz.film.frames import Film, frame_signature
-from gostore.viz.live import chunk_dots
 from gostore.viz.live.cell_tracker import CellTracker
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, with_traffic
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
 from gostore.viz.live.filming import Filming
-from gostore.viz.live.following import SAMPLE_PATH, Following
+from gostore.viz.live.following import SAMPLE_PATH
 from gostore.viz.live.key_markers import Location, Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
 from gostore.viz.live.periodic import pump_of_view
@@ -50,6 +50,8 @@ from gostore.viz.live.run_navigator import RunNavigator
 from gostore.viz.live.service_watch import watch_of
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
 from gostore.viz.live.steering import OPEN_VIEWS
+from gostore.viz.live.store_following import StoreFollowing
+from gostore.viz.store_table.table import Selection
 
 if TYPE_CHECKING:
     from gostore.viz.live.cluster_interface import ViewSource
@@ -63,6 +65,8 @@ previous one.
 QUIET_SNAPSHOT_S: Final = 6.0
 """Seconds between two snapshots while the cluster is idle."""
 SNAPSHOT_REST_S: Final = 0.2
+KEEP_REST_S: Final = 2.0
+"""The least time between two stored images of real processes. Each is large, and makes the page rebuild an output."""
 AUTO_NODES_MAX: Final = 12
 """Up to this many nodes, a simulated protocol starts at the speed "auto". A larger one does so only without timers,
 whose steady messages would let it hardly advance.
@@ -89,7 +93,7 @@ CELL_GAP_S: Final = 0.2
 """Seconds after the start or end of a cell for which a simulation's clock waits. It then rests during "Run all"."""
 
 
-class LiveViewController(Following, Filming):
+class LiveViewController(StoreFollowing, Filming):
     """Keeps the state of a live view up to date and handles messages from its front end.
 
     Subclasses supply the attributes ``picture`` (the view model), ``ring`` (the drawing data of the token ring) and
@@ -103,6 +107,11 @@ class LiveViewController(Following, Filming):
     """Sends a message to all pages that display the view."""
     send_state: Callable[..., None]
     """Sends the current ``picture`` and ``ring`` to all pages that display the view."""
+    _asked_s: float | None = None
+    """Since when the view has been waiting for a snapshot."""
+    _snapshot_s = -math.inf
+    """When the snapshot that is drawn was requested."""
+    _next_keep_s = -math.inf
 
     def _prepare(self, source: ViewSource, update_s: float, show: Show = None, **encodings: Any) -> None:
         """Initialize the live view's controller and take the first cluster snapshot.
@@ -122,7 +131,6 @@ class LiveViewController(Following, Filming):
         self._locator: Callable[[], dict[str, Any]] | None = None
         self._note = ""
         self._former_tokens: dict[str, float] = {}
-        self._chunks = chunk_dots.ChunkDots()
         self._last_ring: dict[str, Any] = {"owners": [], "arcs": []}
         self._ended = False
         self._visibility: dict[str, tuple[bool, float]] = {}
@@ -154,11 +162,17 @@ class LiveViewController(Following, Filming):
         self._snapshot = self._take_snapshot()
         if self._protocol is not None:
             self._protocol.check_encodings()
+        elif self._snapshot.get("kind", "store") == "store":
+            self._open_index()
+            self._snapshot = self._with_inventory(self._snapshot)
         self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
         self._gauges.add(self._snapshot)
         self._cells = CellTracker(self._on_cell)
         self._director = DemoRunner(source, self._draw)
-        sleep = getattr(source, "sleep_sync", None) if self._snapshot.get("world") == "simulation" else None
+        self._create_clock()
+
+    def _create_clock(self) -> None:
+        sleep = getattr(self._source, "sleep_sync", None) if self._snapshot.get("world") == "simulation" else None
         self._clock = None if sleep is None else SimulationClock(sleep, self._is_cell_active)
         if self._protocol is not None and self._protocol.control is not None:
             self._clock = SimulationClock(self._sleep, self._is_cell_active, self._advance_in_slow_motion)
@@ -211,8 +225,6 @@ class LiveViewController(Following, Filming):
                 self._sampler.ticker.add(event)
             self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS, wait=False))
             self._event_count += 1
-            stored = self._source.journal.recent(chunk_dots.EVENTS_MAX, kinds=chunk_dots.EVENT_KINDS, wait=False)
-            self._chunks = chunk_dots.ChunkDots(stored, sum(node.get("chunks", 0) for node in self._snapshot["nodes"]))
 
     def _keep(self) -> None:
         """Hook that stores a static image of the live view in the notebook's output. It does nothing for a web page."""
@@ -257,10 +269,15 @@ class LiveViewController(Following, Filming):
             path: The file's path in the cluster.
         """
         self._track_location(lambda: self._source.locate_file_sync(path), partial(file_mark, path))
+        self._select(self._look_up(f"/{path}", None))
 
     def show_nothing(self) -> None:
-        """Remove the marker of a key or file from the live view's token ring, and close a followed write or rumour."""
+        """Stop following a file, key or node, remove its marker from the ring, and close a replay."""
         self._close_walkthrough()
+        self._unmark()
+        self._select(Selection())
+
+    def _unmark(self) -> None:
         self._locator = None
         self._set_mark(None)
 
@@ -342,7 +359,7 @@ class LiveViewController(Following, Filming):
             self._snapshots.stop()
             self._is_closed = True
             self._source = cast("ViewSource", None)
-            self._protocol = self._navigator = self._failed_check = self._clock = self._locator = None
+            self._protocol = self._navigator = self._failed_check = self._clock = self._locator = self._index = None
             del self._unsubscribe, self._director
 
     # -- in the client thread
@@ -354,7 +371,6 @@ class LiveViewController(Following, Filming):
                 return
         with self._counting:
             self._sampler.add(event)
-            self._chunks.add(event)
             if event.kind in KINDS:
                 self._recent_events.append(event)
                 self._event_count += 1
@@ -370,6 +386,8 @@ class LiveViewController(Following, Filming):
         advanced = self._clock is not None and self._clock.advance(visible=self.seen)
         if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
             self._snapshots.nudge()
+        if self._is_table_outdated():
+            self._snapshots.interval_s = SNAPSHOT_S
         motion = None
         if self._protocol is not None and self._protocol.control is not None and advanced:
             if self._protocol.read():
@@ -401,6 +419,8 @@ class LiveViewController(Following, Filming):
             if any(event.kind == "member" for event in states):
                 self._extend_rumour()
         message = {"type": "tick", "pulses": pulses, "lines": lines, "time_s": time_s}
+        asked_s = self._asked_s
+        message |= {"sent_s": time.time(), "waited_s": 0.0 if asked_s is None else time.monotonic() - asked_s}
         if motion is not None:
             message |= {"motion": motion, "time_s": motion["time_s"]}
         if not quiet:
@@ -435,6 +455,12 @@ class LiveViewController(Following, Filming):
         snapshot = self._source.snapshot_sync() if self._protocol is None else self._protocol.snapshot()
         return with_process_states(snapshot, self._source)
 
+    def _with_inventory(self, snapshot: dict[str, Any]) -> dict[str, Any]:
+        """Bring the store's index up to date, and give the snapshot its health, so that headline and table agree."""
+        if self._read_index(snapshot):
+            self._snapshots.nudge()
+        return snapshot if self._index is None else self._index.with_chunk_health(snapshot)
+
     def _refresh(self) -> None:
         self._snapshots.interval_s = QUIET_SNAPSHOT_S  # until something happens
         if not self._update_snapshot().get("running", True):
@@ -445,13 +471,15 @@ class LiveViewController(Following, Filming):
     def _update_snapshot(self) -> dict[str, Any]:
         """Take a snapshot, draw it, and return it."""
         watch = self._protocol
+        self._asked_s = asked_s = time.monotonic()
         try:
-            snapshot = self._take_snapshot()
+            snapshot = self._with_inventory(self._take_snapshot())
             note = ""
         except Exception as error:  # show any error in the view, and retry at the next refresh
             with self._drawing:
                 snapshot = self._snapshot
                 note = f"no answer: {str(error) or type(error).__name__}"
+        self._asked_s = None
         if self._clock is not None and self._protocol is None and self._sampler.has_states:
             self._send_tick(at_once=True)  # the changes that have led to this snapshot precede it in the film
         locate = self._locator
@@ -463,15 +491,28 @@ class LiveViewController(Following, Filming):
         with self._drawing:
             if watch is not self._protocol or self._ended:  # the snapshot is of a cluster that is no longer shown
                 return self._snapshot
+            if asked_s < self._snapshot_s:  # another thread has drawn a newer one
+                return self._snapshot
+            self._snapshot_s = asked_s
             self._gauges.add(snapshot)
             self._snapshot = snapshot
             self._note = note
             self._draw()
-            if (summary := frame_signature(self.picture)) != self._kept:
-                self._kept = summary
-                self._kept_s = self.picture["time_s"]
-                self._keep()
+            self._keep_if_changed()
+        self._update_traits()
         return snapshot
+
+    def _keep_if_changed(self) -> None:
+        summary = frame_signature(self.picture)
+        if summary == self._kept:
+            return
+        if self._clock is None and time.monotonic() < self._next_keep_s:
+            self._snapshots.interval_s = SNAPSHOT_S
+            return
+        self._next_keep_s = time.monotonic() + KEEP_REST_S
+        self._kept = summary
+        self._kept_s = self.picture["time_s"]
+        self._keep()
 
     def _end(self) -> None:
         if not self._ended:
@@ -491,6 +532,8 @@ class LiveViewController(Following, Filming):
                 self._navigator.close()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
+        if self._index is not None:
+            self._index.update(self._snapshot)
         self._former_tokens |= first_tokens(self._snapshot)
         graph = ClusterGraph({**self._snapshot, "below": self._gauges.below, "former_tokens": self._former_tokens})
         if self._past_event_count != self._event_count:
@@ -513,9 +556,6 @@ class LiveViewController(Following, Filming):
             for change in changes:
                 self._sampler.ticker.add_change(*change)
             picture = with_traffic(picture, self._gauges, self._sampler.ticker)
-            running_nodes = {node["id"] for node in picture["nodes"] if node["look"] != "gone"}
-            if dots := self._chunks.dots(ring, running_nodes):
-                picture["chunks"] = dots
         if changes and self._clock is None:
             self._snapshots.nudge()  # real processes are polled, and one change is usually followed by others
         if not hasattr(self._source, "faults"):
@@ -534,6 +574,8 @@ class LiveViewController(Following, Filming):
             picture["status"] = "live" if clock["playing"] else "paused"
             is_slow = clock["speed"] == AUTO or clock["speed"] < SLOW
             picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
+        if self._index is not None:
+            self._add_table(self._index, picture, ring)
         self._write_caption(picture)
         return picture, ring
 
@@ -574,6 +616,9 @@ class LiveViewController(Following, Filming):
             if self._watch().is_behind or self._kept_s != self.picture["time_s"]:
                 self._kept = []  # the saved picture follows what a cell has done
             self._snapshots.nudge()
+        elif self._index is not None and not self._cells.running:
+            self._kept = []
+            self._snapshots.nudge()
         self._on_visibility_change()
 
     def _on_visibility_change(self) -> None:
@@ -591,6 +636,8 @@ class LiveViewController(Following, Filming):
                 self._set_visibility(str(content.get("view"))[:64], content.get("seen") is True)
             case {"type": "locate"}:
                 self._locate(str(content.get("text", "")).strip()[:MARK_TEXT_MAX])
+            case {"type": "select" | "row" | "replay_row"} if self._index is not None:
+                self._use_table(content)
             case {"type": "scene"}:
                 self._play(content)
             case {"type": "act"}:

@@ -34,6 +34,8 @@ RATE_S_MIN: Final = 0.1
 
 # The remote functions that replicate data between nodes, by service.
 _REPLICATION: Final = {"db": ("replicate",), "chunks": ("put", "put_all", "get")}
+# The service of the store as whose message a frame is drawn. A protocol in the store replicates its shards.
+_MARKED_AS: Final = {"fs": "fs", "chunks": "fs", "db": "db", "raft": "db", PROTOCOL: "db", "cls": "cls"}
 # Services that carry the view's own requests, whose messages are not shown.
 _WATCHING: Final = ("admin", "journal")
 
@@ -45,7 +47,7 @@ class Sampler:
         self.ticker = ticker or Ticker()
         self.time_s = 0.0
         """The time of the latest event, in seconds since the cluster started."""
-        self._links: dict[tuple[str, str, str], tuple[int, float]] = {}
+        self._links: dict[tuple[str, str, str, str], tuple[int, float]] = {}
         self._states: list[Event] = []
 
     def add(self, event: Event) -> None:
@@ -57,13 +59,12 @@ class Sampler:
         match event.kind:
             # A response names no service, and its request was already shown.
             case "recv" if data["service"] not in _WATCHING and data.get("frame") != "response":
-                self._count(
-                    data["from"], event.node, kind_of(data["service"], data["function"], data.get("entries", 0)), at_s
-                )
+                kind = kind_of(data["service"], data["function"], data.get("entries", 0))
+                self._count(data["from"], event.node, kind, at_s, _MARKED_AS.get(data["service"], "other"))
             case "drop" if data["peer"]:
                 self._count(event.node, data["peer"], "drop", at_s)
             case "chunk_copied":
-                self._count(data["source"], event.node, "chunk", at_s)
+                self._count(data["source"], event.node, "chunk", at_s, "fs")
             # These events can change the cluster's state, so they trigger an immediate snapshot.
             case (
                 "member" | "suspect" | "refute" | "master" | "view" | "node_started" | "node_stopping"
@@ -72,8 +73,8 @@ class Sampler:
                 self._states.append(event)
         self.ticker.add(event)
 
-    def _count(self, a: str, b: str, kind: str, at_s: float) -> None:
-        key = (a, b, kind)
+    def _count(self, a: str, b: str, kind: str, at_s: float, service: str = "") -> None:
+        key = (a, b, kind, service)
         if key in self._links or len(self._links) < LINKS_MAX:
             count, first_s = self._links.get(key, (0, round(at_s, 3)))
             self._links[key] = (count + 1, first_s)
@@ -86,12 +87,12 @@ class Sampler:
     @property
     def quiet(self) -> bool:
         """Whether the only activity since the last :meth:`take` was heartbeats and membership gossip."""
-        return not self._states and not self.ticker.changed and all(kind == "gossip" for _, _, kind in self._links)
+        return not self._states and not self.ticker.changed and all(kind == "gossip" for _, _, kind, _ in self._links)
 
     def take(self) -> tuple[list[list[Any]], list[dict[str, Any]], list[Event]]:
         """Return and reset the activity since the last call: (pulses, new or changed ticker lines, state events).
 
-        A pulse, ``[from, to, kind, count, time_s]``, counts the messages of one kind on one link for the animation.
+        A pulse, ``[from, to, kind, count, time_s, service]``, counts the messages of one kind on one link.
         Call this method often, because events that change a state are buffered without a limit.
         """
         links = self._links
@@ -104,7 +105,7 @@ class Sampler:
             # A dropped message must stay visible even among thousands of calls.
             rare = [item for item in busiest if item[0][2] == "drop"][: PULSES_MAX // 2]
             chosen = rare + [item for item in busiest if item not in rare][: PULSES_MAX - len(rare)]
-        pulses = [[a, b, kind, count, at_s] for (a, b, kind), (count, at_s) in chosen]
+        pulses = [[a, b, kind, count, at_s, service] for (a, b, kind, service), (count, at_s) in chosen]
         return pulses, self.ticker.take(), states
 
 

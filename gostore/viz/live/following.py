@@ -65,6 +65,10 @@ class Following:
         self._show_rumour(rumour, next(_ids))
         return rumour
 
+    def _show_replay(self, replay: Walkthrough) -> None:
+        self._rumour = None
+        self._show_walkthrough(replay | {"id": next(_ids)})
+
     def _close_walkthrough(self) -> None:
         self._rumour = None
         self.walkthrough = {}

@@ -26,6 +26,7 @@ from gostore.viz.live.event_downsampling import Sampler, apply_states
 from gostore.viz.live.event_ticker import Ticker
 from gostore.viz.palette import GONE, INK
 from gostore.viz.spacetime.model import natural_sort_key
+from gostore.viz.store_table.table import unobserved_table
 
 PICTURES_MAX: Final = 400
 PULSES_MAX: Final = 20_000
@@ -110,6 +111,9 @@ def film_before_view(journal: Journal, snapshot: Mapping[str, Any], present: Pic
     film = excerpt(film, fault_s, present["time_s"])
     if "motion" in present:
         film.frames = [replace(one, picture=_without_states(one.picture, present), ring=ring) for one in film.frames]
+    elif "table" in present:
+        unknown = {"table": unobserved_table(present["table"])}
+        film.frames = [replace(one, picture=one.picture | unknown) for one in film.frames]
     return film
 
 

@@ -24,6 +24,7 @@ from gostore.core.plural import plural
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
 from gostore.system.gc_tuning import fewer_collections
+from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
@@ -49,6 +50,12 @@ __all__ = ["ClusterView", "GraphView", "PictureView"]
 NOT_LIVE: Final = "<p><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
 
 
+class _Reported(str):
+    """The value of a trait that the view reports, as opposed to one that the user chooses."""
+
+    __slots__ = ()
+
+
 class ClusterView(PictureView, LiveViewController):
     """The notebook widget that shows a cluster live: ``cluster.view()``.
 
@@ -56,6 +63,8 @@ class ClusterView(PictureView, LiveViewController):
     node. Pass the name of an attribute, a property or a node attribute of the graph, or a function of the node's
     object. ``{"name": function}`` names a function, and False draws nothing. The view stops updating when the cluster
     stops or :meth:`close` is called.
+
+    The traits ``open_row``, ``selection`` and ``selected_node`` can be set, observed and linked to other widgets.
 
     Args:
         source: A cluster, or any object that implements :class:`gostore.viz.live.cluster_interface.ViewSource`. Errors
@@ -88,6 +97,12 @@ class ClusterView(PictureView, LiveViewController):
     walkthrough = traitlets.Dict().tag(sync=True)
     docking = traitlets.Dict().tag(sync=True)
     """Whether the view asks for the dock (``wanted``), and since when it exists or asks (``since_s``)."""
+    open_row = traitlets.Unicode(None, allow_none=True)
+    """The open row of the store's table: "files", "database" or "members". Set None to follow the latest activity."""
+    selection = traitlets.Unicode()
+    """The path, key or node that the store's table follows, or "". Setting it calls :meth:`follow`."""
+    selected_node = traitlets.Unicode(None, allow_none=True).tag(sync=True)
+    """The node that was clicked, whose details are shown and to which the buttons for faults apply; or None."""
     _debugger: Any = None
 
     @suggests_keywords
@@ -118,7 +133,35 @@ class ClusterView(PictureView, LiveViewController):
             raise
         super().__init__(picture=picture, ring=ring, docking={"wanted": bool(dock), "since_s": time.time()})
         self.on_msg(lambda _, content, __: self.receive(_with_python_nulls(content)))
+        self._update_traits()
         self._start()
+
+    # Validators, unlike observers, also see a user who sets the current value, and so keeps the open row open.
+
+    @traitlets.validate("open_row")
+    def _validate_row(self, proposal: Any) -> str:
+        if not isinstance(proposal["value"], _Reported):
+            self._choose_row(proposal["value"])
+        return self._row.name
+
+    @traitlets.validate("selection")
+    def _validate_selection(self, proposal: Any) -> str:
+        if not isinstance(proposal["value"], _Reported) and proposal["value"] != self._selection.text:
+            self.follow(proposal["value"])
+        return self._selection.text
+
+    @traitlets.validate("selected_node")
+    def _validate_node(self, proposal: Any) -> str | None:
+        node: str | None = proposal["value"]
+        names = [shown["id"] for shown in self.picture["nodes"]]
+        if node is not None and node not in names:
+            raise BadRequest(f"selected_node = {node!r:.40}: expected None or one of {names_of(names)}")
+        return node
+
+    def _update_traits(self) -> None:
+        if self._index is not None:
+            self.open_row = _Reported(self._row.name)
+            self.selection = _Reported(self._selection.text)
 
     def __repr__(self) -> str:
         return f"<ClusterView of {plural(len(self._snapshot['nodes']), 'node')}>"
@@ -165,7 +208,7 @@ class ClusterView(PictureView, LiveViewController):
 
     def send_state(self, key: Any = None) -> None:
         """Send the widget's changed attributes to the browser, or postpone this until a page with it is visible."""
-        if key is None or self.seen:
+        if key in (None, "selected_node") or self.seen:
             super().send_state(key)
 
     def film(
@@ -177,11 +220,8 @@ class ClusterView(PictureView, LiveViewController):
             since_s: The cluster's time at which the film begins.
             until_s: The time at which it ends.
             every_step: Give each step of a simulated protocol its own frame. By default, simultaneous steps share one.
-                Pass True or False if you read the film's ``headlines``, which otherwise warn of shared frames.
         """
-        player = FilmPlayer(self._final_film(since_s, until_s, every_step=False if every_step is None else every_step))
-        player._warns_of_shared_frames = every_step is None
-        return player
+        return FilmPlayer(self._final_film(since_s, until_s, every_step=False if every_step is None else every_step))
 
     def save(
         self, path: str | Path, *, since_s: float | None = None, until_s: float | None = None, every_step: bool = False

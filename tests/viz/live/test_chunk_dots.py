@@ -4,7 +4,6 @@ from contextlib import closing
 
 import gostore as gs
 from gostore.viz.cluster.networkx_graph import turn_of
-from gostore.viz.live import chunk_dots
 
 
 def small_store():
@@ -20,25 +19,8 @@ def write(cluster, number):
 
 def test_a_view_shows_the_chunks_from_before_and_after_its_opening():
     with small_store() as cluster:
-        cluster.watch_sync("fs")
         earlier = write(cluster, 1)
         with closing(cluster.view()) as view:
             later = write(cluster, 2)
             view.step(0.2)
             assert view.picture["chunks"] == sorted([[earlier, False], [later, False]])
-
-
-def test_no_chunk_is_drawn_if_some_are_unknown_or_there_are_too_many(monkeypatch):
-    with small_store() as cluster:
-        cluster.watch_sync("fs")
-        for number in range(3):
-            write(cluster, number)
-        cluster.sleep_sync(0.2)
-        with closing(cluster.view()) as view:
-            ring = view.ring
-        events = cluster.events.of_kind("chunk_stored")
-    names = ring["owners"]
-    assert len(chunk_dots.ChunkDots(events, 9).dots(ring, names)) == 3
-    assert chunk_dots.ChunkDots(events[1:], 9).dots(ring, names) == []
-    monkeypatch.setattr(chunk_dots, "CHUNKS_MAX", 2)
-    assert chunk_dots.ChunkDots(events, 9).dots(ring, names) == []

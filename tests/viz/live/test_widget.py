@@ -150,7 +150,7 @@ def test_the_ticker_begins_with_what_happened_before(cluster: Cluster, feed: Mod
 def test_a_quiet_cluster_still_sends(view: ClusterView) -> None:
     watch = Watch(view)
     watch.until(lambda: len(watch.messages) >= 3)
-    assert watch.messages[0] == {"type": "tick", "pulses": [], "lines": [], "time_s": 0.0}
+    assert watch.messages[0].items() >= {"type": "tick", "pulses": [], "lines": [], "time_s": 0.0}.items()
 
 
 def test_nothing_is_sent_while_nobody_looks_and_all_of_it_afterwards(

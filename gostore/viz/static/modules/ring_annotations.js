@@ -1,5 +1,5 @@
 // The ring's tokens and chunks, and the clockwise walk from a key to its replicas.
-// gostore.viz.cluster.ring_annotations and gostore.viz.live.chunk_dots compute them.
+// gostore.viz.cluster.ring_annotations and the store's index compute them.
 
 import { svg } from "./dom.js";
 import { clip, px } from "./format.js";
@@ -21,7 +21,7 @@ import { polyline } from "./geometry.js";
  */
 
 /** @param {RingStage} stage @param {number} radius @param {number} turn */
-function pointAt({ cx, cy }, radius, turn) {
+export function pointAt({ cx, cy }, radius, turn) {
   return { x: cx + radius * Math.sin(2 * Math.PI * turn), y: cy - radius * Math.cos(2 * Math.PI * turn) };
 }
 
@@ -31,7 +31,7 @@ function fillOf(stage, node) {
 }
 
 /** @param {number} x @param {number} y @param {string} text @param {string} className */
-function label(x, y, text, className) {
+export function label(x, y, text, className) {
   return svg("text", { class: className, x: px(x), y: px(y), "text-anchor": "middle" }, text);
 }
 

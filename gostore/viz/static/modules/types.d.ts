@@ -109,3 +109,52 @@ export interface Picture {
   notices: { kind: string; text: string; actions: [label: string, message: Message][] }[];
   cursor: Cursor | null;
 }
+
+// What the kernel sends for the store (gostore.viz.store_table).
+
+export interface TableLine {
+  kind: "heading" | "chunk" | "shard" | "belief" | "text" | "step";
+  label: string;
+  id?: string;
+  note?: string;
+  is_chosen?: boolean;
+  is_troubled?: boolean;
+  /** The path or node that a click follows. */
+  follow?: string;
+  cells?: Record<string, string>;
+  notes?: Record<string, string>;
+  /** The node from which a step's message comes, and the message. */
+  arrow?: [source: string, message: string];
+}
+
+export interface RingData {
+  dots?: [turn: number, count: number, short: number][];
+  /** The file whose chunks the pins are. */
+  path?: string;
+  pins?: [turn: number, letter: string, isShort: boolean][];
+  shards?: [turn: number, label: string, isShort: boolean][];
+  arrows?: [source: string, target: string, label: string][];
+  informed?: string[];
+  total?: [number: string, words: string];
+  alarm?: [number: string, words: string];
+}
+
+export interface TableRow {
+  title: string;
+  service: string;
+  unit: string;
+  summary: Record<string, { count?: number; missing?: number; is_behind?: boolean; word?: string }>;
+  lines: TableLine[];
+  ring: RingData;
+  words: string;
+  /** What the row offers to replay, or "". */
+  replay: string;
+}
+
+export interface Table {
+  columns: string[];
+  open: string;
+  /** Grows whenever the user chooses a row. */
+  choices: number;
+  rows: Record<string, TableRow>;
+}

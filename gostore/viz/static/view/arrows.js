@@ -37,7 +37,7 @@ extend(
       arrows.replaceChildren();
       roles.replaceChildren();
       const steps = this.walking?.walkthrough.steps.slice(0, this.walking.index + 1) ?? [];
-      const now = steps[steps.length - 1];
+      const now = steps[0]?.table ? undefined : steps[steps.length - 1]; // see drawData
       const rumour = this.walking?.walkthrough.kind === "rumour";
       const involved = new Set(rumour ? steps.map((step) => step.informed) : now && [...Object.keys(now.roles), ...now.arrows.flatMap(([a, b]) => [a, b])]);
       for (const [id, node] of this.nodes) {

@@ -15,17 +15,18 @@
 //
 // The SVG holds the static parts (ring, links, nodes), whose elements are kept and updated in place. A canvas above it
 // holds the pulses, so that animation does not repaint the SVG. Every panel has its final size before data arrives, so
-// the layout does not shift. The consensus groups are shown below, one row each in a fixed order, with a bar for each
-// replica. Changes (a new term, an installed snapshot) are found by comparing with the previous picture, and are
-// highlighted for a while. All text is set with textContent.
+// the layout does not shift. The store's table is in ../modules/store_table.js. All text is set with textContent.
 
-import { html, put, say, svg } from "../modules/dom.js";
+import { html, put, rebuild, say, svg } from "../modules/dom.js";
 import { FigurePanel } from "../modules/figure_panel.js";
 import { MistakeSwitch } from "../modules/mistake_switch.js";
 import { FilmControls } from "../modules/film_controls.js";
 import { decodeFrames, motionTowards, unpack } from "../modules/film_data.js";
 import { Fold } from "../modules/fold.js";
 import { clip, formatSeconds, px, tone } from "../modules/format.js";
+import { Freshness } from "../modules/freshness.js";
+import { dataMargin, dataMarks, separateLabels, totals } from "../modules/ring_data.js";
+import { StorePanels } from "../modules/store_panels.js";
 import { ProtocolStage } from "../modules/protocol_stage.js";
 import { chunkMarks, tokenMarks, walkMarks } from "../modules/ring_annotations.js";
 import { StatePanels, toggleLink } from "../modules/state_panels.js";
@@ -48,7 +49,8 @@ const MOVED_MS = 6000; // how long ring ranges stay highlighted after their owne
 const NEWS_MS = 5000; // the status warns after this long without a message from the kernel
 const ASK_MS = 1500; // how long a lookup may take before the view explains the delay
 const LINES_MAX = 60;
-const INSTALLED_MS = 4000; // how long a replica shows that it has installed a snapshot
+const LATE_S = 2; // the status shows the age of an older picture
+const COMPACT_MAX = 12; // up to this many nodes, the ring beside the table may be small
 const KINDS = ["call", "copy", "chunk", "gossip", "drop"];
 const CLIENT = "client";
 

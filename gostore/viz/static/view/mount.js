@@ -48,7 +48,6 @@ async function showFilmPage(data, element) {
   const followLink = () => view.mistakes?.set(location.hash.slice(1));
   window.addEventListener("hashchange", followLink);
   followLink();
-  view.root.tabIndex = -1;
   if (window === window.top) view.root.focus(); // in a frame, this would scroll the surrounding page
 }
 

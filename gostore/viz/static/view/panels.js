@@ -86,12 +86,12 @@ function mentions(text, id) {
 }
 
 // Maps the labels in the detail panel to the glossary terms that explain them.
-const FACT_WORDS = { master: "master", placement: "placement", balance: "balance", chunks: "chunks", repair: "repair", backend: "world", epoch: "epoch", leads: "leader", owns: "ring", holds: "shards", "suspected by": "suspect", side: "majority", state: "online", incarnation: "incarnation", process: "process", address: "address", REST: "rest", calls: "calls", gossip: "gossip", commits: "commits", statistics: "status", "leads shards": "leader" };
+const FACT_WORDS = { consensus: "consensus", groups: "quiet", learner: "learner", leaving: "changes", voter: "lag", master: "master", placement: "placement", balance: "balance", chunks: "chunks", repair: "repair", backend: "world", epoch: "epoch", leads: "leader", owns: "ring", holds: "shards", "suspected by": "suspect", side: "majority", state: "online", incarnation: "incarnation", process: "process", address: "address", REST: "rest", calls: "calls", gossip: "gossip", commits: "commits", statistics: "status", "leads shards": "leader" };
 
 class Detail {
   constructor(onClose) {
     this.title = html("h3", {});
-    this.close = html("button", { class: "gs-button gs-close", "aria-label": "Close the node's panel", title: "Close (Esc)" }, "×");
+    this.close = html("button", { class: "gs-button gs-close", "aria-label": "Close the details", title: "Close (Esc)" }, "×");
     this.close.addEventListener("click", onClose);
     this.facts = html("dl", {});
     this.events = html("ol", { class: "gs-own-events" });
@@ -99,14 +99,14 @@ class Detail {
     this.element = html("section", { class: "gs-detail" }, html("div", { class: "gs-row" }, this.title, this.close), this.body);
   }
 
-  show(picture, id, ticker) {
+  show(picture, id, ticker, subject) {
     const node = picture.nodes.find((candidate) => candidate.id === id);
-    this.close.hidden = !node;
-    say(this.title, node ? node.label : picture.mode === "cluster" ? "Cluster" : "Nodes");
+    this.close.hidden = !node && !subject;
+    say(this.title, node ? node.label : subject ? subject.title : picture.mode === "cluster" ? "Cluster" : "Nodes");
     this.element.style.setProperty("--c", node ? node.color : "transparent");
-    let facts = node ? node.facts : picture.summary;
+    let facts = node ? node.facts : (subject?.facts ?? picture.summary);
     if (node?.values) facts = [facts[0], ...picture.columns.map((name, i) => [name, node.values[i]]).filter(([, value]) => value), ...facts.slice(1)];
-    if (!node) facts = [...facts, ["nodes", picture.nodes.length ? "click a node, or use Tab and the arrow keys" : "none yet"]];
+    if (!node && !subject) facts = [...facts, ["nodes", picture.nodes.length ? "click a node, or use Tab and the arrow keys" : "none yet"]];
     const text = JSON.stringify(facts);
     if (text !== this.text) {
       this.text = text;

@@ -34,6 +34,19 @@ if (!document.getElementById("gostore-stripped")) {
   document.addEventListener("animationstart", (event) => event.animationName === "gostore-stripped" && restorePlace(event.target));
 }
 
+// JupyterLab ignores all keys in a view, so that they run no commands. The key that saves the notebook is exempt.
+if (!globalThis.gostorePassesSave) {
+  globalThis.gostorePassesSave = true;
+  const passSave = (event) => {
+    if (!(event.ctrlKey || event.metaKey) || event.key.toLowerCase() !== "s") return;
+    for (const view of event.composedPath().filter((one) => one.matches?.(":is(.gs-view, .gd)[data-lm-suppress-shortcuts]"))) {
+      delete view.dataset.lmSuppressShortcuts;
+      setTimeout(() => (view.dataset.lmSuppressShortcuts = "true"));
+    }
+  };
+  window.addEventListener("keydown", passSave, { capture: true });
+}
+
 // MathJax would typeset a user's text between two dollar signs.
 const NO_FORMULAS = ["mathjax_ignore", "tex2jax_ignore"];
 

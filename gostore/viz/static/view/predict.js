@@ -4,6 +4,7 @@ function draw(model, element) {
   const [question, choices, chosen, right] = ["question", "choices", "chosen", "right"].map((name) => model.get(name));
   const root = document.createElement("div");
   root.className = "gs-predict";
+  root.dataset.skipped = Boolean(model.get("skipped"));
   const title = document.createElement("p");
   title.id = `gs-${model.get("place")}`;
   title.textContent = question;
@@ -38,5 +39,5 @@ function draw(model, element) {
 function show(model, element) {
   draw(model, element);
   const again = () => draw(model, element);
-  for (const name of ["chosen", "right", "outcome"]) model.on(`change:${name}`, again);
+  for (const name of ["chosen", "right", "outcome", "skipped"]) model.on(`change:${name}`, again);
 }

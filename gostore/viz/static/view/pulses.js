@@ -7,14 +7,14 @@ extend(
     tick(pulses, slow = 1) {
       const now = performance.now();
       let sight = false;
-      for (const [from, to, kind, count] of pulses) {
+      for (const [from, to, kind, count, , service] of pulses) {
         const [a, b] = [from, to].map((id) => (this.nodes.has(id) ? id : CLIENT));
         if (a === b) continue;
         sight ||= !this.nodes.has(a) || !this.nodes.has(b);
         // A dropped message is animated on the link, but does not count towards its width.
         if (kind !== "drop") this.link(a, b).rates[KINDS.includes(kind) ? kind : "call"] += count;
         if (this.walking || this.still.matches || document.hidden || !this.width) continue;
-        const key = `${a}\n${b}\n${kind}`;
+        const key = `${a}\n${b}\n${kind}\n${service}`;
         if (now - (this.sent.get(key) ?? -Infinity) < (kind === "chunk" ? 0 : PULSE_EVERY_MS) || this.pulses.length >= PULSES_MAX) continue;
         const curve = this.curve(a, b);
         if (!curve) continue;
@@ -22,7 +22,7 @@ extend(
         const length = Math.hypot(curve[4] - curve[0], curve[5] - curve[1]);
         // Stagger the start times over the tick, because its messages were not simultaneous.
         this.spread = (this.spread + 0.618) % 1;
-        const pulse = { curve, kind, start: now + 100 * this.spread, lasts: slow * Math.max(300, Math.min(600, 260 + length)) };
+        const pulse = { curve, kind, service, start: now + 100 * this.spread, lasts: slow * Math.max(300, Math.min(600, 260 + length)) };
         if (kind !== "chunk") this.pulses.push(pulse);
         // A repair takes only a moment, so its chunks travel slowly and one after another.
         else for (let i = 0; i < Math.min(count, CHUNKS_PER_PULSE); i++) this.pulses.push({ ...pulse, start: pulse.start + i * CHUNK_GAP_MS, lasts: 2 * pulse.lasts });
@@ -52,14 +52,15 @@ extend(
         pen.globalAlpha = Math.min(1, 8 * along, 6 * (1 - along));
         if (pulse.kind === "drop") along = Math.min(along * 1.6, 0.6); // a dropped message stops partway
         const [x, y] = point(pulse.curve, along, 3);
-        this.shape(pulse.kind, x, y);
+        this.shape(pulse, x, y);
       }
       pen.globalAlpha = 1;
       this.frame = 0;
       if (this.pulses.length) this.nextFrame(this.frameMs());
     }
 
-    shape(kind, x, y) {
+    // The shape tells the store's service. A request is hollow, data is solid, and a heartbeat is grey.
+    shape({ kind, service }, x, y) {
       const pen = this.pen;
       const k = this.zoom;
       pen.fillStyle = pen.strokeStyle = this.colors[kind] ?? this.colors.call;
@@ -73,25 +74,19 @@ extend(
         pen.stroke();
         return;
       }
-      if (kind === "chunk") {
-        pen.arc(x, y, 4 * k, 0, 2 * Math.PI);
-        pen.fillStyle = this.paper;
-        pen.lineWidth = 1.8 * k;
-        pen.fill();
-        pen.stroke();
-        return;
-      }
-      if (kind === "gossip") {
+      const shape = service ?? { gossip: "cls", copy: "db" }[kind] ?? "fs";
+      if (shape === "cls" || shape === "other") {
         pen.moveTo(x, y - 5 * k);
         pen.lineTo(x + 5 * k, y);
-        pen.lineTo(x, y + 5 * k);
+        if (shape === "cls") pen.lineTo(x, y + 5 * k);
         pen.lineTo(x - 5 * k, y);
         pen.closePath();
-      } else if (kind === "copy") pen.rect(x - 3.8 * k, y - 3.8 * k, 7.6 * k, 7.6 * k);
+      } else if (shape === "db") pen.rect(x - 3.8 * k, y - 3.8 * k, 7.6 * k, 7.6 * k);
       else pen.arc(x, y, 4 * k, 0, 2 * Math.PI);
+      const isHollow = service && kind === "call";
+      pen[isHollow ? "fillStyle" : "strokeStyle"] = this.paper;
       pen.fill();
-      pen.lineWidth = 1;
-      pen.strokeStyle = this.paper;
+      pen.lineWidth = isHollow ? 1.5 * k : 1;
       pen.stroke();
     }
 

@@ -11,11 +11,37 @@ extend(
       this.drawChunks();
     }
 
+    setData(data) {
+      const isFirst = !this.data;
+      this.data = data;
+      const isLettered = !this.ring.tokens?.length && Boolean(data.path) && data.path === this.tokens?.name;
+      put(this.element, { "data-lettered": isLettered });
+      put(this.element, { "data-large": Boolean(this.ring.tokens?.length || (this.tokens?.walk && !isLettered)) || this.nodes.size > COMPACT_MAX });
+      if (isFirst) this.layout();
+      else this.drawData();
+    }
+
+    drawData() {
+      if (!this.data || !this.width) return;
+      const { informed, total, alarm } = this.data;
+      put(this.element, { "data-small": this.reach - this.disc < 84 * this.zoom });
+      const isFull = this.bare || this.columns;
+      const data = isFull ? {} : this.ring.tokens?.length ? { ...this.data, dots: this.chunks.length ? [] : this.data.dots } : this.data;
+      const nodes = [...this.nodes.values()].map((node) => [node.x, node.y, node.data.state]);
+      for (const [id, node] of this.nodes) put(node.parts.group, { "data-informed": informed?.includes(id) ?? "" });
+      rebuild(this.totals, [total, alarm, isFull], () => totals(data));
+      const before = this.layers.data.firstChild;
+      rebuild(this.layers.data, [data, nodes], () => dataMarks(this, data));
+      if (before !== this.layers.data.firstChild) separateLabels(this.element);
+      this.drawChunks();
+    }
+
     drawChunks() {
-      const text = JSON.stringify([this.chunks, this.cx, this.cy, this.outer]);
+      const chunks = this.data?.chunks ?? this.chunks; // a replay has its own
+      const text = JSON.stringify([chunks, this.cx, this.cy, this.outer]);
       if (text === this.chunkText) return;
       this.chunkText = text;
-      this.layers.chunks.replaceChildren(...chunkMarks(this, this.chunks));
+      this.layers.chunks.replaceChildren(...chunkMarks(this, chunks));
     }
 
     drawBand(layer, inner, outer, pieces, named) {
@@ -66,7 +92,8 @@ extend(
 
     drawMoved() {
       this.layers.moved.classList.toggle("gs-joined", Boolean(this.ring.joined));
-      this.drawBand(this.layers.moved, this.outer + 4, this.outer + 9, this.ring.joined?.ranges ?? this.moved, false);
+      const inner = this.data && !this.ring.tokens?.length ? this.outer - this.band - 4 : this.outer + 4; // chunks stand outside
+      this.drawBand(this.layers.moved, inner, inner + 5, this.ring.joined?.ranges ?? this.moved, false);
     }
 
     focused() {
@@ -76,7 +103,7 @@ extend(
     // Draw, inside the ring, the ranges that the hovered or selected node holds as a replica.
     // A large ring would be striped noise, so it always highlights one node: by default the first that owns a range.
     drawHeld() {
-      const isLarge = this.nodes.size > MESH_MAX && this.ring.arcs.length > 0 && !this.discShare;
+      const isLarge = this.nodes.size > (this.data ? COMPACT_MAX : MESH_MAX) && this.ring.arcs.length > 0 && !this.discShare;
       const first = () => this.ring.owners[this.ring.arcs.reduce((least, arc) => Math.min(least, arc[2]), Infinity)];
       const id = this.focused() ?? (isLarge ? first() : null);
       const index = this.ring.owners.indexOf(id);

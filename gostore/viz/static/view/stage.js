@@ -21,6 +21,7 @@ class Stage {
     this.zoom = 1; // scale of all sizes; larger in the lecture layout
     this.walls = [];
     this.chunks = [];
+    this.data = null; // what the table's open row draws on the ring
     this.discShare = null;
     this.cut = new Set(); // pairs of nodes whose link is blocked
     this.still = matchMedia("(prefers-reduced-motion: reduce)");
@@ -31,14 +32,16 @@ class Stage {
     this.svg.append(textures(this.id));
     // The canvas lies between two SVG layers, so that pulses never cover text.
     this.front = svg("svg", { class: "gs-svg gs-front", role: "presentation" });
-    for (const name of ["ring", "moved", "held", "tokens", "chunks", "links", "faults", "walls", "mark", "client", "arrows", "clockwise", "nodes", "roles"]) {
+    for (const name of ["ring", "moved", "held", "tokens", "chunks", "links", "faults", "walls", "mark", "client", "arrows", "clockwise", "nodes", "data", "roles"]) {
       this.layers[name] = svg("g", { class: `gs-${name}` });
-      (["client", "arrows", "clockwise", "nodes", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
+      (["client", "arrows", "clockwise", "nodes", "data", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
     }
     this.canvas = html("canvas", { class: "gs-canvas", "aria-hidden": "true" });
     this.ringNote = html("div", { class: "gs-ring-note" });
     this.tip = html("div", { class: "gs-tip", role: "tooltip", hidden: "" });
-    this.element = html("div", { class: "gs-stage" }, this.svg, this.canvas, this.front, this.ringNote, this.tip);
+    this.totals = html("div", { class: "gs-totals" });
+    const services = html("div", { class: "gs-services" }, "messages\n○ fs\n□ db\n◇ cls");
+    this.element = html("div", { class: "gs-stage" }, this.svg, this.canvas, this.front, this.ringNote, services, this.totals, this.tip);
     this.leaders = svg("path", { class: "gs-leaders" }); // leader lines from nodes to their names outside the ring
     this.layers.walls.before(this.leaders);
     this.layers.client.append(
@@ -58,7 +61,7 @@ class Stage {
     const box = this.element.getBoundingClientRect();
     if (!box.width) return; // the stage is hidden
     this.width = Math.max(box.width, 240);
-    this.height = Math.max(box.height, 240);
+    this.height = Math.max(box.height, this.data ? 200 : 240);
     for (const layer of [this.svg, this.front]) put(layer, { width: this.width, height: this.height, viewBox: `0 0 ${this.width} ${this.height}` });
     const ratio = window.devicePixelRatio || 1;
     this.canvas.width = this.width * ratio;
@@ -79,6 +82,9 @@ class Stage {
     this.svg.classList.toggle("gs-many", cluster && count > MESH_MAX);
     this.tight = this.spokes = this.bare = false;
     this.outer = Math.min(this.width, this.height) / 2 - (this.ring.tokens?.length ? 30 : 18) * k; // leave space outside for moved ranges and the tokens' names
+    const side = Math.min(this.width, this.height);
+    const hasStacks = this.data && !this.ring.tokens?.length;
+    if (hasStacks) this.outer = side / 2 - dataMargin(side, k);
     let reach = ringed ? this.outer * (k > 1.5 ? 0.6 : 0.68) : this.outer - 24 * k;
     const discs = () => {
       this.gap = (2 * Math.PI * reach) / Math.max(count, 1);
@@ -86,7 +92,16 @@ class Stage {
     };
     discs();
     const longest = Math.max(0, ...[...this.nodes.values()].map((node) => node.data.label.length));
-    if (this.discShare) {
+    const room = this.outer - (side > 300 * k ? 16 : 12) * k;
+    const disc = Math.min(Math.max((count > MESH_MAX ? 0.12 : 0.17) * this.outer, 13.5 * k), 28 * k, (Math.PI * room) / (count + Math.PI) - k);
+    const isCompact = hasStacks && count <= COMPACT_MAX && longest * 6.4 * k < 2 * disc - k;
+    put(this.element, { "data-compact": Boolean(isCompact) });
+    if (isCompact) {
+      this.band = (side > 300 * k ? 8 : 6) * k;
+      this.disc = disc;
+      reach = room - disc;
+      this.tight = disc < 18 * k;
+    } else if (this.discShare) {
       reach = (this.outer - this.band - STEM * k) / (1 + this.discShare);
       this.disc = this.discShare * reach;
       this.tight = !this.fits(longest, this.disc);
@@ -126,12 +141,12 @@ class Stage {
         [this.columns, this.spokes, this.outer] = [true, false, beside];
         inRing();
       }
-    } else if (ringed && !this.tight && !this.discShare) this.disc = Math.min(this.disc, this.outer - this.band - reach - 9 * k);
-    else if (!ringed) this.disc = Math.max(6, Math.min(26 * k, (0.42 * this.outer) / Math.sqrt(count || 1)));
+    } else if (ringed && !isCompact && !this.tight && !this.discShare) this.disc = Math.min(this.disc, this.outer - this.band - reach - 9 * k);
+    else if (!ringed && !this.discShare) this.disc = Math.max(6, Math.min(26 * k, (0.42 * this.outer) / Math.sqrt(count || 1)));
     // Compute the radius at which a partition's boundary passes behind the nodes.
-    const name = this.spokes ? Math.min(longest * 6.6 * k + 10 * k, reach * 0.6) : this.disc < 23 * k && !this.columns ? 18 * k : 0;
+    const name = this.spokes ? Math.min(longest * 6.6 * k + 10 * k, reach * 0.6) : this.disc < 23 * k && !this.columns && !isCompact ? 18 * k : 0;
     this.front.classList.toggle("gs-tight", this.tight && !this.spokes && !this.columns);
-    this.behind = Math.max(reach - this.disc - name - 14 * k, 0.1 * this.outer);
+    this.behind = Math.max(reach - this.disc - name - (isCompact ? 8 : 14) * k, 0.1 * this.outer);
     // A force layout need not keep its aspect ratio, so it fills the available space.
     let [reachX, reachY] = this.stretch ? [this.width / 2 - 42, this.height / 2 - 42] : [reach, reach];
     this.reach = reach;
@@ -155,6 +170,7 @@ class Stage {
     this.drawLinks();
     this.drawMark();
     this.drawWalk();
+    this.drawData();
     this.pulses.length = 0;
   }
 

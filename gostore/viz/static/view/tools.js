@@ -4,8 +4,9 @@ extend(
   View,
   class {
     buildAsk() {
-      this.input = html("input", { type: "text", maxlength: 1024, placeholder: "key or /path", "aria-label": "A key, or a file's path", spellcheck: "false" });
-      const where = html("button", { class: "gs-button gs-where", type: "submit", title: "Mark the nodes that hold this key or file" }, "Where?");
+      this.input = html("input", { type: "text", maxlength: 1024, placeholder: "/path, key or node", "aria-label": "A file's path, a key or a node", spellcheck: "false" });
+      const where = html("button", { class: "gs-button gs-where", type: "button", title: "Mark this key's or file's place on the ring" }, "Where?");
+      const submit = html("button", { class: "gs-button gs-follow", type: "submit", title: "Show this file, key or node in the table. Nothing is written." }, "Follow");
       const follow = (what, about, waiting, more) => {
         const found = html("button", { class: `gs-button gs-follow-${what}`, type: "button", title: about }, `Follow a ${what}`);
         found.addEventListener("click", () => this.request(waiting, { type: "follow", what, ...more() }));
@@ -15,9 +16,12 @@ extend(
         follow("write", "Write this key or file once, and watch each hop. Your data stays as it is.", "writing…", () => ({ text: this.input.value })),
         follow("rumour", "Watch how gossip spread the latest membership change (of the selected node, if there is one)", "looking…", () => ({ node: this.selected })),
       ];
-      this.ask = html("form", { class: "gs-ask" }, this.input, where, ...this.followers);
+      this.ask = html("form", { class: "gs-ask" }, this.input, submit, where, ...this.followers);
       this.ask.addEventListener("submit", (event) => {
         event.preventDefault();
+        this.request("looking…", { type: "select", text: this.input.value });
+      });
+      where.addEventListener("click", () => {
         say(this.answer, this.input.value ? "asking…" : "");
         // The kernel handles requests only between cells. The event stream is not affected, as it has its own thread.
         clearTimeout(this.askTimer);
@@ -69,9 +73,10 @@ extend(
       this.toldUntil = 0;
       if (error) this.tell(error);
       else this.drawActions();
+      if (!error && this.picture.table && this.layout === "lecture") this.why.hide(); // it would cover the effect in the table
       // The row has too little room for these errors, which say what to do instead.
       if (error && (what === "write" || what === "rumour")) this.why.report(`Cannot follow this ${what}`, error);
-      if (error && ["request", "step", "drop", "expire", "debug", "seek", "link", "encode", "run"].includes(what)) this.why.report("Error", error);
+      if (error && ["select", "replay_row", "request", "step", "drop", "expire", "debug", "seek", "link", "encode", "run"].includes(what)) this.why.report("Error", error);
       if (!error && what === "seek" && this.bar.t !== null) this.bar.live(); // the kernel's picture replaces the preview
     }
 

@@ -3,7 +3,7 @@
 const TOLD_MS = 8000;
 const LAYOUTS = ["page", "beside", "lecture"];
 // Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
-const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", m: ".gs-more", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back" };
+const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", m: ".gs-more", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back", 1: "[data-row=files]", 2: "[data-row=database]", 3: "[data-row=members]" };
 const KEY_OF = Object.fromEntries(Object.entries(KEYS).map(([key, selector]) => [selector, key]));
 
 // A film chooses the size of its headline by the length of the text, so that nothing is cut.
@@ -23,7 +23,7 @@ class View {
     this.picture = model.get("picture");
     this.film = new Film();
     this.recorded = Boolean(model.get("playback"));
-    this.root = html("div", { class: "gs-view", "data-lm-suppress-shortcuts": "true", "data-mode": this.picture.mode || "graph", "data-layout": "page" });
+    this.root = html("div", { class: "gs-view", tabindex: -1, "data-lm-suppress-shortcuts": "true", "data-mode": this.picture.mode || "graph", "data-layout": "page" });
     const onSelect = (id) => this.select(id);
     const send = (message) => this.request("working…", message);
     if (this.picture.motion) {
@@ -34,7 +34,9 @@ class View {
     this.gauges = new Gauges();
     this.ticker = new Ticker((line) => this.select(line.nodes.find((id) => this.stage.nodes.has(id)) ?? null));
     this.detail = new Detail(() => this.select(null));
-    this.consensus = new Consensus((id) => this.stage.nodes.get(id)?.data.color ?? "var(--gs-gone)", (id) => this.select(id));
+    this.store = new StorePanels(this);
+    this.strips = html("div", { class: "gs-strips" });
+    this.freshness = new Freshness(() => this.paused || this.bar.t !== null || this.apply(this.model.get("picture")));
     this.why = new Answer(() => this.stage.focusNode());
     this.legend = new Legend();
     this.bar = new TimeBar(this.film, {
@@ -76,7 +78,7 @@ class View {
       this.detail.body.append(this.state.links);
     }
     const tools = html("div", { class: "gs-tools" }, this.ask, this.protocol.tools, this.actions);
-    this.frame = html("div", { class: "gs-frame" }, this.head, this.bar.element, this.story, main, side, this.legend.element, tools, this.consensus.element, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
+    this.frame = html("div", { class: "gs-frame" }, this.head, this.bar.element, this.story, main, this.store.table.element, side, this.strips, this.legend.element, tools, this.legend.list, this.spoken, this.edge.element, this.protocol.dialog);
     this.root.append(this.frame);
     this.setFigure(model.get("diagram_rows"));
     if (model.get("rules")?.mistakes) {
@@ -185,14 +187,15 @@ class View {
   }
 
   key(event) {
+    if (event.ctrlKey || event.metaKey) return;
     // Keep the notebook from treating keys typed here as commands.
     event.stopPropagation();
     if (this.protocol.dialog.open || this.scenes.key(event) || this.walk.key(event)) return;
-    const plain = !event.ctrlKey && !event.metaKey && !event.altKey && !event.target.matches("input[type=text], .gs-mistakes select");
+    const plain = !event.altKey && !event.target.matches("input[type=text], .gs-mistakes select");
     if (plain && KEYS[event.key]) {
       event.preventDefault();
       const button = this.root.querySelector(KEYS[event.key]);
-      if (!button.closest(".gs-sim-clock[hidden]")) button.click();
+      if (button && !button.closest(".gs-sim-clock[hidden]")) button.click();
     } else if (event.key === "Escape" && !this.why.element.hidden) this.why.hide(() => this.stage.focusNode());
     else if (event.key === "Escape" && this.walk.data) this.walk.close.click();
     else if (event.key === "Escape" && this.layout !== "page") this.toggleLayout(this.layout);
@@ -262,7 +265,7 @@ class View {
     this.stage.zoom = this.layout === "lecture" ? Math.max((28 / 11) * hall, 1) : 1;
     this.root.style.setProperty("--u", `${this.layout === "lecture" ? Math.max(hall, 0.5) : 1}px`);
     this.root.style.setProperty("--k", this.stage.zoom);
-    this.consensus.fit();
+    this.store.table.zoom = this.stage.zoom;
     if (this.root.isConnected) this.stage.layout();
   }
 
@@ -280,6 +283,8 @@ class View {
     this.model.on("change:picture", onPicture);
     this.model.on("change:ring", onRing);
     this.model.on("change:walkthrough", onWalk);
+    const onSelected = () => this.select(this.model.get("selected_node"));
+    this.model.on("change:selected_node", onSelected);
     const onDocking = () => this.considerDock();
     this.model.on("change:docking", onDocking);
     this.model.on("msg:custom", onMessage);
@@ -297,8 +302,9 @@ class View {
     document.addEventListener("visibilitychange", onVisible);
     document.addEventListener("fullscreenchange", onFullscreen);
     this.onRing();
-    this.onPicture();
+    this.onPicture(true);
     onWalk();
+    if (this.model.get("selected_node")) onSelected();
     const onPlayback = () => this.loadFilm(this.model.get("playback"));
     if (this.recorded) {
       this.model.on("change:playback", onPlayback);
@@ -316,6 +322,8 @@ class View {
       this.model.off("change:walkthrough", onWalk);
       this.model.off("change:docking", onDocking);
       if (this.recorded) this.model.off("change:playback", onPlayback);
+      this.model.off("change:selected_node", onSelected);
+      this.store.table.observer.disconnect();
       this.walk.halt();
       this.mistakes?.close();
       this.model.off("msg:custom", onMessage);
@@ -373,11 +381,13 @@ class View {
   record(message) {
     const { pulses, lines, motion } = message;
     if (!this.steps.isPast) this.film.add({ t: message.time_s ?? this.film.end, pulses: pulses ?? [], lines: lines ?? [], motion });
-    if (lines?.length && this.bar.t === null) this.ticker.add(lines);
+    if (lines?.length && this.bar.t === null && !this.freshness.isBehind) this.ticker.add(lines);
   }
 
   onTick(message) {
+    this.freshness.note(message);
     this.record(message);
+    if (this.freshness.isBehind) return this.freshness.requestDraw();
     if (!this.seen || this.bar.t !== null) return;
     if (message.pulses) this.stage.tick(message.pulses);
     if (message.motion) this.showMotion(message.motion);
@@ -390,7 +400,7 @@ class View {
     if (!this.paused && this.bar.t === null) this.stage.setRing(this.model.get("ring"));
   }
 
-  onPicture() {
+  onPicture(isFirst = false) {
     this.heard = performance.now();
     const picture = this.model.get("picture");
     if (!picture.nodes) return;
@@ -407,18 +417,25 @@ class View {
       this.scenes.apply(picture);
       this.clock.apply(picture.clock);
       this.pause.hidden = Boolean(picture.clock); // a simulation pauses its time instead of its picture
-      this.bar.meanwhile(picture.motion ? picture.news : this.storyOf(picture).head);
+      this.bar.meanwhile(picture.motion || this.store.step ? picture.news : this.storyOf(picture).head);
       this.toScenes.hidden = !picture.scenes?.length;
       this.join.hidden = !picture.join;
       say(this.join.lastChild, picture.join ? `gs.join("${picture.join}")` : "");
     }
-    if (!this.paused && this.bar.t === null) this.apply(picture);
+    if (isFirst) this.freshness.draw();
+    else this.freshness.requestDraw();
   }
 
   showWalk(walkthrough, index) {
     put(this.root, { "data-walking": Boolean(walkthrough) });
     if (walkthrough && !this.stage.walking) this.why.hide();
+    const step = walkthrough?.steps[index];
+    this.store.step = step?.table ? step : null;
+    const before = this.store.step ? this.bar.element : this.why.element;
+    if (before.nextSibling !== this.walk.element) before.after(this.walk.element);
+    if (this.focused && !this.focused.checkVisibility()) this.root.focus({ preventScroll: true });
     this.stage.walk?.(walkthrough, index);
+    this.store.draw();
     this.showStatus();
   }
 
@@ -467,7 +484,8 @@ class View {
     if (picture.motion) this.protocol.drawFigures(picture);
     if (picture.motion) this.showMotion(picture.motion);
     this.gauges.apply(picture.gauges);
-    this.consensus.apply(picture.consensus);
+    this.store.draw();
+    if (picture.table?.selection !== this.selection) this.input.value = this.selection = picture.table?.selection ?? "";
     if (this.root.dataset.election) this.drawElection();
     if (this.bar.t === null) this.ticker.add([...picture.ticker].reverse());
     else this.ticker.replace([...picture.ticker].reverse());
@@ -484,8 +502,11 @@ class View {
   // Return the headline. While a question is open, in a demo or in the notebook beside the dock, omit the
   // consequences, which would give away the answer.
   storyOf(picture) {
-    const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict button:enabled"));
+    const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict[data-skipped=false] button:enabled"));
+    if (this.store.step) return { head: this.store.step.head, more: this.store.step.caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
+    const words = picture.table?.is_calm && this.store.table.row?.words;
+    if (words && !isAsked) return { head: picture.story.head, more: words };
     return isAsked ? { head: picture.news, more: "" } : (picture.story ?? { head: "", more: "" });
   }
 
@@ -513,9 +534,10 @@ class View {
     let [status, words] = [this.picture.status, this.picture.status];
     if (this.recorded) [status, words] = ["recorded", "recorded"];
     else if (this.paused) [status, words] = ["paused", "frozen"];
-    else if (this.bar.t !== null) [status, words] = ["paused", "replay"];
+    else if (this.bar.t !== null || this.walk.data) [status, words] = ["paused", "replay"];
     else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["lost", `no update for ${Math.floor(silent / 1000)} s`];
     else if (this.picture.note) [status, words] = ["lost", this.picture.note];
+    else if (status === "live" && this.freshness.ageS >= LATE_S) [status, words] = ["late", `${Math.floor(this.freshness.ageS)} s behind`];
     else if (this.picture.clock) [status, words] = ClockControls.status(this.picture.clock);
     put(this.status, { "data-status": status, title: words });
     put(this.root, { "data-status": status });
@@ -523,7 +545,7 @@ class View {
     const { head, more } = this.storyOf(this.picture);
     say(this.storyHead, head && status === "lost" && !this.picture.note ? `Disconnected. Last update: ${head}` : head);
     const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
-    const hasPlay = !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
+    const hasPlay = !this.store.step && !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
     say(this.storyMore, waits && hasPlay ? `${more} Press Play to let time pass.` : more);
     put(this.story, { "data-length": storyLength(head, more) });
     put(this.storyHead, { title: head }); // a long sentence is cut
@@ -545,14 +567,18 @@ class View {
   }
 
   showDetail() {
-    this.detail.show(this.picture, this.selected, this.ticker);
+    this.detail.show(this.picture, this.selected, this.ticker, this.store.details());
   }
 
   select(id) {
     this.toldUntil = 0;
     this.selected = id;
     put(this.root, { "data-selected": id !== null });
-    this.consensus.mark(id);
+    this.store.inspect("");
+    if (![undefined, id].includes(this.model.get("selected_node"))) {
+      this.model.set("selected_node", id);
+      this.model.save_changes();
+    }
     this.stage.select(id);
     this.state?.drawLinks();
     this.drawActions();

@@ -67,7 +67,7 @@ class WalkthroughPlayer {
   // Play from the next step, or from the first if this one is the last.
   play() {
     const { steps, kind } = this.data;
-    const lasts = kind === "write" ? HOP_MS : Math.max(ARRIVAL_MS[0], Math.min(RUMOUR_MS / steps.length, ARRIVAL_MS[1]));
+    const lasts = kind === "write" || kind === "transaction" ? HOP_MS : Math.max(ARRIVAL_MS[0], Math.min(RUMOUR_MS / steps.length, ARRIVAL_MS[1]));
     const advance = () => {
       this.index = this.index + 1 < this.data.steps.length ? this.index + 1 : 0;
       if (this.index === this.data.steps.length - 1) this.halt();
@@ -105,7 +105,7 @@ class WalkthroughPlayer {
     this.list.scrollTop = item.offsetTop - Math.max(0, this.list.clientHeight - item.offsetHeight) / 2;
     const last = this.index === steps.length - 1;
     say(this.toggle, this.timer ? "Pause" : last ? "Replay" : "Play");
-    say(this.count, this.data.curve ? `${this.index + 1} of ${this.data.members} nodes informed` : `step ${this.index + 1} of ${steps.length}`);
+    say(this.count, this.data.curve ? `${this.index + 1} of ${this.data.members} nodes informed` : `${steps[0].table ? "replay, " : ""}step ${this.index + 1} of ${steps.length}`);
     say(this.spoken, steps[this.index].caption);
     // A disabled button would lose the keyboard's focus.
     put(this.back, { "aria-disabled": this.index === 0 });

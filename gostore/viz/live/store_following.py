@@ -1,0 +1,216 @@
+"""The part of the live view's controller that keeps the store's table, and follows a path, a key or a node in it."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.live.following import Following
+from gostore.viz.store_table.open_row import OpenRow
+from gostore.viz.store_table.replays import repair_replay, rumour_replay, transaction_replay
+from gostore.viz.store_table.table import ROWS, Selection, live_table
+
+if TYPE_CHECKING:
+    from gostore.testbed.index import StoreIndex
+    from gostore.testbed.index.records import KeyPlace
+
+TEXT_MAX: Final = 4096
+PLACES_MAX: Final = 4
+"""The most keys that are followed at once, and the most containers that are listed for one."""
+
+_ROW_OF: Final = {titles["service"]: name for name, titles in ROWS.items()}
+
+
+class StoreFollowing(Following):
+    """A mixin that adds the ``table`` (:mod:`gostore.viz.store_table`) to the pictures of a store."""
+
+    _check_open: Callable[..., None]
+    _show_now: Callable[..., None]
+    _draw: Callable[..., None]
+    _perform: Callable[..., None]
+    _unmark: Callable[..., None]
+    _index: StoreIndex | None = None
+    _selection = Selection()
+
+    def follow(self, target: str, *, container: str | None = None) -> None:
+        """Show a file, a key or a node in the store's table, and keep it up to date. Nothing is written.
+
+        Args:
+            target: A path that starts with ``/``, the name of a node, or else a key. Several keys are separated by
+                ``", "``. The table says so if a file or key does not exist yet. ``""`` follows nothing.
+            container: The container of the key; by default, all are searched. With it, any target is a key.
+
+        Raises:
+            BadRequest: The target is not a string, or is too long.
+            NotFound: The container does not exist.
+            NotSupported: The view does not show the store.
+        """
+        self._store_index()
+        if not isinstance(target, str) or len(target) > TEXT_MAX:
+            raise BadRequest(f"target = {target!r:.40}: expected a path, key or node of up to {TEXT_MAX:,} characters")
+        self._show_now()
+        selection = self._look_up(target, container)
+        self._close_walkthrough()
+        self._unmark()
+        self._select(selection)
+
+    def follow_transaction(self, *keys: str) -> None:
+        """Replay the latest transaction step by step, from its locks to its commit or abort. Nothing is written.
+
+        Args:
+            *keys: Keys that the transaction must have touched.
+
+        Raises:
+            NotFound: There was no such transaction since the view was opened.
+            NotSupported: The view does not show the store.
+        """
+        index = self._current_index()
+        found = index.activity.transactions(keys)
+        if not found:
+            which = f" on {', '.join(map(repr, keys))}" if keys else ""
+            raise NotFound(f"no recent transaction{which} has been observed; run one while the view is open")
+        self._show_replay(transaction_replay(index, self.picture, found[0]))
+
+    def follow_repair(self) -> None:
+        """Replay step by step how the latest repair has copied chunks, with the followed file on top.
+
+        Raises:
+            NotFound: No chunk was copied since the view was opened.
+            NotSupported: The view does not show the store.
+        """
+        index = self._current_index()
+        repair = index.activity.repair()
+        if repair is None or not repair.copies:
+            raise NotFound("no repair has been observed; kill a node that holds chunks, and call wait_settled()")
+        self._show_replay(repair_replay(index, self.picture, repair, self._selection.text_in("files")))
+
+    def _use_table(self, content: object) -> None:
+        """Handle the use of one of the table's controls."""
+        match content:
+            case {"type": "select", "text": str(text)}:
+                self._perform("select", "", lambda: self.follow(text.strip()))
+            case {"type": "row", "row": "files" | "database" | "members" | None as row}:
+                self._choose_row(row)
+            case {"type": "replay_row", "what": str(what)}:
+                self._perform("replay_row", "", lambda: self._replay_row(what))
+
+    def _replay_row(self, what: str) -> None:
+        if what == "transaction":
+            self.follow_transaction(*self._selection.places)
+        elif what == "repair":
+            self.follow_repair()
+        else:
+            rumour = self._store_method("follow_rumour")(self._selection.text_in("members") or None)
+            self._show_replay(rumour_replay(self._current_index(), self.picture, rumour))
+
+    def _store_index(self) -> StoreIndex:
+        self._check_open()
+        if self._index is None:
+            raise NotSupported("only the store's view has files, keys and members; use gs.launch(5).view()")
+        return self._index
+
+    def _current_index(self) -> StoreIndex:
+        index = self._store_index()
+        self._source.journal.recent(1, kinds=["member"])  # waits for the events that the nodes still hold
+        self._show_now()
+        return index
+
+    def _look_up(self, text: str, container: str | None) -> Selection:
+        if not text:
+            return Selection()
+        if container is None and text.startswith("/"):
+            return Selection("/" + "/".join(filter(None, text.split("/"))), "files")
+        if container is None and any(node["id"] == text for node in self.picture["nodes"]):
+            return Selection(text, "members")
+        places = {text: self._places_of(text, container)}
+        keys = text.split(", ")
+        if 1 < len(keys) <= PLACES_MAX and not any(place.exists for place in places[text]):
+            places = {key: self._places_of(key, container) for key in keys}
+        return Selection(text, "database", container, places)
+
+    def _places_of(self, key: str, container: str | None) -> list[KeyPlace]:
+        places = [place for place in self._store_index().find_key(key) if container in (None, place.container)]
+        if container is not None and not places:
+            raise NotFound(f"there is no container {container!r:.40}; leave out container= to search all of them")
+        return ([place for place in places if place.exists] or places)[:PLACES_MAX]
+
+    def _select(self, selection: Selection) -> None:
+        if self._index is None:
+            return
+        with self._drawing:
+            self._selection = selection
+            self._row.follow(selection.row)
+            self._draw()
+        self._update_traits()
+
+    def _choose_row(self, row: object) -> None:
+        self._store_index()
+        if not (row is None or (isinstance(row, str) and row in ROWS)):
+            raise BadRequest(f"open_row = {row!r:.40}: expected {', '.join(map(repr, ROWS))} or None")
+        self._close_walkthrough()
+        with self._drawing:
+            self._row.choose(row)
+            self._draw()
+        self._update_traits()
+
+    def _update_traits(self) -> None:
+        """Hook by which a widget tells its observers of the open row and the selection."""
+
+    # keeping the table up to date
+
+    def _open_index(self) -> None:
+        from gostore.testbed.index import store_index  # the view of a protocol loads no store
+
+        self._index = store_index(self._source)
+        self._index.follow()
+        self._row = OpenRow()
+        self._drawn_counts: Mapping[str, int] = {}
+        self._read_counts: Mapping[str, int] = {}
+        self._short_chunks = 0
+
+    def _read_index(self, snapshot: dict[str, Any]) -> bool:
+        """Read the nodes' changes and the followed keys. Return whether more of the inventory is waiting."""
+        if (index := self._index) is None:
+            return False
+        counts = dict(index.activity.counts)
+        has_changed = counts != self._read_counts
+        self._read_counts = counts
+        has_more = index.refresh(snapshot)
+        selection = self._selection
+        is_found = all(places and places[0].exists for places in selection.places.values())
+        if selection.places and (has_changed or not is_found):
+            with contextlib.suppress(GoStoreError):  # the shard's line tells why it does not answer
+                renewed = self._look_up(selection.text, selection.container)
+                with self._drawing:
+                    self._selection = renewed if self._selection is selection else self._selection
+        return has_more
+
+    def _is_table_outdated(self) -> bool:
+        index = self._index
+        return index is not None and (index.activity.counts != self._read_counts or self._row.is_due(time.monotonic()))
+
+    def _add_table(self, index: StoreIndex, picture: Picture, ring: Mapping[str, Any]) -> None:
+        clock = picture["clock"]
+        is_still = clock is not None and not (clock["playing"] or clock["held"])
+        self._row.note_activity(self._take_active_rows(index), time.monotonic(), is_still=is_still)
+        picture["table"] = live_table(index, picture, self._selection, self._row.name) | {"choices": self._row.choices}
+        if ring.get("tokens") and (dots := index.dots()):
+            picture["chunks"] = dots
+
+    def _take_active_rows(self, index: StoreIndex) -> list[str]:
+        counts = dict(index.activity.counts)
+        active = [service for service, count in counts.items() if count != self._drawn_counts.get(service, 0)]
+        active.sort(key=lambda service: service == index.activity.latest)
+        short_chunks = index.totals().short_chunks
+        # Missing copies matter more than the news of the failure behind them. A cluster's start is no news.
+        if short_chunks or self._short_chunks or not self._drawn_counts:
+            active = [service for service in active if service != "cls"]
+        if short_chunks != self._short_chunks:
+            active.append("fs")
+        self._drawn_counts = counts
+        self._short_chunks = short_chunks
+        return [_ROW_OF[service] for service in active]

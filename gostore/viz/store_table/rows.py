@@ -1,0 +1,282 @@
+"""Builds the rows Files, Database and Members from the store's index. No function here does I/O."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from string import ascii_uppercase
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.health import HEALTHY, LOST, STATES, UNDER_REPLICATED, UNKNOWN, UNREACHABLE
+from gostore.core.plural import plural
+from gostore.protocol.values import short
+from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.raft_panel import GROUPS_MAX, LEADERLESS
+from gostore.viz.cluster.view_model import copies, format_bytes
+
+if TYPE_CHECKING:
+    from gostore.testbed.index import StoreIndex
+    from gostore.testbed.index.records import Chunk, File, KeyPlace, Shard, Transaction
+    from gostore.trace.rumour import Rumour
+
+FILES_MAX: Final = 12
+CHUNKS_MAX: Final = 6
+"""The most chunks that are lettered on the ring, or listed for a file that is not followed."""
+BINS: Final = 120
+STACK_MAX: Final = 5
+"""The most dots that stand on one bin of the ring."""
+NAME_MAX: Final = 24
+
+BELIEFS: Final = {"online": "up", "offline": "down", "connecting": "joining", "disconnecting": "leaving"}
+_SHORT: Final = (UNDER_REPLICATED, UNREACHABLE, LOST)
+_FILE_TROUBLES: Final = {
+    UNDER_REPLICATED: "lacks a copy, but is readable",
+    UNREACHABLE: "unreadable: too few holders answer",
+    LOST: "lost: no copy is left",
+}
+_OUTCOMES: Final = {"commit": "committed", "abort": "aborted", "pending": "holds locks"}
+
+Line = dict[str, Any]
+Row = dict[str, Any]
+Groups = Mapping[str, Mapping[str, Any]]
+"""The rows of :func:`gostore.viz.cluster.raft_panel.consensus_panel`, by name."""
+
+
+def heading(label: str, note: str = "", **more: object) -> Line:
+    return {"kind": "heading", "label": label, "note": note, **more}
+
+
+# Files
+
+
+def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
+    """Return the file ``path`` or else the worst or newest one in full, and a line for each of the next files."""
+    totals = index.totals()
+    shards = index.shards()
+    files = index.files(FILES_MAX)
+    first = index.file(path) if path else next(iter(files), None)
+    is_known = index.is_complete and not totals.unread_shards
+    lines = []
+    ring = _chunks_on_ring(index)
+    if first is not None:
+        worst = sorted(first.chunks, key=_severity, reverse=True)[:CHUNKS_MAX]
+        lines += _file_lines(first, first.chunks if path else worst, shard_line(shards[first.shard], groups))
+        ring["path"] = first.path
+        ring["pins"] = [[round(chunk.turn, 4), letter_of(chunk), chunk.health in _SHORT] for chunk in worst]
+    elif path:
+        lines.append(heading(path, "no such file" if is_known else "not found so far", is_troubled=True))
+    elif is_known:
+        lines.append(heading("No files yet", "write one with cluster.fs.write"))
+    if not index.is_complete:
+        lines.append(heading("The list of files is incomplete"))
+    elif totals.unread_shards:
+        lines.append(heading(f"{plural(len(totals.unread_shards), 'shard')} cannot list files", is_troubled=True))
+    if others := [file for file in files if first is None or file.path != first.path]:
+        lacking = totals.short_files - (first is not None and first.health in _SHORT)
+        note = f"{lacking:,} short of copies, worst first" if lacking else "newest first"
+        lines.append(heading(plural(totals.files - (first is not None), "more file"), note, is_troubled=bool(lacking)))
+        lines += [_brief_line(file, shards[file.shard], groups) for file in others]
+    words = ""
+    if first is not None and is_known and not totals.short_files:
+        each = copies(sum(state == "held" for state in shards[first.shard].copies.values()))
+        words = f"{plural(totals.files, 'file')}, {each} of each."
+    return {"lines": lines, "ring": ring, "words": words}
+
+
+def letter_of(chunk: Chunk) -> str:
+    """Name a file's chunks A to Z, and further ones by their numbers."""
+    return ascii_uppercase[chunk.number : chunk.number + 1] or str(chunk.number + 1)
+
+
+def _severity(part: Chunk | Shard) -> int:
+    return STATES.index(part.health)
+
+
+def _file_lines(file: File, chunks: Sequence[Chunk], header: Line) -> list[Line]:
+    size = format_bytes(file.size) + ("" if file.chunk_count else ", kept in its header")
+    note = _FILE_TROUBLES.get(file.health, size)
+    lines = [heading(file.path, note, follow=file.path, is_troubled=file.health in _SHORT)]
+    lines.append(header | {"label": "header", "note": f"in shard {file.shard}"})
+    lines += [_chunk_line(chunk) for chunk in sorted(chunks, key=lambda chunk: chunk.number)]
+    if unlisted := file.chunk_count - len(chunks):
+        lines.append(heading(f"and {plural(unlisted, 'more chunk')}", follow=file.path))
+    return lines
+
+
+def _chunk_line(chunk: Chunk) -> Line:
+    return {"kind": "chunk", "id": chunk.key, "label": f"chunk {letter_of(chunk)}", "cells": dict(chunk.copies)}
+
+
+def _brief_line(file: File, shard: Shard, groups: Groups) -> Line:
+    """Return the line of the file's part that is worst off."""
+    chunk = max(file.chunks, key=_severity, default=None)
+    named = {"label": file.path, "follow": file.path, "note": ""}
+    if chunk is None or _severity(shard) > _severity(chunk):
+        return shard_line(shard, groups) | named
+    return _chunk_line(chunk) | named | {"note": letter_of(chunk) if file.chunk_count > 1 else ""}
+
+
+def _chunks_on_ring(index: StoreIndex) -> dict[str, Any]:
+    bins = index.bins()
+    totals = index.totals()
+    per_dot = math.ceil(max((count for _, count, _ in bins), default=1) / STACK_MAX)
+    dots = [
+        [round((number + 0.5) / BINS, 4), math.ceil(count / per_dot), math.ceil(lacking / per_dot)]
+        for number, count, lacking in bins
+    ]
+    scale = "a dot each" if per_dot == 1 else f"up to {per_dot:,} a dot"
+    noun = "chunk" if totals.chunks == 1 else "chunks"
+    ring = {"dots": dots, "total": [f"{totals.chunks:,}", f"{noun},\n{scale if index.is_complete else 'so far'}"]}
+    if totals.short_chunks:
+        words = "chunk lacks\na copy" if totals.short_chunks == 1 else "chunks\nlack a copy"
+        ring["alarm"] = [f"{totals.short_chunks:,}", words]
+    return ring
+
+
+# Database
+
+
+def shard_line(shard: Shard, groups: Groups) -> Line:
+    """Return a shard's replicas. Its group knows whether the leader can still reach a majority."""
+    name = f"shard {shard.number}"
+    group = groups.get(name, {"leader": shard.leader, "look": ""})
+    cells = dict(shard.copies)
+    if cells.get(group["leader"]) == "held":
+        cells[group["leader"]] = "leader"
+    trouble = ""
+    if group["look"] in LEADERLESS and shard.health != LOST:
+        trouble = group["word"]
+    elif shard.health in (UNKNOWN, UNREACHABLE, LOST):
+        trouble = "no quorum" if shard.health == UNREACHABLE else shard.health
+    return {
+        "kind": "shard",
+        "id": name,
+        "label": name,
+        "note": trouble or ("" if shard.keys is None else plural(shard.keys, "key")),
+        "is_troubled": bool(trouble),
+        "cells": cells,
+        "notes": {node: lag_note(lag) for node, lag in shard.lag.items() if lag and cells.get(node) == "held"},
+    }
+
+
+def lag_note(entries: int) -> str:
+    return f"\u2212{entries}" if entries < 100 else "\u221299+"
+
+
+def database_row(
+    index: StoreIndex, groups: Groups, latest: Transaction | None, places: Mapping[str, Sequence[KeyPlace]]
+) -> Row:
+    """Return the shards, with those of the followed keys (``places``) or of the latest transaction marked."""
+    shards = index.shards()
+    lines = []
+    words = "Each key, and each file's header, belongs to one shard."
+    chosen = [place.shard for found in places.values() for place in found]
+    for key, found in places.items():
+        lines += [_key_heading(key, place) for place in found] or [heading(key, "no container yet", is_troubled=True)]
+        if found and found[0].exists:
+            words = _describe_place(key, shard_line(shards[found[0].shard], groups))
+    if latest is not None and not places:
+        chosen = list(latest.keys)
+        keys = key_names(key for keys in latest.keys.values() for key in keys)
+        outcome = _OUTCOMES[latest.outcome]
+        lines.append(heading(f"Transaction on {keys}", outcome, is_troubled=latest.outcome != "commit"))
+    # Only a followed or failed shard moves to the top, so that the lines stay in place under load.
+    urgent = [shard for shard in shards if (places and shard.number in chosen) or shard.health in (UNREACHABLE, LOST)]
+    for shard in list({shard.number: shard for shard in [*urgent, *shards]}.values())[:GROUPS_MAX]:
+        lines.append(shard_line(shard, groups) | {"is_chosen": shard.number in chosen})
+    if len(shards) > GROUPS_MAX:
+        lines.append(heading(f"and {plural(len(shards) - GROUPS_MAX, 'more shard')}"))
+    return {"lines": lines, "ring": shards_on_ring(shards, chosen), "words": words}
+
+
+def key_names(keys: Iterable[str]) -> str:
+    names = [short(key, NAME_MAX) for key in keys]
+    return names_of(names, 2) if names else "no key"
+
+
+def _key_heading(key: str, place: KeyPlace) -> Line:
+    container = short(place.container, NAME_MAX)
+    notes = {True: f"in {container}", False: f"no such key in {container}", None: "the shard does not answer"}
+    return heading(f"{key} → shard {place.shard}", notes[place.exists], is_troubled=not place.exists)
+
+
+def _describe_place(key: str, line: Line) -> str:
+    holders = [node for node, state in line["cells"].items() if state in ("held", "leader")]
+    leads = "".join(f" {node} leads it." for node in holders if line["cells"][node] == "leader")
+    return f"{short(key, NAME_MAX)} is in {line['id']}, on {names_of(holders or ['no node'])}.{leads}"
+
+
+def shards_on_ring(shards: Sequence[Shard], chosen: Sequence[int]) -> dict[str, Any]:
+    squares = [
+        [round(shard.turn, 4), f"shard {shard.number}" if shard.number in chosen else "", shard.health in _SHORT]
+        for shard in sorted(shards, key=lambda shard: shard.number in chosen)[-GROUPS_MAX:]
+    ]
+    noun = "shard" if len(shards) == 1 else "shards"
+    ring = {"shards": squares, "total": [f"{len(shards):,}", f"{noun},\na square each"]}
+    states = Counter(shard.health for shard in shards if shard.health != HEALTHY)
+    if states:
+        worst = max(states, key=STATES.index)
+        ring["alarm"] = [f"{states[worst]:,}", worst.replace("-", "-\n")]
+    return ring
+
+
+# Members
+
+
+def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumour: Rumour | None, node: str) -> Row:
+    """Return what each node believes about the ``subjects``, how a rumour has spread, and the masters' group."""
+    beliefs = index.beliefs()
+    lines = [heading("Each column is what that node believes")]
+    for subject in subjects:
+        about = {observer: known[subject] for observer, known in beliefs.items() if subject in known}
+        lines.append(belief_line(subject, about) | {"is_chosen": subject == node})
+    ring = {}
+    if rumour is not None:
+        lines += rumour_lines(rumour, len(rumour.arrivals))
+        ring = rumour_on_ring(rumour, len(rumour.arrivals))
+    if masters := groups.get("masters"):
+        cells = {cell["id"]: _master_state(cell) for cell in masters["cells"]}
+        note = f"term {masters['term']}" if masters["leader"] else masters["word"]
+        lines.append({"kind": "shard", "id": "masters", "label": "masters", "note": note, "cells": cells})
+    return {"lines": lines, "ring": ring, "words": ""}
+
+
+def _master_state(cell: Mapping[str, Any]) -> str:
+    follower = "missing" if cell["member"] == "learner" else "held"
+    return {"gone": "down", "leader": "leader"}.get(cell["look"], follower)
+
+
+def belief_line(subject: str, beliefs: Mapping[str, str]) -> Line:
+    cells = {observer: BELIEFS.get(belief, belief) for observer, belief in beliefs.items()}
+    return {"kind": "belief", "id": subject, "label": f"about {subject}", "follow": subject, "cells": cells}
+
+
+def news_of(rumour: Rumour) -> str:
+    """Return the news in the table's words."""
+    return f"{rumour.member} is {BELIEFS[rumour.state]}" if rumour.state in BELIEFS else rumour.news
+
+
+def rumour_lines(rumour: Rumour, count: int) -> list[Line]:
+    """Return from whom, and when, the first ``count`` nodes have heard a rumour."""
+    heard = rumour.arrivals[:count]
+    sources = dict.fromkeys([*rumour.uninformed, *(arrival.node for arrival in rumour.arrivals)], "not yet")
+    sources |= {arrival.node: arrival.source or "log" for arrival in heard}
+    sources[heard[0].node] = "decided"
+    unit, scale = ("ms", 1000) if rumour.arrivals[-1].time_s < 1 else ("s", 1)
+    delays = {arrival.node: arrival.time_s * scale for arrival in heard}
+    texts = {node: f"{delay:.1f}" if delay < 9.9 else f"{delay:.0f}" for node, delay in delays.items()}
+    return [
+        heading(f"News: {news_of(rumour)}", f"epoch {rumour.epoch}"),
+        {"kind": "text", "id": "source", "label": "heard it from", "cells": sources},
+        {"kind": "text", "id": "delay", "label": f"after ({unit})", "cells": texts},
+    ]
+
+
+def rumour_on_ring(rumour: Rumour, count: int) -> dict[str, Any]:
+    heard = rumour.arrivals[:count]
+    return {
+        "arrows": [[arrival.source, arrival.node, ""] for arrival in heard if arrival.source],
+        "informed": [arrival.node for arrival in heard],
+        "total": [f"{count} of {len(rumour.arrivals) + len(rumour.uninformed)}", "have heard"],
+    }

@@ -1,0 +1,138 @@
+"""Joins the three rows to a table, and gives a large cluster one column for all its other nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.health import HEALTHY
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.store_table.rows import Groups, Line, Row, database_row, files_row, heading, members_row
+
+if TYPE_CHECKING:
+    from gostore.testbed.index import StoreIndex
+    from gostore.testbed.index.records import KeyPlace
+
+COLUMNS_MAX: Final = 12
+ROWS: Final = {
+    "files": {"title": "Files", "service": "fs", "unit": "chunks held"},
+    "database": {"title": "Database", "service": "db", "unit": "shards held"},
+    "members": {"title": "Members", "service": "cls", "unit": "epoch known"},
+}
+_EMPTY_ROW: Final[Row] = {"summary": {}, "lines": [], "ring": {}, "words": "", "replay": ""}
+
+Table = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Selection:
+    """What the user follows. ``row`` tells whether the ``text`` is a path, keys (with their ``places``) or a node."""
+
+    text: str = ""
+    row: str | None = None
+    container: str | None = None
+    places: Mapping[str, Sequence[KeyPlace]] = field(default_factory=dict)
+
+    def text_in(self, row: str) -> str:
+        return self.text if row == self.row else ""
+
+
+def groups_of(picture: Picture) -> Groups:
+    return {group["id"]: group for group in picture["consensus"]["rows"]}
+
+
+def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_row: str) -> Table:
+    """Return the table of the present. ``is_calm`` tells that the headline has room for the open row's ``words``."""
+    activity = index.activity
+    groups = groups_of(picture)
+    node = selection.text_in("members")
+    rumour = activity.rumour(node or None)
+    transaction = next(iter(activity.transactions(tuple(selection.places))), None)
+    rows = {
+        "files": files_row(index, groups, selection.text_in("files")),
+        "database": database_row(index, groups, transaction, selection.places),
+    }
+    wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]
+    columns = _choose_columns(picture, wanted)
+    rows["members"] = members_row(index, groups, columns, rumour, node)
+    rows["files"]["replay"] = "repair" if activity.repair() else ""
+    rows["database"]["replay"] = "transaction" if transaction else ""
+    rows["members"]["replay"] = "rumour" if rumour else ""
+    is_calm = all(look in ("ok", "busy") for look, _ in picture["chips"]) and not picture["links"]
+    is_calm &= picture["status"] != "stopped" and all(shard.health == HEALTHY for shard in index.shards())
+    return _table(index, picture, rows, columns) | {"open": open_row, "selection": selection.text, "is_calm": is_calm}
+
+
+def step_table(index: StoreIndex, picture: Picture, name: str, row: Row) -> Table:
+    """Return the table for one step of a replay, in which only the open row has lines."""
+    return _table(index, picture, {name: row}, _choose_columns(picture, _nodes_in(row))) | {"open": name}
+
+
+def unobserved_table(present: Table) -> Table:
+    """Return the table for a moment before the view was opened."""
+    unknown = _EMPTY_ROW | {"lines": [heading("Not recorded", "the view was opened later")]}
+    return present | {"rows": {name: titles | unknown for name, titles in ROWS.items()}}
+
+
+def _table(index: StoreIndex, picture: Picture, rows: Mapping[str, Row], columns: list[str]) -> Table:
+    summaries = _summaries(index, picture)
+    whole = {name: ROWS[name] | _EMPTY_ROW | {"summary": summaries[name]} | rows.get(name, {}) for name in ROWS}
+    if hidden := len(picture["nodes"]) - len(columns):
+        rest = f"+{hidden}"
+        whole = {name: _summarized(row, columns, rest) for name, row in whole.items()}
+        columns = [*columns, rest]
+    return {"columns": columns, "rows": whole}
+
+
+def _summaries(index: StoreIndex, picture: Picture) -> dict[str, dict[str, Any]]:
+    nodes = index.nodes()
+    newest = max((node.epoch or 0 for node in nodes.values() if node.is_up), default=0)
+    summaries: dict[str, dict[str, Any]] = {name: {} for name in ROWS}
+    for shown in picture["nodes"]:
+        name = shown["id"]
+        node = nodes.get(name)
+        if node is None or not node.is_up:
+            for summary in summaries.values():
+                summary[name] = {"word": "down" if shown["look"] == "gone" else "?"}
+            continue
+        summaries["files"][name] = {"count": node.chunks, "missing": node.chunks_missing}
+        summaries["database"][name] = {"count": node.shards, "missing": node.shards_missing}
+        summaries["members"][name] = {"count": node.epoch or 0, "is_behind": (node.epoch or 0) < newest}
+    return summaries
+
+
+def _nodes_in(row: Row) -> list[str]:
+    return list(dict.fromkeys(node for line in row["lines"] for node in line.get("cells", ())))[: COLUMNS_MAX - 3]
+
+
+def _choose_columns(picture: Picture, wanted: Sequence[str]) -> list[str]:
+    """Return the nodes that get a column, in their order: the wanted ones, then those in trouble, then the first."""
+    nodes = picture["nodes"]
+    ranked = sorted(nodes, key=lambda node: (node["id"] not in wanted, node["look"] == "ok"))
+    count = len(nodes) if len(nodes) <= COLUMNS_MAX else COLUMNS_MAX - 1
+    chosen = {node["id"] for node in ranked[:count]}
+    return [node["id"] for node in nodes if node["id"] in chosen]
+
+
+def _summarized(row: Row, columns: Sequence[str], rest: str) -> Row:
+    """Replace the other nodes by the column ``rest``, which has their totals, or their oldest epoch."""
+    others = [cell for node, cell in row["summary"].items() if node not in columns and "count" in cell]
+    summary = {node: cell for node, cell in row["summary"].items() if node in columns}
+    if others and "missing" in others[0]:
+        summary[rest] = {part: sum(cell[part] for cell in others) for part in ("count", "missing")}
+    elif others:
+        summary[rest] = min(others, key=lambda cell: cell["count"])
+    return row | {"summary": summary, "lines": [_summarized_line(line, columns, rest) for line in row["lines"]]}
+
+
+def _summarized_line(line: Line, columns: Sequence[str], rest: str) -> Line:
+    states = [state for node, state in line.get("cells", {}).items() if node not in columns]
+    if not states:
+        return line
+    cells = {node: state for node, state in line["cells"].items() if node in columns}
+    if line["kind"] in ("chunk", "shard"):
+        cells[rest] = str(sum(state in ("held", "leader") for state in states))
+    else:
+        cells[rest] = states[0] if len(set(states)) == 1 else "…"
+    return line | {"cells": cells}
