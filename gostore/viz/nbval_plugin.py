@@ -2,7 +2,8 @@
 
 These are marked by :func:`gostore.core.notebook_markup.volatile`: the pictures of widgets, which have random ids and
 are rewritten while later cells run, and those of real processes. A cell's other outputs are still compared, and so is
-a widget's plain text, such as a verdict or a grade. The addresses of objects and the paths in warnings are ignored too.
+a widget's plain text, such as a verdict or a grade. The addresses of objects and the paths in warnings are ignored too,
+as are the CPU times in a sweep's table.
 
 pytest loads this file into every run, so it is installed as the top-level module ``gostore_nbval``, and imports nothing
 of GoStore. ``-p no:gostore_nbval`` disables it.
@@ -10,9 +11,18 @@ of GoStore. ``-p no:gostore_nbval`` disables it.
 
 from __future__ import annotations
 
+import re
 from typing import Any, Final
 
+
+def _without_last_numbers(table: re.Match[str]) -> str:
+    """Return a table, as HTML or text, without the number that ends each row, or the spaces that align it."""
+    return re.sub(" +", " ", re.sub(r"(?m)[\d.e-]+(?=</td>\s*</tr>| *$)", "", table[0]))
+
+
 PATTERNS: Final = {
+    r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_numbers,
+    r"(?m)^.* cpu_s *(?:\n.+)+": _without_last_numbers,
     r"(?s)<!--gostore-volatile-->.*?<!--/gostore-volatile-->": "",
     # The live view in a notebook that an earlier release has saved:
     r"(?s)<gostore-view (?:(?!</gostore-view>).)*<p data-saved-view>.*?</gostore-view>": "",

@@ -157,6 +157,7 @@ def plot(
     if "x" in log and categories_of([*([] if ax is None else layers_sharing_x(ax)), layer]) is not None:
         raise BadRequest(f"log = {log!r}: this plot shows {x} as categories, which have no scale; use log='y'")
     ax = ax if ax is not None else _new_axes(look)
+    _ensure_layout(ax)
     layers = add_layer(ax, layer)
     ax.set(**{f"{axis}scale": "log" for axis in log})
     if hidden := _count_not_positive(layer, log):
@@ -209,6 +210,18 @@ def _new_axes(look: PlotDimensions) -> Axes:
 
     figure = plt.figure(figsize=(look.width, look.height), layout="constrained", FigureClass=ReproducibleFigure)
     return figure.add_subplot(axes_class=SweepAxes)
+
+
+def _ensure_layout(ax: Axes) -> None:
+    """Let a figure of plain subplots make room for captions and legends, unless the user has arranged it."""
+    from matplotlib.figure import SubplotParams
+    from matplotlib.gridspec import GridSpec
+
+    figure: Any = ax.figure.figure  # The figure of a subfigure is its parent.
+    grids = [axes.get_gridspec() for axes in figure.axes]
+    is_plain = all(isinstance(grid, GridSpec) and not grid.locally_modified_subplot_params() for grid in grids)
+    if figure.get_layout_engine() is None and is_plain and vars(figure.subplotpars) == vars(SubplotParams()):
+        figure.set_layout_engine("tight")
 
 
 def _columns_in(by: Any) -> list[str]:
@@ -374,7 +387,8 @@ def _caption(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
         ax.caption = f"{caption[0].upper()}{caption[1:]}."
     interrupted = [phrase for layer in layers for phrase in layer.interruptions]
     title = caption if look == PAGE else ", ".join(interrupted)  # in a paper, the rest goes into the figure's caption
-    wide = int(look.width * 72 / (0.58 * look.tick))  # characters per line
+    width = look.width if hasattr(ax, "caption") else min(look.width, ax.bbox.width / ax.figure.dpi)  # in inches
+    wide = max(1, int(width * 72 / (0.58 * look.tick)))  # characters per line
     ax.set_title(
         "\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=choose_foreground_colors(ax)[1]
     )

@@ -39,7 +39,7 @@ from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, Records, python_of
 from gostore.experiments.sweeps.reuse import Reuse
-from gostore.experiments.sweeps.settings import count_combinations, decode, is_name, size_of
+from gostore.experiments.sweeps.settings import count_combinations, decode, is_name, size_of, warn_of_unswept_collections
 from gostore.experiments.sweeps.worker import Job, Outcome, finish, load_job_runner, seed_everything
 from gostore.system.extras import how_to_install
 from gostore.system.process_pool import LostJob, Pool
@@ -211,6 +211,7 @@ def _plan(function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequ
     """Validate the arguments of a sweep, and return its plan."""
     if taken := [name for name in settings if name in RESERVED]:
         raise ConfigError(f"{taken[0]}: every table has a column of this name; call the setting something else")
+    warn_of_unswept_collections(settings)
     rows = len(seeds) * count_combinations(settings)
     _check_arguments(function, settings)
     if rows > ROWS_MAX:

@@ -11,12 +11,14 @@ import functools
 import math
 import pickle
 import sys
+import warnings
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set, ValuesView
 from contextlib import suppress
 from typing import Any, Final
 
 from gostore.compat import released_name
+from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
 from gostore.usercode.capture.pickled_function import pickle_by_value
@@ -92,6 +94,18 @@ def count_combinations(settings: Mapping[str, Any]) -> int:
         if not size:
             raise ConfigError(f"{name} = {settings[name]!r}: expected at least one value")
     return math.prod(sizes.values())
+
+
+def warn_of_unswept_collections(settings: Mapping[str, Any]) -> None:
+    """Warn of each setting that looks like several values, such as a set or a pandas Series, but is taken as one."""
+    for name, given in settings.items():
+        is_column = getattr(given, "ndim", 0) == 1 and not _is_array(given)
+        if is_column or isinstance(given, Set | ValuesView | Iterator):
+            text = (
+                f"{name} is a {type(given).__name__}, which every run gets as one value. To sweep its items, pass "
+                f"{name}=list(...); to keep it whole without this warning, put it in a list"
+            )
+            warnings.warn(text, RuntimeWarning, stacklevel=user_stacklevel())
 
 
 def size_of(values: Sequence[Any]) -> int:
