@@ -146,6 +146,8 @@ class Shard:
         self._gate: Gate | None = None  # holds back new transactions while a backup takes its cut
         self._limiting = asyncio.Lock()  # held while the size limit of values is written to the log
         self.commits = 0  # the transactions with writes that committed while this node led the shard
+        self.transactions = 0  # the committed transactions that this node decided as the leader, each counted once
+        self.aborts = 0  # the aborted ones
         self.conflicts = 0  # the transactions that failed with a conflict while this node led the shard
         tunables = context.groups.tunables
         self.coordinator = Coordinator(context.env, self, context.shards, lambda: tunables.election_timeout_s)
@@ -226,6 +228,14 @@ class Shard:
             else:
                 transactions = [(outcome, [])]
             self._count(transactions, index)
+            # A transaction across shards counts only at its coordinator, when it cannot begin or is first decided.
+            if kind in ("commit", "commits", "begin"):
+                for result, written in transactions:
+                    self.transactions += bool(written) and result[1] == index  # A duplicate has an older index.
+                    self.aborts += result[0] == "conflict"
+            elif decided is not None and decided.coordinator == self.number:
+                self.transactions += command[2]
+                self.aborts += not command[2]
         if self.watches.parked:  # Some long polls wait for changes.
             self.watches.notice(index)
         return outcome
@@ -478,7 +488,11 @@ class Shard:
         await self.replication.read_barrier(deadline_s)
         if self.machine.locks.against_read(container, key):
             await self._wait_readable(lambda: self.machine.locks.against_read(container, key), deadline_s)
-        return self.read(container, key, path, at)
+        try:
+            return self.read(container, key, path, at)
+        except Conflict:
+            self.aborts += 1  # The transaction's snapshot cannot be read, so it will send no commit.
+            raise
 
     async def _stale(self, container: str, key: str, path: Path) -> list[Any]:
         """Read the state of this replica, without asking the leader or waiting for locks.

@@ -185,6 +185,8 @@ class ReportingShardHost(ShardHost):
         }
         return {
             **self.counters(),
+            "transactions": sum(shard.transactions for shard in self._shards),
+            "aborts": sum(shard.aborts for shard in self._shards),
             "shards_primary": sum(status.role == "primary" for status in statuses),
             "shards_held": sum(status.role != "idle" for status in statuses),
             **totals,

@@ -340,7 +340,9 @@ class Swim:
         """Lifeguard's local health score, which counts the signs that this member itself is faulty; 0 is healthy."""
         self._rumours: dict[str, tuple[Rumour, int]] = {}
         self._was_accused = False
-        self.counts = dict.fromkeys(("probes", "indirect", "suspected", "cleared", "died", "refuted", "late"), 0)
+        self.counts = dict.fromkeys(
+            ("probes", "indirect", "failed", "suspected", "cleared", "died", "refuted", "late"), 0
+        )
 
         self.begin(now_s)
 
@@ -457,6 +459,7 @@ class Swim:
         if self._probe is not None:
             probe = self._probe
             self._probe = None
+            self.counts["failed"] += 1
             self._adjust_health(probe.helpers - probe.nacks if probe.helpers else 1)
             # Suspect the incarnation that was probed. The member may have returned or refuted a suspicion meanwhile.
             effects += self._suspect(probe.peer, probe.incarnation, (self.name,), now_s)

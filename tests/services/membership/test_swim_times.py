@@ -62,7 +62,7 @@ def test_the_times_of_a_probe_that_nobody_answers(profile: SwimTunables) -> None
     assert isinstance(second, Send)
     assert (second.to, second.message.kind, second.message.seq) == (other, PING, 3)
     counts = {"probes": 2, "indirect": 1, "suspected": 1, "cleared": 0, "died": 0, "refuted": 0, "late": 0}
-    assert swim.counts == counts
+    assert swim.counts == counts | {"failed": 1}
     assert swim.due_s == began_s + profile.period_s + 2 * profile.direct_timeout_s, "nobody said anything: is it us?"
     died_s = began_s + profile.period_s + profile.patience_s(3, 0)
     now_s, effects = 0.0, []
