@@ -15,12 +15,14 @@ import math
 import time
 import warnings
 from abc import ABC, abstractmethod
+from bisect import bisect
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from operator import attrgetter
 from random import Random
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import OPERATIONS_MAX, History
 from gostore.core.durations import waiting_time_of
@@ -132,12 +134,20 @@ class LoadOptions:
         return min(self.count or math.inf, expected)
 
 
-class Completion(NamedTuple):
-    """The end of a request, in seconds since the load has begun."""
+@dataclass(slots=True)
+class RequestRow:
+    """The :data:`COLUMNS` of one request, and the time of its end."""
 
     time_s: float
-    outcome: str
-    latency_ms: float
+    client: str
+    region: Any
+    node: str | None
+    kind: str
+    key: int
+    outcome: str = "pending"
+    latency_ms: float = math.nan
+    result: Any = None
+    ended_s: float = math.nan
 
 
 class BaseLoadGenerator(ABC):
@@ -145,6 +155,8 @@ class BaseLoadGenerator(ABC):
 
     _request_arguments: tuple[str, ...] = ()
     """The parameters that only a function for ``request`` may have."""
+    _requests_per_yield = 1
+    """A client without think time yields to the event loop after this many requests, in case that they never wait."""
 
     def __init__(self, cluster: Cluster, to: Any, request: Any, options: LoadOptions, number: int) -> None:
         if options.expected_requests() > REQUESTS_MAX:
@@ -178,8 +190,8 @@ class BaseLoadGenerator(ABC):
         self._timing = cluster._new_rng("load")  # arrivals and think times
         self._content = cluster._new_rng("load")  # keys, and the draws of the user's functions
         self._routing = cluster._new_rng("load")  # the choice among the candidates
-        self._rows: list[dict[str, Any]] = []
-        self.completions: list[Completion] = []  # in the order of time
+        self._rows: list[RequestRow] = []
+        self.completions: list[RequestRow] = []  # in the order of their ends
         self.ended_s: float | None = None
         self._end_s = options.seconds or math.inf  # the time after which no request starts
         self._sleepers: dict[asyncio.Task[Any], None] = {}  # the tasks that wait for their next request
@@ -289,12 +301,19 @@ class BaseLoadGenerator(ABC):
 
     async def _run_closed_client(self, index: int) -> None:
         """Run one client of the closed loop: send, wait for the reply, think, and repeat."""
+        options = self._options
+        count = options.count or REQUESTS_MAX
         due_s = 0.0
         while await self._wait_until(due_s):
-            drawn = self._draw(index)
-            outcome = await self._send_all(drawn, self._now())
-            backoff_s = BACKOFF_S if outcome == "unavailable" else 0.0
-            due_s = self._now() + max(self._think_s(self._timing, drawn["client"]), backoff_s)
+            for _ in range(self._requests_per_yield):
+                drawn = self._draw(index)
+                outcome = await self._send_all(drawn, math.inf)
+                pause_s = BACKOFF_S if outcome == "unavailable" else 0.0
+                if options.think_s is not None:
+                    pause_s = max(self._think_s(self._timing, drawn["client"]), pause_s)
+                due_s = self._clock() - self._begin_s + pause_s
+                if pause_s or due_s >= self._end_s or self._started >= count:
+                    break
 
     def _draw(self, index: int) -> dict[str, Any]:
         """Draw the key, the node and the requests that client ``index`` sends next.
@@ -311,7 +330,7 @@ class BaseLoadGenerator(ABC):
             "number": self._started,
             "client": f"{self._prefix}{index + 1}",
             "region": self._regions[turn % len(self._regions)],
-            "steps": self._draw_steps(key),
+            "steps": None if self._options.transactions is None else self._draw_steps(key),
         }
         if self._choose_node is None:
             drawn["node"] = self._draw_node(self._routing, drawn["region"])
@@ -327,14 +346,13 @@ class BaseLoadGenerator(ABC):
 
     def _draw_key(self) -> int:
         if self._weights:
-            return self._content.choices(range(self._options.keys), cum_weights=self._weights)[0]
+            return bisect(self._weights, self._content.random() * self._weights[-1], 0, self._options.keys - 1)
         return self._content.randrange(self._options.keys)
 
-    def _draw_steps(self, first_key: int) -> list[list[Any]] | None:
-        """Return the steps of a transaction that begins with ``first_key``, or None if the load has no transactions."""
+    def _draw_steps(self, first_key: int) -> list[list[Any]]:
+        """Return the steps of a transaction that begins with ``first_key``."""
         options = self._options
-        if options.transactions is None:
-            return None
+        assert options.transactions is not None
         further_keys = [self._draw_key() for _ in range(self._content.randrange(options.steps_max))]
         steps: list[list[Any]] = []
         for key in (first_key, *further_keys):
@@ -372,10 +390,11 @@ class BaseLoadGenerator(ABC):
     async def _send_all(self, drawn: dict[str, Any], due_s: float) -> str:
         """Send a client's requests one after another until one fails, and return the last outcome.
 
-        ``drawn`` comes from :meth:`_draw`. Each request gets a row, and the first one's latency counts from ``due_s``.
+        ``drawn`` comes from :meth:`_draw`. Each request gets a row, and the first one's latency counts from ``due_s``,
+        or from now if that is earlier.
         """
         outcome = "ok"
-        due_s = min(due_s, self._now())  # a real timer may expire a little early
+        due_s = min(due_s, self._clock() - self._begin_s)  # a real timer may expire a little early
         for request in drawn["requests"]:
             # The row is added now, so that the rows are in the order of sending. The reply fills in the rest.
             row = self._add_row(drawn, request, due_s)
@@ -384,42 +403,34 @@ class BaseLoadGenerator(ABC):
             if outcome != "ok":
                 _close_coroutines(request[-1] for request in drawn["requests"])
                 break
-            due_s = self._now()
+            due_s = row.ended_s
         return outcome
 
-    def _add_row(self, drawn: dict[str, Any], request: tuple[Any, ...], due_s: float) -> dict[str, Any]:
-        row = {
-            "time_s": due_s,
-            "client": drawn["client"],
-            "region": drawn["region"],
-            "node": drawn["node"],
-            "kind": request[0],
-            "key": drawn["key"],
-            "outcome": "pending",
-            "latency_ms": math.nan,
-            "result": None,
-        }
+    def _add_row(self, drawn: dict[str, Any], request: tuple[Any, ...], due_s: float) -> RequestRow:
+        row = RequestRow(due_s, drawn["client"], drawn["region"], drawn["node"], request[0], drawn["key"])
         self._rows.append(row)
         return row
 
-    def _complete(self, row: dict[str, Any], outcome: str, result: Any) -> None:
-        now_s = self._now()
-        latency_ms = 1000 * (now_s - row["time_s"]) if outcome == "ok" else math.nan
-        row.update(outcome=outcome, result=result, latency_ms=latency_ms)
-        self.completions.append(Completion(now_s, outcome, latency_ms))
+    def _complete(self, row: RequestRow, outcome: str, result: Any) -> None:
+        row.ended_s = self._clock() - self._begin_s
+        if outcome == "ok":
+            row.latency_ms = 1000 * (row.ended_s - row.time_s)
+        row.result = result
+        row.outcome = outcome
+        self.completions.append(row)
 
     def table(self) -> pd.DataFrame:
         """Return the requests after the warm-up as a table, with the throughput among its ``attrs``."""
         warmup_s = self._options.warmup_s
         end_s = min(self._end_s, self.elapsed_s())
-        rows = [row for row in self._rows if row["time_s"] >= warmup_s]
-        table = self._pandas.DataFrame(rows, columns=COLUMNS)
-        table["result"] = self._pandas.Series([row["result"] for row in rows], dtype=object)  # keeps integers exact
+        rows = [row for row in self._rows if row.time_s >= warmup_s]
+        table = self._pandas.DataFrame(list(map(attrgetter(*COLUMNS), rows)), columns=COLUMNS)
+        table["result"] = self._pandas.Series([row.result for row in rows], dtype=object)  # keeps integers exact
         # Replies after the end do not count: draining a queue would make an overloaded system seem to keep up.
-        # A failed request has the latency NaN, which fails both comparisons.
-        # Rounding to nanoseconds keeps floating-point errors from moving a reply across a boundary.
-        reply_times = (round(row["time_s"] + row["latency_ms"] / 1000, 9) for row in self._rows)
-        replies = sum(warmup_s <= time_s <= round(end_s, 9) for time_s in reply_times)
+        # Half a nanosecond of tolerance keeps floating-point errors from moving a reply across a boundary.
+        first = bisect(self.completions, warmup_s - 5e-10, key=attrgetter("ended_s"))
+        last = bisect(self.completions, end_s + 5e-10, key=attrgetter("ended_s"))
+        replies = [row.outcome for row in self.completions[first:last]].count("ok")
         table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
         return table
 
@@ -486,7 +497,14 @@ def _as_function(given: Any, where: str, arguments: tuple[str, ...]) -> Callable
     if not callable(given):
         return lambda _: given
     names = accepted_arguments(given, arguments, where)
-    return lambda offered: given(**{name: offered[name] for name in names})
+
+    def call(offered: dict[str, Any]) -> Any:
+        keywords = {}
+        for name in names:  # faster than a comprehension, which is a call of its own before Python 3.12
+            keywords[name] = offered[name]
+        return given(**keywords)
+
+    return call
 
 
 def _close_coroutines(items: Iterable[object]) -> bool:

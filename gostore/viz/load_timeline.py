@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 import matplotlib.pyplot as plt
 
+from gostore.viz.savable_axes import SavableAxes
+
 if TYPE_CHECKING:
     import pandas as pd
-    from matplotlib.figure import Figure
+    from matplotlib.axes import Axes
 
 PANELS: Final = {
     "throughput\n(requests/s)": {"throughput": "successful"},
@@ -19,9 +21,11 @@ PANELS: Final = {
 """The label of each panel, with its columns and their names in the legend."""
 
 
-def plot_timeline(timeline: pd.DataFrame, every_s: float, faults: Sequence[tuple[float, str]]) -> Figure:
+def plot_timeline(timeline: pd.DataFrame, every_s: float, faults: Sequence[tuple[float, str]]) -> Axes:
     """Draw one panel for each of :data:`PANELS`, with a vertical line for each fault, given as (seconds, text)."""
-    figure, panels = plt.subplots(len(PANELS), sharex=True, figsize=(7.5, 5.5), layout="constrained")
+    _, panels = plt.subplots(
+        len(PANELS), sharex=True, figsize=(7.5, 5.5), layout="constrained", subplot_kw={"axes_class": SavableAxes}
+    )
     edges = [number * every_s for number in range(len(timeline) + 1)]
     for axes, (label, columns) in zip(panels, PANELS.items(), strict=True):
         for column, name in columns.items():
@@ -44,5 +48,4 @@ def plot_timeline(timeline: pd.DataFrame, every_s: float, faults: Sequence[tuple
     for time_s, texts in labels.items():
         throughput.text(time_s, 1.03, "\n".join(texts), transform=throughput.get_xaxis_transform(), ha="center")
     failures.set_xlabel("time since the start of the load (s)")
-    plt.close(figure)  # Otherwise a notebook would show it twice.
-    return figure
+    return cast("Axes", throughput)

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+import matplotlib.pyplot as plt
 import pytest
 
 import gostore as gs
@@ -150,7 +151,8 @@ def test_the_timeline_shows_the_cost_of_a_fault(cluster: Any) -> None:
     assert timeline.failures.sum() / 2 == (table.outcome != "ok").sum() > 0
     assert load.faults == [(pytest.approx(1, abs=0.01), f"kill {name}") for name in ("n1", "n2", "n3")]
     assert [row["failures"] for row in cluster.snapshot_sync()["load"]["timeline"]] == list(timeline.failures)
-    assert [len(axes.lines) for axes in load.plot().axes] == [3, 3, 3]
+    assert [len(axes.lines) for axes in load.plot().figure.axes] == [3, 3, 3]
+    plt.close()
 
 
 def test_a_stop_wakes_thinking_clients_and_an_error_is_kept(cluster: Any) -> None:
@@ -208,3 +210,29 @@ def test_totals_count_every_datagram_also_of_ended_processes(monkeypatch: pytest
         sizes = [size for name, size in datagrams if name != cluster.sim.client().name]
     assert (totals["comm"]["sent_packets_udp"], totals["comm"]["sent_bytes_udp"]) == (len(sizes), sum(sizes))
     assert totals["dropped"]["loss"] > 0
+
+
+def test_the_counters_of_transactions_agree_with_the_clients() -> None:
+    async def rotate(rng: Any) -> None:
+        async with cluster.db.transaction() as t:
+            for key in rng.sample("abcdefghijkl", rng.randint(1, 4)):
+                t.set("t", key, await t.get("t", key, default=0) + 1)
+
+    with gs.simulate(5, seed=1, db={"shards": 4}) as cluster:
+        cluster.db.create_container_sync("t")
+        cluster.wait_settled_sync()
+        before = Counter(cluster.totals_sync()["db"])
+        outcomes = Counter(cluster.load_sync(None, rotate, clients=6, count=150).outcome)
+        counted = Counter(cluster.totals_sync()["db"]) - before
+    assert (counted["transactions"], counted["aborts"]) == (outcomes["ok"], outcomes["conflict"])
+    assert counted["commits"] > counted["transactions"]
+
+
+def test_a_check_of_the_files_sends_each_header_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gostore.services.fs.maintenance.gc.SCAN_PAGE", 16)
+    with gs.simulate(5, seed=1, db={"shards": 8}) as cluster:
+        cluster.fs.write_many_sync((f"/{number // 10}/{number}", bytes(2000)) for number in range(300))
+        cluster.wait_settled_sync()
+        before = cluster.totals_sync()["bytes"]
+        assert cluster.fs.check_sync()["files"] == 300
+        assert cluster.totals_sync()["bytes"] - before < 1.3 * 300 * 2000

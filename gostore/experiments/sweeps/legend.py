@@ -13,6 +13,9 @@ if TYPE_CHECKING:
 BESIDE_SHARE_MAX: Final = 0.5
 """The greatest width of a legend beside the plot, relative to the plot's width without it."""
 
+BELOW_SHARE_MAX: Final = 0.3
+"""The greatest height of a legend below the user's axes, relative to theirs. A higher one goes inside them."""
+
 ROWS_FREE: Final = 2
 """The rows of a legend above the plot that its usual height allows for. The figure grows for further rows."""
 
@@ -54,6 +57,8 @@ def add_legend(ax: Axes, look: PlotDimensions) -> None:
         box = draw(wrap, bbox_to_anchor=(0.0, 0.0 if look == PAGE else 1.0), **anchor, **style)
         if box.x1 - ax.bbox.x0 <= width:
             break
+    if not is_own and look == PAGE and box.height > BELOW_SHARE_MAX * height:
+        draw(wrap, loc="best")
     if is_own:
         free_inches = 0.0 if look == PAGE else (ROWS_FREE + 0.5) * 1.5 * look.tick / 72
         figure.set_figheight(look.height + max(0.0, box.height / figure.dpi - free_inches))

@@ -39,7 +39,13 @@ from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, Records, python_of
 from gostore.experiments.sweeps.reuse import Reuse
-from gostore.experiments.sweeps.settings import count_combinations, decode, is_name, size_of, warn_of_unswept_collections
+from gostore.experiments.sweeps.settings import (
+    count_combinations,
+    decode,
+    is_name,
+    size_of,
+    warn_of_unswept_collections,
+)
 from gostore.experiments.sweeps.worker import Job, Outcome, finish, load_job_runner, seed_everything
 from gostore.system.extras import how_to_install
 from gostore.system.process_pool import LostJob, Pool

@@ -17,7 +17,7 @@ from gostore.testbed.sampling import SAMPLES_MAX, import_pandas
 
 if TYPE_CHECKING:
     import pandas as pd
-    from matplotlib.figure import Figure
+    from matplotlib.axes import Axes
 
     from gostore.testbed.store_cluster import Testbed
     from gostore.testbed.store_load.generator import StoreLoadGenerator
@@ -116,13 +116,13 @@ class BackgroundLoad(SyncTwins):
         rows = [self._interval(number, every_s) for number in range(count)]
         return import_pandas().DataFrame(rows, columns=COLUMNS, dtype=float)
 
-    def plot(self, every_s: float = INTERVAL_S) -> Figure:
-        """Plot the :meth:`timeline` with a line at each fault, and return the matplotlib figure.
+    def plot(self, every_s: float = INTERVAL_S) -> Axes:
+        """Plot the :meth:`timeline` with a line at each fault, and return the top axes, which have ``save``.
 
         Args:
             every_s: The length of an interval.
         """
-        return cast("Figure", load_view("plot_timeline", "plot")(self.timeline(every_s), every_s, list(self.faults)))
+        return cast("Axes", load_view("plot_timeline", "plot")(self.timeline(every_s), every_s, list(self.faults)))
 
     def _intervals(self, every_s: float) -> int:
         """Return the number of whole intervals. After the end, the partial one counts too if it has a failure."""
@@ -131,8 +131,8 @@ class BackgroundLoad(SyncTwins):
 
     def _interval(self, number: int, every_s: float) -> dict[str, Any]:
         completions = self._generator.completions
-        first = bisect_left(completions, number * every_s, key=attrgetter("time_s"))
-        last = bisect_left(completions, (number + 1) * every_s, key=attrgetter("time_s"))
+        first = bisect_left(completions, number * every_s, key=attrgetter("ended_s"))
+        last = bisect_left(completions, (number + 1) * every_s, key=attrgetter("ended_s"))
         ended = completions[first:last]
         latencies = sorted(request.latency_ms for request in ended if request.outcome == "ok")
         conflicts = sum(request.outcome == "conflict" for request in ended)

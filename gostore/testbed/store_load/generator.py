@@ -6,7 +6,6 @@ import asyncio
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractContextManager, nullcontext
 from random import Random
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
@@ -16,6 +15,7 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.core.user_arguments import accepted_arguments
 from gostore.testbed.load import ARGUMENTS, BaseLoadGenerator, LoadOptions, is_request
 from gostore.testbed.store_load import workloads
+from gostore.testbed.store_load.deadlines import Deadlines
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
 
 if TYPE_CHECKING:
@@ -29,14 +29,13 @@ INSERTS_IN_FLIGHT: Final = 250
 _MISTAKES: Final = (BadRequest, ConfigError, errors.NotSupported, errors.UnknownFunction, errors.UnknownService)
 """The errors that end a load, because its program is wrong."""
 
-_UNRECORDED: Final = nullcontext()
-
 
 class StoreLoadGenerator(BaseLoadGenerator):
     """Sends one load to the store. Await :meth:`prepare` before :meth:`run`."""
 
     _cluster: Testbed
     _request_arguments = ("node",)
+    _requests_per_yield = 64
 
     def __init__(self, cluster: Testbed, to: Any, request: Any, options: LoadOptions, number: int) -> None:
         self._workload = None
@@ -53,6 +52,8 @@ class StoreLoadGenerator(BaseLoadGenerator):
             raise ConfigError("transactions= goes with the request 'transaction', or with a function of steps")
         self._methods: dict[str, Callable[..., Awaitable[Any]]] = {}
         self._recording: LoadRecording | None = None
+        self._loop = asyncio.get_running_loop()
+        self._deadlines = Deadlines(options.timeout_s)
         super().__init__(cluster, to, request, options, number)
 
     async def prepare(self, *, record: bool) -> None:
@@ -85,6 +86,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
         try:
             return await super().run()
         finally:
+            self._deadlines.close()
             if self._recording is not None:
                 self._cluster._recorded_load = None
 
@@ -119,29 +121,35 @@ class StoreLoadGenerator(BaseLoadGenerator):
             raise ConfigError(f"{kind} cannot be sent to a chosen node; use to=None")
         return method
 
-    def _recorded(self, client: str) -> AbstractContextManager[None]:
-        return _UNRECORDED if self._recording is None else RequestRecording(self._recording, client)
-
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
         self._cluster._check_running()
-        kind, *args = request
         node = drawn["node"]
         if node is not None and node not in self._cluster.nodes:  # it was removed
             return "unavailable", None
-        if args and isinstance(args[0], CoroutineType):
-            call = args[0]
-        else:
-            call = self._methods[kind](*args) if node is None else self._methods[kind](*args, via=node)
+        call = request[-1]
+        if not isinstance(call, CoroutineType):
+            method = self._methods[request[0]]
+            call = method(*request[1:]) if node is None else method(*request[1:], via=node)
+        task = asyncio.current_task(self._loop)
+        assert task is not None
+        self._deadlines.add(task)
         try:
-            with self._recorded(drawn["client"]):
-                async with asyncio.timeout(self._options.timeout_s):
-                    return "ok", await call
+            if self._recording is None:
+                return "ok", await call
+            with RequestRecording(self._recording, drawn["client"]):
+                return "ok", await call
+        except asyncio.CancelledError:
+            if not self._deadlines.has_expired(task):
+                raise
+            return "timeout", None
         except TimeoutError:
             return "timeout", None
         except _MISTAKES:
             raise
         except GoStoreError as error:
             return _outcome_of(error), error.message
+        finally:
+            self._deadlines.remove(task)
 
 
 def _outcome_of(error: GoStoreError) -> str:
