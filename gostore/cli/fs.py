@@ -359,4 +359,5 @@ def fs_scrub(at: str) -> None:
     if "lost" in summary:
         for file in summary["lost"]:
             say(f"{file['reason']}: {file['action']}")
+    if "lost" in summary or "unknown" in summary:
         sys.exit(1)

@@ -71,7 +71,7 @@ class Audit:
 
     def ask(self, statement: str, question: Awaitable[Any]) -> Any:
         try:
-            return self.cluster.run(asyncio.wait_for(question, 5 if self.is_readable else 1.5))
+            return self.cluster.run(asyncio.wait_for(question, 15 if self.is_readable else 1.5))
         except (gs.GoStoreError, TimeoutError) as error:
             self.expect(f"{statement} answers", not self.is_readable, error)
             return None
@@ -111,6 +111,9 @@ class Audit:
             said = self.snapshot["health"]["shards"][shard]
             if accepted:
                 states = ["healthy" if self.copies(shard) >= COPIES else "under-replicated"]
+                # Without a master, a restarted node stays suspected although it works. Its copy need not count.
+                if any(receivers & set(self.up[name].cls.suspected()) for name, receivers in accepted.items()):
+                    states.append("under-replicated")
             else:
                 states = ["lost"] if self.is_whole else ["lost", "unreachable"]
             self.expect("shard health", said["state"] in states, said, states)

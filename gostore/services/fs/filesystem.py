@@ -115,7 +115,7 @@ class FileSystem:
         self.healer = Healer(env, self.holder, self.replicas)
         self.holder.on_corrupt = self.healer.heal
         self.repair = Repair(env, endpoint, cls, self.holder, self.replicas, self.healer, in_flight_max=in_flight_max)
-        self.chunk_census = Census(env, endpoint, cls, self.collector, self.holder, self.repair)
+        self.chunk_census = Census(env, endpoint, cls, self.collector, self.holder, self.repair, self.require_headers)
         self.scrubber = Scrubber(self.holder, config.fs.scrub_interval_s)
         self._room = TransferBudget(config.fs.chunk_size_bytes)
         # These reads have a separate memory budget: they finish on their own, and must not wait for slow clients.

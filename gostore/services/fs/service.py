@@ -403,8 +403,6 @@ class FsService(FileSystem):
         With ``away``, this reads the metadata of all files and also lists files whose chunks may exist only on offline
         members.
         """
-        if away:
-            await self.require_headers()
         files = await self.chunk_census.lost_files(away=away)
         return [file.to_wire() for file in files[:LOST_MAX]]
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -44,7 +44,14 @@ class Census:
     """Takes the census of chunks while this node is the first online member that it does not suspect."""
 
     def __init__(
-        self, env: Env, peers: Peers, cls: ViewSource, collector: Collector, holder: LocalChunks, repair: Repair
+        self,
+        env: Env,
+        peers: Peers,
+        cls: ViewSource,
+        collector: Collector,
+        holder: LocalChunks,
+        repair: Repair,
+        require_headers: Callable[[], Awaitable[None]],
     ) -> None:
         self._env = env
         self._peers = peers
@@ -52,6 +59,7 @@ class Census:
         self._collector = collector
         self._holder = holder
         self._repair = repair
+        self._require_headers = require_headers  # raises if a scan would silently miss a shard
         self._holdings = (0, 0)  # the numbers of chunks held and removed here, as of the last round
         self._wake = asyncio.Event()
         self._counted: dict[str, int] = {}  # the incarnation of each node that the counts cover
@@ -204,6 +212,7 @@ class Census:
         """Return the chunks of all files from a scan that begins after this call, or None if db cannot be read."""
         expects_collection = bool(self._cls.suspected()) or not self._collector.idle
         try:
+            await self._require_headers()
             references = await self._collector.next_references(SCAN_PATIENCE_S if expects_collection else 0.0)
         except NotFound:  # No file has ever been written.
             references = {}
@@ -223,6 +232,7 @@ class Census:
         work = WorkTimer()
         damaged = await self._damaged(nodes, away=away)
         if away or (self._covers_all(nodes) and await self._may_have_absent_chunks()):
+            await self._require_headers()
             try:
                 references = await self._collector.references(work)
             except NotFound:

@@ -545,13 +545,11 @@ class Collector:
         view = self._cls.view
         work = WorkTimer()
         holders: dict[str, list[str]] = {}
-        unreached: list[str] = []
-        for node in view.online:
-            try:
-                for key in await self._names(node, work):
-                    holders.setdefault(key, []).append(node)
-            except GoStoreError:
-                unreached.append(node)
+        asked = CollectionResult(work=work)
+        for node, keys in (await self._ask_all(view.online, self._names, asked)).items():
+            for key in keys:
+                holders.setdefault(key, []).append(node)
+        unreached = sorted(asked.unreached)
         intents = await self._intents(work)
         announced = frozenset(chunk.key for entry in intents for chunk in _intent_chunks(entry))
         census = EntryCounter()
