@@ -112,11 +112,11 @@ def single_command_rule(log: type) -> str:
     return next((f"{cls.__name__}.{name}" for cls in undeclared for name in vars(cls) if name in rules), "")
 
 
-def warn_of_single_commands(log: Any) -> None:
+def warn_of_single_commands(log: Any, override: str) -> None:
     """Warn that an override has turned batching off, unless its class asks for that."""
     if log.handles_batches:
         text = (
-            f"Commands wait, and batching is off, because {log._admission.single_rule} may expect single commands. "
+            f"Commands wait, and batching is off, because {override} may expect single commands. "
             "Set handles_batches = True in its class if it accepts batches, and otherwise handles_batches = False."
         )
         log.me.notify(text, topic="batching is off")

@@ -83,7 +83,7 @@ def _evaluate_merged(
 @contextlib.contextmanager
 def _noting_uses(problem: Problem) -> Iterator[set[str]]:
     """Collect the names of the attributes that are read from ``problem``, including those that it lacks."""
-    cls = type(problem)
+    cls: Any = type(problem)
     noting, used = _noting_class(cls)
     names: set[str] = set()
     used.append(names)

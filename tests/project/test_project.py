@@ -20,7 +20,8 @@ def test_environment_yml_agrees_with_pyproject() -> None:
     text = (ROOT / "environment.yml").read_text()
     python = re.search(r"- python(\S+)", text)
     assert python is not None
-    assert python[1] == PYPROJECT["project"]["requires-python"]
+    oldest, _ = python[1].split(",")  # tests/system/test_bytecode_self_tests.py checks the upper limit.
+    assert oldest == PYPROJECT["project"]["requires-python"]
     installs = re.findall(r"- -e (\S+)", text)
     assert installs, "environment.yml installs the project"
     for install in installs:
