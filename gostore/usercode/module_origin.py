@@ -33,6 +33,9 @@ _OS: Final = "nt" if "nt" in sys.builtin_module_names else "posix"
 GIVEN: Final = ("datetime", "itertools", "numpy", "os", _OS, "pickle", "random", "secrets", "time", "uuid")
 """The modules for which a node imports a replacement instead of the original."""
 
+SYNCHRONIZATION: Final = ("queue", "threading")
+"""The modules that are replaced only in virtual time. A class that uses one, or its part in C, is copied."""
+
 _DIFFERENT: Final = {
     "datetime": {"now", "today", "utcnow"}, "numpy": {"random"}, "os": {"getrandom", "urandom"}, _OS: {"urandom"}
 }  # fmt: skip
@@ -141,6 +144,6 @@ def home_of(value: object) -> str:
 def is_replaced_on_node(home: str, names: Collection[str]) -> bool:
     """Return whether a node substitutes its own version, like a virtual clock, for ``names`` of the module ``home``."""
     top = home.partition(".")[0]
-    if home.startswith("numpy.random"):
+    if home.startswith("numpy.random") or top.lstrip("_") in (*SYNCHRONIZATION, "thread"):
         return True
     return top in GIVEN and (top not in _DIFFERENT or not _DIFFERENT[top].isdisjoint(names))

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Any, Final, NoReturn
 
 from gostore.core.env_interfaces import Rng
-from gostore.usercode.module_origin import imported
+from gostore.usercode.module_origin import SYNCHRONIZATION, imported
 from gostore.usercode.runtime import virtual_random, virtual_time
 from gostore.usercode.runtime.asyncio_stub import asyncio_module
 from gostore.usercode.runtime.bounded_iterators import ITERTOOLS
@@ -23,6 +23,7 @@ from gostore.usercode.runtime.class_links import build_class
 from gostore.usercode.runtime.loader import VIRTUAL
 from gostore.usercode.runtime.module_isolation import IsolatedModules, Pickle
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget
+from gostore.usercode.runtime.synchronization import QUEUE, THREADING
 from gostore.usercode.runtime.virtual_time import Clock
 
 _REFUSED_NAMES: Final = {
@@ -34,7 +35,7 @@ _REFUSED_NAMES: Final = {
 
 _OUTSIDE: Final = "a node may act only through me.send, me.timer and me.save"
 _REFUSED_MODULES: Final = {
-    **dict.fromkeys(("threading", "_thread", "concurrent", "multiprocessing", "sched"),
+    **dict.fromkeys(("_thread", "concurrent", "multiprocessing", "sched"),
                     "callbacks run one at a time and must return: use me.timer(name, seconds)"),
     **dict.fromkeys(("socket", "ssl", "select", "selectors", "socketserver", "http", "urllib", "requests", "aiohttp",
                      "httpx", "xmlrpc", "smtplib", "ftplib"), "a node has no sockets: use me.send(to, message)"),
@@ -92,6 +93,8 @@ class ProtocolEnvironment:
         top = name.partition(".")[0]
         if top == "asyncio" and not level:
             return _ASYNCIO
+        if top == "threading" and not level:  # The class itself may start no thread, even on a real node.
+            return THREADING
         if top in _REFUSED_MODULES and not level:
             raise Refused(f"import {name}: {_REFUSED_MODULES[top]}")
         return self.modules.find(name, globals, locals, fromlist, level)
@@ -141,6 +144,10 @@ class ProtocolEnvironment:
                 return virtual_random.numpy_module(self._rng, self.modules.is_loading)
             case "pickle":
                 return Pickle(self.modules)
+            case "queue" | "threading" if self.clock.steady_s is None:  # A real node's modules may have threads.
+                return imported(name)
+            case "queue" | "threading":
+                return QUEUE if name == "queue" else THREADING
             case "random":
                 return virtual_random.random_module(self._rng, self.modules.is_loading, self._entropy())
             case "time":
@@ -168,7 +175,7 @@ class ServiceEnvironment(ProtocolEnvironment):
         time.sleep(seconds)
 
     def _make(self, name: str) -> Any:
-        return imported(name) if name in ("itertools", "pickle") else super()._make(name)
+        return imported(name) if name in ("itertools", "pickle", *SYNCHRONIZATION) else super()._make(name)
 
 
 def _refusing(name: str, why: str) -> Callable[..., NoReturn]:

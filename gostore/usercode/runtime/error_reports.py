@@ -16,6 +16,7 @@ from typing import Any, Final
 from gostore.core.errors import GoStoreError
 from gostore.core.policy_slots import PolicySource
 from gostore.core.usage_hints import member_hint
+from gostore.usercode.module_origin import is_own
 
 ERROR_CHARACTERS: Final = 500
 """The maximum length of an error message in an event, in characters. User code can raise messages of any size."""
@@ -102,9 +103,24 @@ def _line_in_module(error: BaseException) -> str:
     """
     for frame, number in reversed(list(traceback.walk_tb(error.__traceback__))):
         if "__step__" in frame.f_builtins:  # only the copy of a node counts steps
-            file = frame.f_code.co_filename
-            return f"{PurePath(file).name}, line {number}: {linecache.getline(file, number).strip()}"
+            return _quote_line(frame.f_code.co_filename, number)
     return ""
+
+
+def _inner_line(error: BaseException, source: PolicySource) -> str:
+    """Return the innermost line of the user's modules in the traceback, or "" if one of ``source`` is further in."""
+    for frame, number in reversed(list(traceback.walk_tb(error.__traceback__))):
+        file = frame.f_code.co_filename
+        if file == source.filename:
+            break
+        # Generated code, such as the methods of a dataclass, has no lines.
+        if is_own(frame.f_globals.get("__name__", "")) and linecache.getline(file, number):
+            return _quote_line(file, number)
+    return ""
+
+
+def _quote_line(file: str, number: int) -> str:
+    return f"{PurePath(file).name}, line {number}: {linecache.getline(file, number).strip()}"
 
 
 UNREAD: Final = "# Not read: {}, {}\n"
@@ -151,6 +167,7 @@ def describe_failure(error: BaseException, source: PolicySource) -> str:
     number, text = line_of(error, source)
     if not number:
         return f"{source.name}: {describe_user_error(error, source.source)}{line_below('', _line_in_module(error))}"
+    text += line_below("", _inner_line(error, source))
     location = source.place(number)
     if not location:
         return f"{source.name}, in code that it uses: {describe_user_error(error, source.source)}\n    | {text}"
@@ -165,8 +182,8 @@ def failure_facts(source: PolicySource, callback: str, error: BaseException) -> 
     """
     number, text = line_of(error, source)
     _, line = source.place_of(number)
-    if not number:
-        text = _line_in_module(error)
+    inner = _inner_line(error, source)
+    text = text + line_below("", inner) if number else inner or _line_in_module(error)
     message = describe_user_error(error, source.source)[:ERROR_CHARACTERS]
     return {"callback": callback, "error": message, "line": line, "text": text.strip()}
 

@@ -24,10 +24,11 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from gostore.compat import old_attribute
 from gostore.usercode.free_names import mangled
 from gostore.usercode.literals import NOTHING, is_plain, refilled
-from gostore.usercode.module_origin import GIVEN, imported
+from gostore.usercode.module_origin import GIVEN, SYNCHRONIZATION, imported, is_installed_source
 from gostore.usercode.protocol_code import LIBRARY, is_protocol_code, is_protocol_library, leads_to_protocol_library
 from gostore.usercode.runtime.class_links import build_class
 from gostore.usercode.runtime.cluster_start_guard import loading
+from gostore.usercode.runtime.line_probes import PROBE
 from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies, share_sentinel
 from gostore.usercode.runtime.output_interface import display
 from gostore.usercode.runtime.proxies import ProxyModule
@@ -72,6 +73,11 @@ class IsolatedModules:
         """The attribute names that the program's source assigns, computed when the first module needs them."""
         self.loaded: dict[str, types.ModuleType] = {}
         """The node's copies of the user's modules, by name, in the order in which it imported them."""
+        self.shared: dict[str, str] = {}
+        """The error of each module that could not be loaded again."""
+        self.on_sharing: Callable[[], None] = lambda: None
+        self.installed: dict[str, None] = {}
+        """The installed packages that the user's code has imported, and of which the node has no copy."""
         self._loading = 0
         """The nesting depth of the module loads in progress."""
 
@@ -88,8 +94,12 @@ class IsolatedModules:
             if name.startswith("numpy.random") and fromlist:
                 return self._given(top).random
             return module if top != name and fromlist else self._given(top)
+        if not level and name in SYNCHRONIZATION and not is_protocol_code(name):
+            return self._given(name)
         if name in ("IPython.display", "IPython.core.display_functions") and fromlist:
             return ProxyModule(module, display=display)
+        if not level and top != "gostore" and is_installed_source(name) and not is_protocol_code(name):
+            self.installed[top] = None
         return self.own_module(module)
 
     def own_module(self, module: types.ModuleType) -> types.ModuleType:
@@ -122,6 +132,8 @@ class IsolatedModules:
         scope = vars(module)
         scope.update({key: value for key, value in vars(original).items() if key in _ABOUT})
         around = {**vars(builtins), **UNCOUNTED, **self._hooks, "print": self._note, "__import__": self.find}
+        if PROBE in self._steps:  # A module may call its own functions while it is loaded.
+            around[PROBE] = self._steps[PROBE]
         around["display"] = display
         around["__build_class__"] = build_class
         scope["__builtins__"] = around
@@ -137,6 +149,8 @@ class IsolatedModules:
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded
             self._note(f"{name} cannot be loaded twice, so all nodes share it: {type(error).__name__}: {error}")
             self.loaded[name] = original
+            self.shared[name] = f"{type(error).__name__}: {error}"
+            self.on_sharing()
             for forgive in on_shared:
                 forgive(error)
             return original
