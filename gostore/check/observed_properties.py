@@ -93,15 +93,18 @@ def reads_records(function: object) -> bool:
     return view_function_of(function) is not None
 
 
-def in_scenario(function: Any, scenario: Scenario) -> Any:
-    """Return a function of :func:`observed` whose view knows ``scenario``. Any other one is returned unchanged."""
+def in_scenario(function: Any, scenario: Scenario, *, with_roles: bool = False) -> Any:
+    """Return a function of :func:`observed` whose view knows ``scenario``. Any other one is returned unchanged.
+
+    Only ``with_roles`` does the view learn of a mapping of roles, and then shows those that declare a problem.
+    """
     is_renamed = type(function) is partial and not function.args  # as a list does with a lambda
     inner = function.func if is_renamed else function
     if not _is_observed(inner):
         return function
     user_function, evaluator = inner.args
     known = evaluator.scenario
-    if not isinstance(getattr(scenario.protocol, "protocol", scenario.protocol), type):
+    if not with_roles and not isinstance(getattr(scenario.protocol, "protocol", scenario.protocol), type):
         # An engine has replaced the class with its compiled form, which does not show its parameters.
         scenario = scenario._replace(protocol=known.protocol)
     scenario = scenario._replace(hides_objects=scenario.hides_objects or known.hides_objects)

@@ -31,6 +31,7 @@ class Answered(NamedTuple):
     args: tuple[Any, ...]
     ok: bool
     result: Any
+    is_indefinite: bool = False
 
 
 class Abandoned(NamedTuple):

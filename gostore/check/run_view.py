@@ -22,8 +22,8 @@ from gostore.check.run_records import (
     with_records,
 )
 from gostore.core.errors import ConfigError, NotSupported
-from gostore.protocol.roles import Role
-from gostore.protocol.solving_layers import solver_of
+from gostore.protocol.roles import Role, nodes_of
+from gostore.protocol.solving_layers import serving_nodes, solver_of
 from gostore.system.available_memory import free_bytes
 
 if TYPE_CHECKING:
@@ -39,7 +39,8 @@ class ObservedRequest:
     """A client's request that has reached ``node``.
 
     ``is_answered`` says that the node has replied with ``result``, and ``is_refused`` that it has called
-    ``request.fail``. A request ``is_lost`` if its node has crashed before either, or the reply has come too late.
+    ``request.fail``. A request ``is_lost`` if its node has crashed before either, the reply has come too late, or
+    the node has answered that the outcome is unknown.
     """
 
     client: str
@@ -94,10 +95,21 @@ class RunView:
 
     @cached_property
     def names(self) -> tuple[str, ...]:
-        """All nodes, in the order of ``me.nodes()``."""
+        """All nodes, in the order of ``me.nodes()``. Of several roles, a problem sees those that declare it."""
+        protocol = self.scenario.protocol
         if self._topology is not None:
-            return tuple(self._topology)
+            return serving_nodes(protocol, self._topology)
+        if isinstance(protocol, Mapping):
+            return serving_nodes(protocol, nodes_of(None, tuple(protocol), None, tuple(self._nodes.names)))
         return tuple(sorted(self._nodes.names, key=lambda name: (len(name), name)))
+
+    @property
+    def all_roles(self) -> RunView:
+        """The view of the same run that also has the nodes of the roles which do not declare the problem."""
+        if not isinstance(self.scenario.protocol, Mapping):
+            return self
+        self.has_read_objects = True  # The other view may read them.
+        return RunView(self._nodes, self.scenario._replace(protocol=None))
 
     @cached_property
     def byzantine(self) -> frozenset[str]:
@@ -131,6 +143,7 @@ class RunView:
 
         Raises:
             ConfigError: A node lacks the attribute.
+            AssertionError: A node fails to compute it, which violates the property that has asked.
         """
         read = operator.attrgetter(name)
         values = {}
@@ -146,6 +159,8 @@ class RunView:
                     f"a property reads the attribute {name!r} of {node}, but {error}; set it in __init__, or give the "
                     "name of your own attribute to gs.solves"
                 ) from None
+            except (ArithmeticError, LookupError, TypeError, ValueError) as error:  # The node's own code computes it.
+                raise AssertionError(f"{name} of {node} raises {type(error).__name__}: {error}") from error
         return values
 
     @cached_property
@@ -168,6 +183,7 @@ class RunView:
         graph = nx.DiGraph() if self._topology.is_directed else nx.Graph()
         graph.add_nodes_from((name, self._topology.data[name]) for name in self.names)
         graph.add_edges_from(self._topology.edges())
+        graph.remove_nodes_from([name for name in self._topology if name not in self._name_set])
         return graph
 
     def neighbours(self, node: str) -> Collection[str]:
@@ -178,6 +194,8 @@ class RunView:
         """
         if self._topology is None:
             return [name for name in self.names if name != node]
+        if len(self.names) < len(self._topology):
+            return [name for name in self._topology.successors[node] if name in self._name_set]
         return self._topology.successors[node].keys()
 
     def data(self, node: str) -> Mapping[str, Any]:
@@ -281,7 +299,9 @@ class RunView:
     @cached_property
     def requests(self) -> list[ObservedRequest]:
         """The requests that have reached a node, also a Byzantine one. Each attempt of a retried request counts."""
-        return [event for events in self.events.values() for event in events if type(event) is ObservedRequest]
+        helpers = (_events_of(name, record) for name, record in self._records.items() if name not in self.events)
+        by_node = [*self.events.values(), *(helpers if isinstance(self.scenario.protocol, Mapping) else ())]
+        return [event for events in by_node for event in events if type(event) is ObservedRequest]
 
     def without(self, node: str | None) -> RunView:
         """Return a view of the same run in which a node is not running.
@@ -339,6 +359,8 @@ def _events_of(node: str, record: Collection[Any]) -> list[ObservedRequest | Del
 def _enter_reply(request: ObservedRequest, reply: Answered) -> None:
     if repr(request.args) != repr(tuple(reply.args)):  # `==` would raise an error for NumPy arrays
         request.is_lost = True  # its client has gone on to another request
+    elif reply.is_indefinite:
+        request.is_lost = True
     elif reply.ok:
         request.is_answered = True
         request.result = reply.result

@@ -159,6 +159,27 @@ def _expected_value(
     return f", although {other} had been written", []
 
 
+def _refused_source(history: History, read: Operation, first: Any) -> Operation | None:
+    """Return a refused update whose value ``read`` has returned, if nothing else explains that value."""
+    earlier = [o for o in history if o.invoked < (read.returned or 0) and _is_same(o.key, read.key)]
+    possible = [value for o in earlier if o.outcome is not Outcome.FAIL for value in _written_by(o)]
+    explained = set(map(repr, [*possible, *_with_items(None if first is MODELS_OWN else first)]))
+    if repr(read.result) in explained:
+        return None
+    unexplained = set(map(repr, _with_items(read.result))) - explained
+    return next((o for o in earlier if not unexplained.isdisjoint(map(repr, _written_by(o)))), None)
+
+
+def _written_by(operation: Operation) -> list[Any]:
+    if operation.kind == "cas":
+        return _with_items(operation.argument)[-1:]
+    return [operation.argument] if operation.kind in ("write", "append", "add") else []
+
+
+def _with_items(value: Any) -> list[Any]:
+    return [value, *value] if isinstance(value, list | tuple | set | frozenset) else [value]
+
+
 def _is_stale(history: History, read: Operation, newer: Operation, first: Any) -> bool:
     """Return whether ``read`` returned the initial value, or that of a write which began before ``newer`` ended."""
     writes = (o for o in history if o.kind == "write" and o.outcome is not Outcome.FAIL)
@@ -188,6 +209,11 @@ def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSumma
         show_operation(odd).replace(" -> ", f"{of} -> ", 1) if " -> " in show_operation(odd) else f"{odd.kind}{of}"
     )
     if odd.kind == "read" and odd.outcome is Outcome.OK:
+        if refused := _refused_source(history, odd, first):
+            call = f"{refused.kind}({show_value(refused.argument)}){of}"
+            text = f"{odd.process} read {show_value(odd.result)}, although {refused.process}'s {call} was refused"
+            about = (refused, *counterexample.operations)
+            return ViolationSummary(f"{text}, and so must have no effect", odd.returned_s, about)
         there, source = _expected_value(history, counterexample, odd, first)
         if there:
             what = f"{show_value(odd.result)}{of.replace(' of ', ' from ', 1)}"

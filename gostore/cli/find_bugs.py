@@ -21,11 +21,21 @@ from gostore.cli.common import checking_command, escape_control_characters, prin
     help="The number of random runs. With it, the result is the same on every machine.",
 )  # fmt: skip
 @click.option("--jobs", type=click.IntRange(min=1), help="The number of processes. The default is one per CPU core.")
+@click.option("--no-goals", is_flag=True, help="Check only safety, and neither goals nor deadlocks.")
+@click.option("--timers", type=int, help="The number of timers that may expire in a random run. The default is 200.")
 @checking_command
-def find_bugs(where: str, limit_s: float | None, seed: int | None, runs: int | None, jobs: int | None) -> None:
+def find_bugs(
+    where: str,
+    limit_s: float | None,
+    seed: int | None,
+    runs: int | None,
+    jobs: int | None,
+    no_goals: bool,
+    timers: int | None,
+) -> None:
     """Look for a bug in a protocol, and show a short counterexample.
 
-    NAME is a class that declares its problem with gs.solves, a role of one, or a gs.Specification.
+    NAME is a class that declares its problem with gs.solves, a role of one, a mapping of roles, or a gs.Specification.
 
     The command searches a small instance exhaustively, and then tries many random runs. The exit status is 1 for a
     violation, 2 if the file or an option is invalid, and 3 if there was no violation, because that proves nothing.
@@ -34,7 +44,7 @@ def find_bugs(where: str, limit_s: float | None, seed: int | None, runs: int | N
     from gostore.usercode.reference_loading import load_reference
 
     _, subject = load_reference(where, "subject", context=where)
-    result = search(subject, limit_s, seed=seed, runs=runs, jobs=jobs)
+    result = search(subject, limit_s, seed=seed, runs=runs, jobs=jobs, goals=not no_goals, timers=timers)
     if wants_json():
         summary = {"steps": list(result.steps), "token": result.token, "untried": list(result.untried)}
         print_json(summary | {"wall_s": round(result.wall_s, 3)} | result.verdict_fields())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, Unpack
 
 import traitlets
 
-from gostore.check.planned_requests import parse_client_requests
+from gostore.check.planned_requests import PlannedRequest, parse_client_requests
 from gostore.check.specification import Specification
-from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.errors import BadRequest, GoStoreError, RequestFailed
 from gostore.core.usage_hints import (
     FAULT_KEYWORDS,
     NETWORK_KEYWORDS,
@@ -26,13 +26,16 @@ from gostore.core.usage_hints import (
 from gostore.demonstration.mistake_films import film_mistake
 from gostore.demonstration.rules import ClassicMistake, Rules, inherited_rules
 from gostore.demonstration.rules import rules as rules_of
-from gostore.problems.declaration import problem_of
+from gostore.problems.declaration import declared_problem, problem_of
 from gostore.problems.given_nodes import Size, size_from
 from gostore.problems.problem_run import link_count
+from gostore.problems.refused_writes import ask_until_served, may_refuse
 from gostore.problems.scenarios import first_view, sizes_of, specification_for, specify
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.plain_text import plain_text
 from gostore.protocol.presentation import CHANNELS, Presentation, presentation_of
+from gostore.protocol.roles import Role, roles_in
+from gostore.protocol.solving_layers import first_serving
 from gostore.protocol.topology import NetworkxGraph, topology_in
 from gostore.protocol.values import short
 from gostore.sim import simulate
@@ -197,7 +200,7 @@ def _narrated(film: Film, diagram: MessageDiagram | None) -> Film:
     otherwise="a parameter of the class goes into gs.run(TheClass, {keyword}=...).film()",
 )
 def demo(
-    cls: type,
+    cls: type | Mapping[str, type | Role],
     mistake: str | int | NetworkxGraph | None = None,
     *,
     nodes: int | Sequence[str] | NetworkxGraph | None = None,
@@ -213,6 +216,7 @@ def demo(
 
     Args:
         cls: An entry of ``gs.algorithms``, a variant of one with a classic mistake, or your own protocol class.
+            A mapping of roles plays a few requests of the problem that some of them declare.
         mistake: The name of one of the entry's classic mistakes, such as ``"NeverSaves"`` for Paxos. The film is then
             the counterexample of that mistake. A number or a graph in this place stands for ``nodes``.
         nodes: The number of nodes, up to 100, or their names, or a networkx graph. If the script is written for other
@@ -241,6 +245,10 @@ def demo(
 
         assert gs.demo(Greeter).diagram.phases == ["hello"]
     """
+    if nodes is None and not isinstance(mistake, str | bool | type | list | tuple):
+        nodes, mistake = mistake, None
+    if isinstance(cls, Mapping):
+        return _demo_of_roles(cls, mistake, nodes)
     if not isinstance(cls, type):
         raise BadRequest(
             f"gs.demo takes a protocol class, such as gs.algorithms.Raft, got {cls!r:.60}"
@@ -249,8 +257,6 @@ def demo(
                 or "; to choose its parameters, use gs.run(...).film(), or declare them with gs.shows"
             )
         )
-    if nodes is None and not isinstance(mistake, str | bool | type | list | tuple):
-        nodes, mistake = mistake, None
     rules = inherited_rules(cls)
     chosen = _chosen_mistake(cls, rules, mistake)
     if chosen is not None:
@@ -267,6 +273,17 @@ def demo(
     with fewer_collections():
         played = _play_entry(cls) if has_switch else _play_script(cls, size)
     return Demonstration(played.film, played.diagram, rules if has_switch else None, draw=played.draw)
+
+
+def _demo_of_roles(roles: Any, mistake: object, nodes: Any) -> Demonstration:
+    if mistake is not None:
+        raise BadRequest(f"mistake={mistake!r:.60}: roles have no classic mistakes; use gs.find_bugs(roles).film()")
+    declared_problem(roles)
+    size = size_from(roles, sizes_of(roles)[0] if nodes is None else nodes, call="gs.demo", nodes_max=DEMO_NODES_MAX)
+    cls = first_serving(roles_in(roles)).protocol
+    with fewer_collections():
+        played = _play_script(cls, size, _without_script(roles, presentation_of(cls)), roles)
+    return Demonstration(played.film, played.diagram, draw=played.draw)
 
 
 def _chosen_mistake(cls: type, rules: Rules | None, name: object) -> ClassicMistake | None:
@@ -322,11 +339,14 @@ def _play_mistake(mistake: ClassicMistake) -> _Played:
     return _Played(film, diagram, draw)
 
 
-def _play_script(cls: type, size: Size | None = None, declared: Presentation | None = None) -> _Played:
+def _play_script(
+    cls: type, size: Size | None = None, declared: Presentation | None = None, roles: Any = None
+) -> _Played:
     """Film the script. If it does not fit the ``size`` that the user has chosen, film the default workload."""
     declared = declared or presentation_of(cls)
-    scenario = None if declared.simulation or declared.script or declared.requests else _scenario_of(cls, size)
-    simulation = declared.simulation(cls) if declared.simulation else _simulate(cls, scenario, size)
+    protocol = roles or cls
+    scenario = None if declared.simulation or declared.script or declared.requests else _scenario_of(protocol, size)
+    simulation = declared.simulation(cls) if declared.simulation else _simulate(protocol, scenario, size)
     if not isinstance(simulation, SimProtocolCluster):
         raise BadRequest(f"the simulation of {cls.__name__} must return gs.simulate(cls, ...), got {simulation!r:.60}")
     if declared.script is not None:  # it may break an assumption in order to show what happens then
@@ -392,7 +412,14 @@ def _send_requests(
         requests = [(names[request.node], request.kind, list(request.args)) for client in clients for request in client]
     for node, kind, args in requests:
         view.caption(short(f"A client sends {kind}({', '.join(map(plain_text, args))}) to {node}.", CHARACTERS_MAX))
-        cluster.ask_sync(node, kind, *args)
+        try:
+            cluster.ask_sync(node, kind, *args)
+        except RequestFailed as error:
+            if scenario is None or not error.definite or not may_refuse(problem := declared_problem(scenario.protocol)):
+                raise
+            view.caption(f"{node} refuses, so the client tries the nodes in turn.")
+            request = PlannedRequest("client", scenario.names.index(node), kind, tuple(args))
+            cluster.run(ask_until_served(cluster, scenario, request, cluster.sim.now + problem.patience_s))
     log = cluster.interventions
     steps_max = max(ENDING_STEPS_MAX, ENDING_STEPS_PER_LINK * (len(names) + link_count(cluster)))
     last_step = log.count_steps() + steps_max

@@ -20,6 +20,8 @@ from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.inherited_history import history_after
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Rules, ViolationFound
+from gostore.explore.model.step import Step
+from gostore.explore.replay.counterexample import missing_in
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.search_config import Setup
@@ -58,9 +60,9 @@ def confirm(config: Setup, findings: Findings) -> Findings:
         return findings.with_approximation(Cause.NOT_REPRODUCED, _describe_mismatch(failure.what, trace))
     # The check of a complete history gives the best description.
     is_of_history = kind in (FailureKind.CHECK, FailureKind.MISSING_DELIVERY)
-    # The replay of a stall adds the witness of a problem's goal.
-    adds_witness = kind is FailureKind.LIVENESS and text.startswith(failure.what)
-    description = text if is_of_history or adds_witness else failure.what
+    description = text if is_of_history else failure.what
+    if kind is FailureKind.LIVENESS and config.start is None and (missing := missing_in(trace.replayed)):
+        description = f"{description}. {missing.removesuffix('.')}"
     name = _violated_property(config, kind, failure)
     return replace(findings, violation=Violation(kind, name, str(description), trace))
 
@@ -101,6 +103,11 @@ def _trace_of(config: Setup, rules: Rules, failure: Failure) -> Trace:
     # No simulation replays these steps, so their events are appended to the journal of `start`.
     continued = JournalContinuation(config.start, rules, failure, config.invariants, config.peek)
     return Trace(token, config, steps, first_draws, continued)
+
+
+def plain_trace(config: Setup, rules: Rules, steps: list[Step]) -> Trace:
+    """Return the trace of ``steps`` that violate nothing."""
+    return _trace_of(config, rules, Failure("", "", steps))
 
 
 def trace_from_token(config: Setup, token: Token) -> Trace:

@@ -18,6 +18,7 @@ from gostore.explore.model.global_state import Rules, Step
 from gostore.explore.model.monitors import PropertyMonitor, Rejection
 from gostore.explore.model.step import StepKind
 from gostore.explore.walk import Walk
+from gostore.protocol.actions import is_indefinite
 from gostore.protocol.node import Deliver, Reply
 from gostore.protocol.values import pack, unpack
 
@@ -104,8 +105,9 @@ def summarize_initial_history(
             known = earlier.delivered(known, _index_of(node, names), action.data)
         elif action.request in still_open:  # otherwise, the client has given up
             number = still_open.pop(action.request)
-            known = monitor.replied(known, number, action.ok, action.data, tuple(waiting))
-            waiting.remove(number)
+            if not is_indefinite(action.ok, action.data):
+                known = monitor.replied(known, number, action.ok, action.data, tuple(waiting))
+                waiting.remove(number)
         if isinstance(known, Rejection):
             kind = "delivery" if isinstance(action, Deliver) else "reply"
             raise HeldBackViolation(
@@ -166,7 +168,7 @@ def history_before(cluster: SimProtocolCluster) -> tuple[History, dict[int, Oper
     history.operations = [copy(operation) for operation in cluster.history]
     pending = {number: history.operations[operation] for number, operation in cluster.open_requests().items()}
     for _, action in held_back_effects(cluster):
-        if isinstance(action, Reply) and action.request in pending:
+        if isinstance(action, Reply) and action.request in pending and not is_indefinite(action.ok, action.data):
             complete = history.ok if action.ok else history.fail
             complete(pending.pop(action.request), result=unpack(action.data, cluster.classes))
     return history, pending
@@ -185,6 +187,6 @@ def history_after(cluster: SimProtocolCluster, rules: Rules, steps: Iterable[Ste
             argument = {"node": rules.nodes.names[node], "args": list(args), "named": True}
             pending[number] = history.invoke(client, kind, None, argument)
         for number, ok, data in rules.effects(walk.state, step)[0].visible.replies:
-            if number in pending:
+            if number in pending and not is_indefinite(ok, data):
                 (history.ok if ok else history.fail)(pending.pop(number), result=unpack(data, clients.monitor.classes))
     return history

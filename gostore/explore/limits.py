@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from gostore.explore.goal_time import GoalTime
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.memory_limit import MemoryLimit
 from gostore.explore.model.transitions import CallbackLimitReached
@@ -60,10 +61,11 @@ class SearchLimits:
     def __init__(
         self, end_s: float, max_states: int, limit_s: float | None = None, memory: MemoryLimit | None = None,
         interrupts: Interrupts | None = None, work: WorkMeter | None = None, *, is_quiet: bool = False,
-        is_strict: bool = False, latest_s: float = math.inf,
+        is_strict: bool = False, latest_s: float = math.inf, goal_time: GoalTime | None = None,
     ) -> None:  # fmt: skip
         self.end_s = end_s
         self._latest_s = latest_s
+        self.goal_time = goal_time or GoalTime()
         self._regular_end_s: float | None = None
         self._limit_s = limit_s or 0.0
         self.max_states = max_states
@@ -156,6 +158,7 @@ class SearchLimits:
         if self._work.used > self._work_end:
             raise _LimitReached("the exhaustive search reached its limit of work")
         self.check_latest_time()
+        self.goal_time.check()
         if self._is_strict:
             self.check_time()
 
@@ -190,6 +193,7 @@ class SearchLimits:
         if self._looked_s > self.end_s:
             raise OutOfTime
         self._memory.check()
+        self.goal_time.check()
         if not self._is_quiet:
             self._progress.update(search, self.states, self.end_s)
 

@@ -35,6 +35,8 @@ class SearchOptions:
     """Whether a search that a limit has stopped looks for the cause, which takes a long random execution."""
     is_strict: bool = False
     """Whether the limits on time and memory also end the search within a state, even while it confirms a cycle."""
+    samples_draws: bool = False
+    """Whether a random number from a wide range gets only one value, because random runs try the others."""
 
     def validate(self, spec: Specification) -> None:
         """Raise :class:`ConfigError` unless these options are valid, and can be combined with ``spec``."""

@@ -279,7 +279,8 @@ def describe_bounds(spec: Specification, budget: Budget, *, uses_timers: bool) -
         by_node = ", ".join(f"{allowed} at {name}" for name, allowed in timers_by_node.items() if allowed)
         bounds.append(plural(budget.timers, "timeout") + (f" ({by_node})" if by_node else ""))
     if budget.crashes:
-        by_group = ", ".join(f"{limit.most} in {limit.name}" for limit in spec.crash_limits)
+        of_parts = [limit for limit in spec.crash_limits if len(limit.nodes) < len(spec.names)]
+        by_group = ", ".join(f"{limit.most} in {limit.name}" for limit in of_parts)
         crashes = f"{budget.crashes} crashes" if budget.crashes > 1 else "1 crash"
         bounds.append(crashes + (f" ({by_group})" if by_group else ""))
     if budget.crashes and not spec.restarts and spec.channels != SYNCHRONOUS:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import html
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Unpack, cast
 
@@ -85,6 +86,7 @@ class Exploration(Verdict):
     untried: tuple[str, ...] = ()
     """What no execution has tried, such as a declared fault or a method that never ran; empty for a violation."""
     _tried: Tried | None = None
+    _show_stall: Callable[[], Witness] | None = None
     _display: str
     _setup: Setup | None
     _budget: Budget
@@ -162,6 +164,19 @@ class Exploration(Verdict):
         return turning_point(
             self.trace.token, self.trace.setup, violation=self.violation, max_states=max_states, limit_s=limit_s
         )
+
+    def stall(self) -> Witness:
+        """Return the beginning of the run in which, as a verdict of ``gs.find_bugs`` says, a goal has stayed false.
+
+        Returns:
+            All requests and faults of that run, and some further steps. They print and draw as a witness does.
+
+        Raises:
+            BadRequest: The verdict names no such run.
+        """
+        if self._show_stall is None:
+            raise BadRequest(f"there is no undecided stall to show. {self.summary}")
+        return self._show_stall()
 
     def coverage(self) -> Situations:
         """Report which situations, such as a lost message or a restart, occur in the search and which never do.

@@ -34,6 +34,7 @@ from gostore.explore.sampling.live_nodes import can_run_live
 from gostore.explore.sampling.session import sample, sampling_budget
 from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.group_budgets import TOLERATED
+from gostore.protocol.notices import MessageTally
 from gostore.system.gc_tuning import fewer_collections
 
 UNDECIDED_STEPS: Final = 2_000
@@ -102,7 +103,8 @@ class _Run:
         budget = self._first_budget()
         config = None
         stopped = ""
-        with self.memory.applied(), fewer_collections():
+        tally = MessageTally()
+        with self.memory.applied(), fewer_collections(), tally:
             try:
                 with self.interrupts.allowed():
                     config = replace(
@@ -112,6 +114,7 @@ class _Run:
                         diagnoses=options.diagnoses,
                     )
                     config.parts.work = self.work
+                    config.parts.samples_draws = options.samples_draws
                     if spec.crashes == TOLERATED:  # The groups of the layers are known only now.
                         spec = self.spec = spec.replace(crashes=config.spec.crashes)
                         budget = self._first_budget()
@@ -126,6 +129,8 @@ class _Run:
             stopped = INTERRUPTED
         if stopped:
             self._record_stop(stopped)
+        if vacuity := tally.vacuity():
+            self._parts[-1] = self._parts[-1].with_approximation(Cause.VACUOUS, vacuity)
         result = build_result(spec, config, budget, self._parts, time.monotonic() - started_s, options)
         # The caller must learn of an interrupt even if the result has a violation, which names no limit.
         return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
@@ -168,6 +173,7 @@ class _Run:
         if sampled.violation is not None:
             self._parts[-1] = replace(last, violation=sampled.violation)
             return
+        config.parts.samples_draws = self.options.samples_draws
         doubts = [entry for entry in sampled.approximations if entry.cause in (Cause.UNDECIDED, Cause.NOT_REPRODUCED)]
         self._parts[-1] = replace(last, approximations=(*last.approximations, *doubts))
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from copy import copy
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
@@ -58,7 +59,9 @@ class Trace:
     def play(self) -> Any:
         """Open the steps in the interactive player. Raises :class:`BadRequest` for a search with ``start``."""
         self._require_token()
-        return load_view("open_failure", "play")(self.setup, self.token)
+        parts = copy(self.setup.parts)
+        parts.samples_draws = False  # The player may choose any result.
+        return load_view("open_failure", "play")(replace(self.setup, parts=parts), self.token)
 
     def space_time(self, **options: Any) -> Any:
         """Draw the steps as a space-time diagram."""

@@ -16,6 +16,7 @@ from gostore.explore.diagnosis.step_events import StepEvents
 from gostore.explore.inherited_history import history_before, inherited_requests
 from gostore.explore.model.transitions import Outcome
 from gostore.play.game import Game, Position
+from gostore.protocol.actions import is_indefinite
 from gostore.testbed.protocol_cluster import Delivery
 from gostore.testbed.state_history import StateHistory
 from gostore.viz.spacetime.model import SpaceTime, space_time
@@ -99,6 +100,8 @@ class GameJournal(StepEvents):
             self._latest_event[operation.id] = event
             if ok:
                 self.history.ok(operation, self._value(data), time_s=self.now_s)
+            elif is_indefinite(ok, data):
+                self.history.info(operation, self._value(data)["text"], time_s=self.now_s)
             else:
                 self.history.fail(operation, str(self._value(data)), time_s=self.now_s)
         return event

@@ -11,6 +11,7 @@ from gostore.check.specification import Specification
 from gostore.problems.problem import goal, safety, when_undisturbed
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import Service, Workload, honest_nodes
+from gostore.protocol.solving_layers import first_serving, serving_nodes
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -114,7 +115,9 @@ class Consensus(Decision):
         return {node: [(self.request, proposals[0])] for node in undecided}
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
-        faulty_max = getattr(spec.protocol, "parameters", {}).get("faulty_max")
+        faulty_max = getattr(first_serving(spec.protocol), "parameters", {}).get("faulty_max")
+        if faulty_max is not None and spec.crash_limits:
+            return spec.replace(crashes={limit.nodes: min(limit.most, faulty_max) for limit in spec.crash_limits})
         return spec if faulty_max is None else spec.replace(crashes=min(spec.crash_budget, faulty_max))
 
 
@@ -176,7 +179,9 @@ class AtomicCommitment(Decision):
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         if rng.random() < 0.5:
             return spec
-        return spec.replace(ask={**(spec.ask or {}), "objector": [(rng.choice(spec.names), "refuse")]})
+        return spec.replace(
+            ask={**(spec.ask or {}), "objector": [(rng.choice(serving_nodes(spec.protocol, spec.names)), "refuse")]}
+        )
 
     def final_requests(self, view: RunView) -> Workload:
         return {node: ["commit"] for node in view.running if node not in view.last}

@@ -11,6 +11,7 @@ from gostore.check.specification import Specification
 from gostore.problems.agreement import PROPOSALS, Decision
 from gostore.problems.problem import goal, safety
 from gostore.problems.witnesses import first
+from gostore.protocol.solving_layers import first_serving
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -58,7 +59,7 @@ class ByzantineBroadcast(Decision):
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         if not spec.byzantine:
             return spec
-        faulty_max = getattr(spec.protocol, "parameters", {}).get("faulty_max")
+        faulty_max = getattr(first_serving(spec.protocol), "parameters", {}).get("faulty_max")
         # Agreement says nothing unless two nodes are correct.
         count = min(len(spec.names) - 2, len(spec.names) if faulty_max is None else faulty_max)
         return spec.replace(byzantine=dict(list(spec.byzantine.items())[:count]) or None)

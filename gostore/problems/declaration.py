@@ -14,8 +14,8 @@ from gostore.core.errors import ConfigError
 from gostore.core.usage_hints import first_argument_hint
 from gostore.protocol.groups import is_from_library
 from gostore.protocol.object_attributes import PROBLEM_ATTRIBUTE
-from gostore.protocol.roles import Role
-from gostore.protocol.solving_layers import solver_of
+from gostore.protocol.roles import Role, roles_in
+from gostore.protocol.solving_layers import serving_roles, solver_of
 
 if TYPE_CHECKING:
     from gostore.problems.problem import Problem
@@ -142,6 +142,12 @@ def problem_of(protocol: Any) -> Problem | None:
     if declaration is None:
         return None
     given, parameters, _ = declaration
+    roles = serving_roles(protocol)
+    if other := next((name for name in roles if solved_problem(roles[name]) != (given, dict(parameters))), None):
+        raise ConfigError(
+            f"the roles {next(iter(roles))!r} and {other!r} declare different problems or parameters; give them the "
+            "same gs.solves, or state the properties in a gs.Specification"
+        )
     cls = problem_class(given) if isinstance(given, str) else given
     problem: Problem = cls(**dict(parameters))
     return problem
@@ -159,6 +165,8 @@ def declared_problem(protocol: Any) -> Problem:
         return problem
     solver = solver_of(protocol).protocol
     cls = solver.protocol if isinstance(solver, Role) else solver
+    if roles_in(protocol):
+        raise ConfigError("no role declares a problem; put @gs.solves(...) above the classes that get its requests")
     if not isinstance(cls, type):
         raise ConfigError(
             f"expected a protocol class, or gs.role(TheClass, ...), got {protocol!r:.60}{first_argument_hint(protocol)}"

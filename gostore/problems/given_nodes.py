@@ -10,6 +10,7 @@ from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar, is_exact_int
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.model_comparison import refuse_network
+from gostore.protocol.roles import roles_in
 
 Size = int | Sequence[str]
 """The nodes of a test. A number leaves the graph to chance, and a user's names or ``Topology`` fix it."""
@@ -20,6 +21,8 @@ def size_from(protocol: Any, nodes: Any, *, call: str, nodes_max: int) -> Size:
     nodes = from_numpy_scalar(nodes)
     is_count = is_exact_int(nodes, at_least=1)
     size: Size = nodes if is_count else Specification(protocol, nodes).names
+    if is_count and roles_in(protocol) and len(Specification(protocol, nodes).names) != nodes:
+        raise ConfigError(f"nodes = {nodes}: the roles already give the number of nodes; change their counts")
     if (count := count_of(size)) > nodes_max:
         raise ConfigError(
             f"nodes: {call} takes at most {nodes_max:,} nodes, got {count:,}; use fewer, or gs.run for one large run"

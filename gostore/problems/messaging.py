@@ -21,6 +21,7 @@ from gostore.problems.problem import goal, is_users, safety
 from gostore.problems.scenarios import SMALL_WORKLOAD
 from gostore.problems.witnesses import first
 from gostore.problems.workloads import EQUAL_VALUES_SHARE, Service, Workload, by_node, honest_nodes, random_sends
+from gostore.protocol.solving_layers import serving_nodes
 
 CLOCK_DRIFT: Final = 0.25
 """The fraction by which a clock's rate may be off, so that a sender's clock can get ahead of its receiver's."""
@@ -325,7 +326,8 @@ class Broadcast(Service):
     def _with_short_workload(self, rng: Random, spec: Specification) -> Specification:
         # Amid the retransmissions of many values, a search seldom proves that a delivery never comes.
         counts = rng.choice(SHORT_WORKLOADS)
-        origins = rng.sample(spec.names, len(spec.names))
+        nodes = serving_nodes(spec.protocol, spec.names)
+        origins = rng.sample(nodes, len(nodes))
         if rng.random() < 0.5:  # A Byzantine origin can equivocate.
             origins.sort(key=lambda node: node not in spec.byzantine_nodes)
         turns = [origin for origin, count in zip(origins, counts, strict=False) for _ in range(count)]

@@ -420,7 +420,10 @@ class DistributedHashTable(JoinedNetwork, Strict, Service):
         # After an early timeout, a node takes a running one for crashed. A lookup may then pass over the owner, and
         # the network may split for ever. The properties therefore apply only to runs without early timeouts.
         timely = spec.replace(timers=0)
-        test = rng.choice(["join", "join", "early timeouts", *(["lookup", "lookup", "repair"] if self.joined else [])])
+        can_start_joined = self.joined and not spec.roles  # `joined` has the parameters of a single class.
+        test = rng.choice(
+            ["join", "join", "early timeouts", *(["lookup", "lookup", "repair"] if can_start_joined else [])]
+        )
         if test == "early timeouts":  # Nodes must still not raise an exception.
             return spec.replace(ask=None).without("eventually", "eventually_always")
         if test == "join":

@@ -14,7 +14,14 @@ from gostore.problems.focused_tests import without_losses
 from gostore.problems.given_nodes import Size
 from gostore.problems.problem import GOAL
 from gostore.problems.run_copies import in_own_copy
-from gostore.problems.scenarios import adapt_instance, combined, problem_is_solved, random_instance, time_in
+from gostore.problems.scenarios import (
+    adapt_instance,
+    combined,
+    for_serving_roles,
+    problem_is_solved,
+    random_instance,
+    time_in,
+)
 from gostore.protocol.rounds import SYNCHRONOUS
 
 MAX_DELAY_S: Final = 0.001
@@ -31,6 +38,7 @@ class Disturbances(NamedTuple):
     @classmethod
     def seen_in(cls, view: RunView) -> Disturbances:
         """Count the disturbances that ``view`` shows."""
+        view = view.all_roles
         crashes = sum(isinstance(event, Crash) for events in view.events.values() for event in events)
         return cls(len(view.requests), crashes, len(view.names) - len(view.running) - len(view.byzantine))
 
@@ -50,6 +58,7 @@ def timely_instance(protocol: Any, size: Size, rng: Random, *, has_lasting_fault
     spec = adapt_instance(problem, rng, random_instance(problem, protocol, size, rng), size)
     if not can_have_deadline(spec):
         return None
+    spec = for_serving_roles(spec)
     spec = spec.without("always", "sometimes", "check", *problem.check_options()).replace(
         channels=without_losses(spec).channels,
         max_delay_s=min(MAX_DELAY_S, spec.max_delay_s or MAX_DELAY_S),
@@ -70,7 +79,7 @@ def with_deadline(
     goals = map(in_own_copy, declared_problem(spec.protocol).properties(GOAL))
     invariant = combined(problem_is_solved_by_deadline, disturbances, calm_from_s, deadline_s, *goals)
     prune = combined(disturbances_differ, disturbances, calm_from_s)
-    return spec.without("eventually", "eventually_always").replace(always=invariant, prune=prune)
+    return for_serving_roles(spec.without("eventually", "eventually_always").replace(always=invariant, prune=prune))
 
 
 def problem_is_solved_by_deadline(

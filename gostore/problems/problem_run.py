@@ -7,6 +7,8 @@ when the goals have been true for :data:`STABLE_S`, or when the time limit has p
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from gostore.check.idle_properties import is_idle
@@ -18,10 +20,12 @@ from gostore.check.run_records import recorded
 from gostore.check.run_view import RunView, Scenario
 from gostore.check.specification import Specification
 from gostore.check.witnesses import witness_of
+from gostore.core.errors import GoStoreError
 from gostore.core.plural import plural
 from gostore.core.verdict import CheckCoverage
 from gostore.problems.declaration import describe_inheritance
 from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem, is_users
+from gostore.problems.refused_writes import are_refused, ask_until_served, failed_writes
 from gostore.problems.run_copies import in_own_copy
 from gostore.protocol.assumptions import overridden_bounds
 from gostore.protocol.notices import caveat_bounds
@@ -91,9 +95,13 @@ class ProblemRun(SpecifiedRun):
             await self._send(self.spec.ask)
         else:
             await asyncio.gather(self.disturb(), self._send(self.spec.ask))
+        send = self._send
+        if has_own_workload and are_refused(failed_writes(self.problem, self.spec, self.cluster)):
+            send = self._send_until_served
+            await send(self.spec.ask)
         await self._wait_for_goals()
         if has_own_workload and not self.is_over and (ask := self.problem.final_requests(self.view())):
-            await self._send(ask)
+            await send(ask)
             await self._wait_for_goals()
         if self.violation is None and self.error is None:
             self.is_over = False  # An unfinished run can still have violated `check`.
@@ -119,6 +127,17 @@ class ProblemRun(SpecifiedRun):
     async def _send(self, ask: Any) -> None:
         clients = parse_client_requests(ask, self.names)
         await asyncio.gather(*(self.send_requests(requests, self.limit_s) for requests in clients))
+
+    async def _send_until_served(self, ask: Any) -> None:
+        end_s = self.cluster.sim.now + self.limit_s
+
+        async def send(requests: Sequence[PlannedRequest]) -> None:
+            with suppress(GoStoreError):  # The history has the error, and this client gives up.
+                for request in requests:
+                    if await self.wait_to_send(request):
+                        await ask_until_served(self.cluster, self.spec, request, end_s)
+
+        await asyncio.gather(*map(send, parse_client_requests(ask, self.names)))
 
     async def _wait_for_goals(self) -> None:
         began_s = self.cluster.sim.now
@@ -233,6 +252,9 @@ class ProblemRun(SpecifiedRun):
         """Return why a run without a violation shows nothing, or ""."""
         if not self.spec.has_property:
             return f"{self.problem.name} has no property; mark its methods with @gs.safety or @gs.goal"
+        if writes := failed_writes(self.problem, self.spec, self.cluster):
+            fate = "every write was refused" if are_refused(writes) else "no write is known to have succeeded"
+            return f"{fate}, so the run has tested none ({writes[-1].error})"
         if self.checks.latest is not None and self.checks.latest.reason:
             return "; ".join([self.checks.latest.reason, *self.request_errors[:1]])
         return next(map(str, self.checks.skipped), "")

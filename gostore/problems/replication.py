@@ -29,6 +29,7 @@ from gostore.problems.workloads import (
     replies_by_client,
 )
 from gostore.protocol.assumptions import assumptions_of
+from gostore.protocol.solving_layers import first_serving, serving_nodes
 
 CLIENTS: Final = ("alice", "bob", "carol")
 
@@ -179,7 +180,7 @@ class Register(Service):
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         spec = self._with_varied_values(rng, spec)
-        honest = [node for node in spec.names if node not in spec.byzantine_nodes]
+        honest = [node for node in serving_nodes(spec.protocol, spec.names) if node not in spec.byzantine_nodes]
         requests: list[Any] = [request for planned in (spec.ask or {}).values() for request in planned]
         if self.keeps_siblings and rng.random() < SIBLINGS_SHARE and len(requests) > SMALL_WORKLOAD:
             return spec.replace(ask=blind_puts(rng, honest, CLIENTS), check=replied(no_sibling_is_lost))
@@ -269,7 +270,7 @@ class StateMachineReplication(Register):
         return [*super()._untried_requests(kinds), *(text for kind, text in changes.items() if kind not in kinds)]
 
     def _has_own_machine(self, view: RunView) -> bool:
-        return "state_machine" in getattr(view.scenario.protocol, "parameters", {})
+        return "state_machine" in getattr(first_serving(view.scenario.protocol), "parameters", {})
 
     def check_for(self, view: RunView) -> Any:
         return vars(self).get("check") if self._has_own_machine(view) else super().check_for(view)
@@ -309,7 +310,8 @@ class StateMachineReplication(Register):
 
     def adapt(self, rng: Random, spec: Specification) -> Specification:
         spec = super().adapt(rng, spec)
-        size = len(spec.names)
+        nodes = serving_nodes(spec.protocol, spec.names)
+        size = len(nodes)
         if self.adds_servers and size > 2 and rng.random() < REJOINING_SHARE:
             kinds = {REMOVE_SERVER: None, ADD_SERVER: None}
             spec = spec.without("eventually", "eventually_always")
@@ -317,7 +319,7 @@ class StateMachineReplication(Register):
         if not self.reconfigures or size < 4 or rng.random() >= REMOVALS_SHARES[size % 2]:
             return spec
         # Two rivals each remove another server, so that their configurations have majorities that do not intersect.
-        one, other, *removed = rng.sample(spec.names, 4)
+        one, other, *removed = rng.sample(nodes, 4)
         ask = {
             node: [(REMOVE_SERVER, removed[index]), ("write", index + 1), "read", ("write", index + 3)]
             for index, node in enumerate((one, other))

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial, update_wrapper
+from itertools import permutations
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.messages_in_flight import MessageInFlight
-from gostore.check.observed_properties import observed
+from gostore.check.observed_properties import in_scenario, observed
 from gostore.check.predicates import describe_result, functions_in, name_of
 from gostore.check.run_records import with_records
 from gostore.check.run_view import RunView, Scenario
@@ -19,14 +20,17 @@ from gostore.core.user_arguments import check_positive_number
 from gostore.problems.declaration import declared_problem
 from gostore.problems.delivery_bound import with_delivery_bound
 from gostore.problems.given_nodes import Size
-from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem
+from gostore.problems.problem import GOAL, SAFETY, UNDISTURBED, Problem, is_users
 from gostore.problems.run_copies import in_own_copy
 from gostore.problems.tested_parameters import with_tested_parameters
 from gostore.problems.witnesses import first
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
-from gostore.protocol.solving_layers import solver_of
+from gostore.protocol.groups import groups_of
+from gostore.protocol.roles import node_names, role_of, roles_in
+from gostore.protocol.solving_layers import serving_nodes, solver_of
 from gostore.protocol.state_graph import state_graph
 from gostore.protocol.topology import Topology
+from gostore.protocol.topology_shapes import SPARSE_SHAPES
 from gostore.system.extras import how_to_install
 
 if TYPE_CHECKING:
@@ -51,7 +55,7 @@ PROGRESS: Final = ("eventually", "quiescence", "sometimes", None)
 
 
 def specify(
-    protocol: type | Role,
+    protocol: type | Role | Mapping[str, type | Role],
     nodes: int | Sequence[str] | NetworkxGraph = ASSUMED,
     *,
     progress: str | None = "eventually",
@@ -66,7 +70,7 @@ def specify(
         assert gs.explore(gs.problems.specify(gs.algorithms.ChangRoberts, 4))
 
     Args:
-        protocol: A class with ``gs.solves``, or a role of one.
+        protocol: A class with ``gs.solves``, a role of one, or a mapping of roles of which some have it.
         nodes: The number of nodes, their names or a graph, as for ``gs.Specification``.
         progress: How the goals are checked. With ``"eventually"``, every fair execution must reach them. With
             ``"quiescence"``, the messages must also cease, which only a search or a simulation can see. With
@@ -90,9 +94,18 @@ def specify(
         spec = _with_deadline(spec, goals, deadline_s)
     # These fields may rule out every undisturbed execution.
     if progress is None or not undisturbed or spec.partition or spec.prune or spec.byzantine:
-        return spec
+        return for_serving_roles(spec)
     predicate = combined(problem_is_solved_undisturbed, *undisturbed, *goals)
-    return spec.replace(sometimes=[*functions_in(spec.sometimes), predicate])
+    return for_serving_roles(spec.replace(sometimes=[*functions_in(spec.sometimes), predicate]))
+
+
+def for_serving_roles(spec: Specification) -> Specification:
+    """Let the views of the properties show only the roles that declare the problem, if there are roles."""
+    if not roles_in(spec.protocol):
+        return spec
+    bind = partial(in_scenario, scenario=Scenario(spec.protocol), with_roles=True)
+    fields = {"always": spec.always, **spec.predicates}
+    return spec.replace(**{name: list(map(bind, functions_in(given))) for name, given in fields.items() if given})
 
 
 def _specify(
@@ -108,6 +121,8 @@ def _specify(
     invariants, goals, _ = _properties_without(problem, without)
     spec = Specification(protocol, nodes, **fields)
     view = first_view(spec)
+    if not view.names:
+        raise ConfigError("the roles that declare the problem have no node; raise the count of one")
     changes: dict[str, Any] = {"always": [*spec.invariants, *map(observed, invariants)]}
     if "check" not in fields:
         changes["check"] = problem.check_for(view)
@@ -200,7 +215,7 @@ def a_request_is_late(latest_s: float, view: RunView, /) -> bool:
 
 def time_in(view: RunView) -> float:
     """Return the latest time on the clock of any running node."""
-    return max((me.now() for me in view.attribute("me").values()), default=0.0)
+    return max((me.now() for me in view.all_roles.attribute("me").values()), default=0.0)
 
 
 def messages_cease(view: RunView, in_flight: Sequence[MessageInFlight]) -> bool | Unmet:
@@ -222,6 +237,8 @@ def problem_is_solved_undisturbed(*properties_and_view: Any) -> bool | Unmet:
 
 def sizes_of(protocol: Any) -> tuple[int, ...]:
     """Return the numbers of nodes with which to test a class, in ascending order. Raises :class:`ConfigError`."""
+    if roles := roles_in(protocol):
+        return (len(node_names(roles)),)
     least = assumptions_of(solver_of(protocol).protocol).nodes_min or 1
     return tuple(sorted({max(size, least) for size in declared_problem(protocol).sizes}))
 
@@ -231,11 +248,17 @@ def specification_for(protocol: Any, size: Size, seed: int | str, *, is_small: b
 
     With ``is_small``, the workload suits an exhaustive search. Raises :class:`ConfigError`.
     """
+    return for_serving_roles(_random_test(protocol, size, seed, is_small=is_small))
+
+
+def _random_test(protocol: Any, size: Size, seed: int | str, *, is_small: bool) -> Specification:
     problem = declared_problem(protocol)
     rng = Random(f"{size} {seed}")
     spec = random_instance(problem, protocol, size, rng, is_small=is_small)
-    # The upper layer of a stack may start late, and then misses the deadlines of its class.
-    focused = [] if is_small or solver_of(protocol).path else problem.focused_tests(rng, spec)
+    # The upper layer of a stack may start late, and then misses the deadlines of its class. The library's focused
+    # tests also assume that all nodes run that class.
+    is_part = solver_of(protocol).path or (roles_in(protocol) and not is_users(problem.focused_tests))
+    focused = [] if is_small or is_part else problem.focused_tests(rng, spec)
     if focused and rng.random() < FOCUSED_SHARE:
         return rng.choice(focused)
     spec = adapt_instance(problem, rng, spec, size)
@@ -252,9 +275,9 @@ def specification_for(protocol: Any, size: Size, seed: int | str, *, is_small: b
 
 
 def adapt_instance(problem: Problem, rng: Random, spec: Specification, size: Size) -> Specification:
-    """Let the problem adapt a random instance. A network that the user has given stays as it is."""
+    """Let the problem adapt a random instance. The network of given nodes or roles stays as it is."""
     adapted = problem.adapt(rng, spec)
-    return adapted if isinstance(size, int) else adapted.replace(nodes=spec.nodes)
+    return adapted if isinstance(size, int) and not roles_in(spec.protocol) else adapted.replace(nodes=spec.nodes)
 
 
 def random_instance(
@@ -277,10 +300,25 @@ def _random_network(problem: Problem, protocol: Any, size: int, rng: Random) -> 
     shape = assumptions_of(protocol).topology or problem.topology
     if assumptions_of(solver_of(protocol).protocol).topology == "complete":  # a stack cannot add links
         shape = "complete"
-    graph = random_graph(rng, shape, size, problem.sparse_share)
+    names = node_names(roles_in(protocol))
+    # A ring or a tree that the class assumes has all nodes. Otherwise, the problem is about the links of its roles.
+    members = names if assumptions_of(protocol).topology in SPARSE_SHAPES else serving_nodes(protocol, names) or names
+    graph = random_graph(rng, shape, len(members) or size, problem.sparse_share)
     problem.instance(rng, graph)
+    if names:
+        graph = _with_roles(graph, members, names)
     # A class on a complete graph may rely on having no graph at all, as it does with a number of nodes.
     return size if shape == "complete" and not _inputs_of(graph) else graph, list(graph)
+
+
+def _with_roles(graph: nx.Graph, members: Sequence[str], names: Sequence[str]) -> nx.Graph:
+    """Rename the nodes of ``graph`` to ``members``, and link each further one of ``names`` with all nodes."""
+    import networkx as nx
+
+    whole = nx.complete_graph(names, type(graph))
+    whole.remove_edges_from(permutations(members, 2))
+    whole.update(nx.relabel_nodes(graph, dict(zip(graph, members, strict=True))))
+    return whole
 
 
 def _with_missing_inputs(problem: Problem, names: Sequence[str], rng: Random) -> Sequence[str] | nx.Graph:
@@ -312,8 +350,37 @@ def _inputs_of(graph: nx.Graph) -> list[str]:
 
 def _tolerated_faults(problem: Problem, rng: Random, protocol: Any, names: list[str]) -> dict[str, Any]:
     """Return the fields of a specification for as many faults as the class tolerates."""
+    if roles_in(protocol):
+        return _faults_of_roles(problem, rng, protocol, names)
+    return _faults_among(problem, rng, protocol, names)
+
+
+def _faults_of_roles(problem: Problem, rng: Random, protocol: Any, names: list[str]) -> dict[str, Any]:
+    """Apply the assumptions of each group to each of its roles, because a quorum of every role may be needed."""
+    fields: dict[str, Any] = {}
+    crashes = {}
+    byzantine: dict[str, str] = {}
+    for group in groups_of(protocol, names):
+        candidates: list[tuple[str, str]] = []
+        for role in group.protocol:
+            if nodes := [name for name in names if role_of(name, (role,))]:
+                faults = _faults_among(problem, rng, group.protocol, nodes)
+                crashes[tuple(nodes)] = faults.get("crashes", 0)
+                candidates += (faults.get("byzantine") or {}).items()
+                fields |= faults
+        assumed = assumptions_of(group.protocol)
+        if assumed.faults is not None and group.nodes:  # A tolerance may be one number for the whole group.
+            most = min(assumed.faulty_max(len(group.nodes)), BUDGET_MAX)
+            crashes.setdefault(group.nodes, most)
+            byzantine.update(rng.sample(candidates, min(most, len(candidates))))
+    return fields | {"crashes": crashes, "byzantine": byzantine or None}
+
+
+def _faults_among(problem: Problem, rng: Random, protocol: Any, names: list[str]) -> dict[str, Any]:
     assumed = assumptions_of(protocol)
-    models = (assumed, assumptions_of(solver_of(protocol).protocol))  # a stack tolerates no more than its upper layer
+    solver = solver_of(protocol)
+    # A stack tolerates no more than its upper layer.
+    models = [assumed, assumptions_of(solver.protocol)] if solver.path else [assumed]
     if problem.is_about_crashes() and all(model.faults is None for model in models):
         return {"crashes": min(max(assumed.faulty_max(len(names)), 1), BUDGET_MAX), "restarts": False}
     faulty = min(0 if model.faults is None else model.faulty_max(len(names)) for model in models)

@@ -32,12 +32,12 @@ from gostore.core.user_arguments import is_number
 from gostore.core.view_arguments import Layout
 from gostore.problems.cost import Cost, evaluate_formula
 from gostore.problems.declaration import declared_problem, formulas_of
-from gostore.problems.given_nodes import refuse_unassumed_network
+from gostore.problems.given_nodes import refuse_unassumed_network, size_from
 from gostore.problems.graphs import OnGraph
 from gostore.problems.problem_run import ProblemRun, link_count
 from gostore.problems.scenarios import first_view, specify, with_workload
-from gostore.protocol.assumptions import assumptions_of
-from gostore.protocol.roles import Role, keywords_of
+from gostore.protocol.assumptions import ASSUMED, assumptions_of
+from gostore.protocol.roles import NODES_MAX, Role, keywords_of, roles_in
 from gostore.protocol.solving_layers import solver_of, with_solver_parameters
 from gostore.protocol.topology import topology_in
 from gostore.sim import DEFAULT_NODES, simulate
@@ -80,7 +80,7 @@ _REMEDIES: Final[KeywordRemedies] = {
 
 @explains_keywords(_REMEDIES)
 def run(
-    protocol: type | Role,
+    protocol: type | Role | Mapping[str, type | Role],
     nodes: int | Sequence[str] | NetworkxGraph | None = None,
     /,
     *,
@@ -100,10 +100,12 @@ def run(
         print(run.cost.messages, run.verdict)
 
     Args:
-        protocol: A class that declares its problem with :func:`gostore.solves`, or a role of one.
+        protocol: A class that declares its problem with :func:`gostore.solves`, a role of one, or a mapping of roles.
+            The roles that declare the problem get its requests.
         nodes: A networkx graph, a list of names, or a number of nodes, which are connected as the class assumes. The
             default is 5. It may be passed as ``nodes=``, unless the class takes a parameter of that name.
         ask: The requests of each client, as for ``gs.Specification``. The default is a small workload of the problem.
+            If the nodes refuse all its writes, that workload is repeated, and each request tries node after node.
         seed: The seed of all random choices. The default is 0 or, within a row of a sweep, the row's seed.
         within_s: The virtual time after which to stop waiting for a reply or for the solution. The default is 60 s for
             most problems.
@@ -128,7 +130,7 @@ def run(
 
 
 def _solve(
-    protocol: type | Role,
+    protocol: Any,
     nodes: int | Sequence[str] | NetworkxGraph | None,
     ask: RequestsByClient | None,
     seed: int | str | None,
@@ -139,13 +141,18 @@ def _solve(
     if within_s is not None and not (is_number(within_s) and 0 < within_s < 1e6):
         raise ConfigError(f"within_s must be a positive number of seconds below a million, got {within_s!r:.60}")
     own, options = _split_parameters(solver_of(protocol).protocol, parameters)
+    if own and roles_in(protocol):
+        raise ConfigError(f"{next(iter(own))}: pass a parameter to its role, as in gs.role(TheClass, 3, name=value)")
     protocol = with_solver_parameters(protocol, own) if own else protocol
     if "nodes" in options:
         if nodes is not None:
             raise ConfigError("the nodes are given twice, as the second argument and as nodes=; leave one out")
         nodes = options.pop("nodes")
     has_parameters = bool(own or options)
-    if nodes is None:
+    if roles_in(protocol):
+        nodes = ASSUMED if nodes is None else size_from(protocol, nodes, call="gs.run", nodes_max=NODES_MAX)
+        has_parameters |= any(one.parameters for one in roles_in(protocol).values())
+    elif nodes is None:
         nodes = assumptions_of(protocol).default_nodes(DEFAULT_NODES)
     seed = choose_seed(seed)
     spec = specify(
@@ -209,7 +216,7 @@ def _split_parameters(protocol: type | Role, parameters: Mapping[str, Any]) -> t
 
 
 def _cost_of(spec: Specification, totals: Mapping[str, Any], *, links: int, kinds: Counter[str], time_s: float) -> Cost:
-    count = len(spec.names)
+    count = len(first_view(spec).names)
     numbers = {name: value for name, value in first_view(spec).parameters.items() if is_number(value)}
     faulty = numbers.get("faulty_max", assumptions_of(spec.protocol).faulty_max(count))
     variables = numbers | {"n": count, "m": links, "f": faulty, "requests": kinds.total(), "time_s": time_s}

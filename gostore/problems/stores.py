@@ -14,6 +14,7 @@ from gostore.problems.problem import goal
 from gostore.problems.replication import CLIENTS
 from gostore.problems.workloads import Service, Workload, final_requests_like, honest_nodes, replies_by_client
 from gostore.protocol.group_budgets import TOLERATED
+from gostore.protocol.solving_layers import serving_nodes
 
 KEYS: Final = ("x", "y", "z")
 """The keys of a workload. They are few, so that requests conflict."""
@@ -122,7 +123,8 @@ class CausalStore(Service):
         if rng.random() >= LITMUS_SHARE:
             return spec
         # One client writes a cause and then its effect. A distant one reads them in reverse, and then competes.
-        writer, reader = rng.sample([spec.names[0], spec.names[-1]], 2)
+        nodes = serving_nodes(spec.protocol, spec.names)
+        writer, reader = rng.sample([nodes[0], nodes[-1]], 2)
         cause, effect = rng.sample(KEYS, 2)
         writes = [(writer, "write", cause, 1), (writer, "write", effect, 2)]
         reads = [(reader, "read", effect), (reader, "read", cause)]

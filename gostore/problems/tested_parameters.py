@@ -13,7 +13,7 @@ from gostore.problems.problem import Problem
 from gostore.protocol.actions import Failed
 from gostore.protocol.role_programs import prepare_role
 from gostore.protocol.roles import Role, takes_keyword
-from gostore.protocol.solving_layers import solver_of
+from gostore.protocol.solving_layers import serving_roles, solver_of
 from gostore.usercode.runtime.resource_limits import ResourceLimits
 
 _ACCEPTED: Final[WeakKeyDictionary[type, dict[object, bool]]] = WeakKeyDictionary()
@@ -22,6 +22,8 @@ _ACCEPTED: Final[WeakKeyDictionary[type, dict[object, bool]]] = WeakKeyDictionar
 
 def with_tested_parameters(problem: Problem, protocol: Any, rng: Random) -> Any:
     """Return ``protocol`` with a drawn value for each parameter that it leaves open. Raises :class:`ConfigError`."""
+    if roles := serving_roles(protocol):
+        return {**protocol, **{name: with_tested_parameters(problem, one, rng) for name, one in roles.items()}}
     given = protocol if isinstance(protocol, Role) else Role(protocol)
     cls = given.protocol
     if not problem.tested_with or not isinstance(cls, type) or solver_of(protocol).path:

@@ -36,11 +36,14 @@ class Service(Problem):
             if request.is_waiting and request.node in view.running and is_available:
                 return f"the request {request} has no reply"
             if request.is_refused and not self.may_refuse and self._is_owed(view, request):
-                return f"the request {request} was refused"
+                return f"the request {request} was refused, which only may_refuse=True in gs.solves allows"
         return None
 
     def _is_available(self, view: RunView) -> bool:
-        return not self.needs_all_nodes or len(view.running) + len(view.byzantine) == len(view.names)
+        if not self.needs_all_nodes:
+            return True
+        view = view.all_roles
+        return len(view.running) + len(view.byzantine) == len(view.names)
 
     def _is_owed(self, view: RunView, request: ObservedRequest) -> bool:
         return self.must_serve(view, request.kind)

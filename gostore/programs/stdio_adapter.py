@@ -26,6 +26,7 @@ from gostore.core.link_fault import NO_FAULT, LinkFault
 from gostore.env import Env, real_env
 from gostore.programs.messages import SERVICES, is_client
 from gostore.protocol import prepare
+from gostore.protocol.actions import is_indefinite
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
 from gostore.protocol.saved_value import begin_incarnation
@@ -169,6 +170,8 @@ class StdioNode:
             else:
                 fields = {"value": value}
             self._print(client, {"type": f"{kind}_ok", **fields, "in_reply_to": msg_id})
+        elif is_indefinite(ok, data):
+            self._print(client, {"type": "error", "code": value["code"], "text": value["text"], "in_reply_to": msg_id})
         else:
             code = re.match(r"\d+\b", value)
             error = {"type": "error", "code": int(code[0]) if code else ABORTED, "text": value}

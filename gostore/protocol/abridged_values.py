@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ast
+import json
 import re
 from typing import Final
 
@@ -17,6 +19,7 @@ FIELDS_MAX: Final = 200
 """The same for the value itself."""
 DEPTH_MAX: Final = 8
 
+_JSON_LITERAL: Final = re.compile(r"b?'[{[]")
 _STRING_OR_FLOAT: Final = re.compile(r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|(?P<float>(?<![\w.])\d+\.\d{7,}\b)""")
 
 
@@ -24,6 +27,8 @@ def abridge(text: str, depth: int = 0) -> str:
     """Shorten the long fields in a text that has the syntax of ``repr``."""
     if len(text) <= FIELD_CHARACTERS_MAX:
         return text
+    if depth < DEPTH_MAX and (document := json_in(text)) is not None:
+        return f"JSON {abridge(repr(document), depth)}"
     collection = _split(text) if depth < DEPTH_MAX else None
     if collection is None:
         half = FIELD_CHARACTERS_MAX // 2
@@ -42,6 +47,14 @@ def abridge(text: str, depth: int = 0) -> str:
         half = ITEMS_MAX // 2
         parts = [*map(part, range(half)), f"… {len(items) - ITEMS_MAX:,} more …", *map(part, range(-half, 0))]
     return collection.opening + ", ".join(parts) + (",)" if text.endswith(",)") else text[-1])
+
+
+def json_in(text: str) -> object:
+    """Return the object or the array that the literal of a string or of bytes encodes in JSON, or None."""
+    try:
+        return json.loads(ast.literal_eval(text)) if _JSON_LITERAL.match(text) else None
+    except (ValueError, SyntaxError, TypeError, RecursionError):
+        return None
 
 
 def simplify(text: str) -> str:

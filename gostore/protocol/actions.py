@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Any, Final, NamedTuple
 
+from gostore.protocol.values import unpack
+
 ACTIONS_MAX: Final = 20_000
 """The maximum number of actions in one callback. A node that exceeds it is flooding its cluster and is terminated."""
 
@@ -26,6 +28,12 @@ class Reply(NamedTuple):
     request: int
     ok: bool
     data: bytes
+
+
+def is_indefinite(ok: bool, data: bytes) -> bool:
+    """Return whether a :class:`Reply` is a failure after which its request may still take effect."""
+    reason = None if ok else unpack(data)
+    return isinstance(reason, dict) and not reason.get("definite", True)
 
 
 class Deliver(NamedTuple):

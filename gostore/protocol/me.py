@@ -33,7 +33,7 @@ from gostore.protocol.layer_messages import LayerAddress, path_of
 from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
 from gostore.protocol.neighbourhood import Neighbourhood, on_graph
 from gostore.protocol.node_models import BrokenCondition, Notice
-from gostore.protocol.notices import add_caveats
+from gostore.protocol.notices import ILL_FORMED, MESSAGE_TALLIES, add_caveats
 from gostore.protocol.object_attributes import Handle
 from gostore.protocol.peer_names import NodeTable
 from gostore.protocol.reasons import announce_reason
@@ -732,6 +732,8 @@ class Me(Handle):
             return
         if is_caveat:
             add_caveats({topic or text: text})
+            if topic == ILL_FORMED and MESSAGE_TALLIES:
+                MESSAGE_TALLIES[-1].note_drop()
         if core.on_model is not None:
             core.on_model(Notice(topic or text, text, bool(is_caveat)))
 
@@ -914,13 +916,17 @@ class Request:
         """
         self._answer(True, pack(value, self._core.classes))
 
-    def fail(self, text: str) -> None:
+    def fail(self, text: str, *, definite: bool = True) -> None:
         """Report to the client that the request was not carried out, with ``text`` as the reason.
 
         Args:
             text: The reason. ``cluster.ask`` raises ``RequestFailed`` with it.
+            definite: If False, the outcome is unknown, as at a leader that was deposed before it could commit. The
+                request may then take effect at any later time, or never.
         """
-        self._answer(False, pack(str(text)))
+        # The second form is that of an external program's error, in which the code 0 stands for a timeout.
+        reason = str(text) if definite else {"text": str(text), "code": 0, "definite": False}
+        self._answer(False, pack(reason))
 
     def _answer(self, ok: bool, data: bytes) -> None:
         """Issue the one :class:`Reply` of this request. Like a message, it waits for a pending save."""

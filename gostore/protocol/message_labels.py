@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgpack
 
-from gostore.protocol.abridged_values import abridge, simplify
+from gostore.protocol.abridged_values import FIELD_CHARACTERS_MAX, abridge, json_in, simplify
 from gostore.protocol.call_messages import call_label, call_text, is_call_message
 from gostore.protocol.layer_messages import is_layer_message, label_prefix, sender_text
 from gostore.protocol.layer_views import NOTHING_HIDDEN, HiddenLayers, LayerFlattener
@@ -117,7 +117,8 @@ def text_of(message: Any, *, large: bool = False) -> str:
 def text_with_all_fields(message: Any) -> str:
     """Describe a message like :func:`text_of`, but shorten only within its long fields."""
     if isinstance(message, str):
-        return abridge(message)
+        is_long_json = len(message) > FIELD_CHARACTERS_MAX and json_in(repr(message)) is not None
+        return simplify(abridge(repr(message))) if is_long_json else abridge(message)
     if is_call_message(message):
         return call_text(message, text_with_all_fields)
     if is_layer_message(message):

@@ -62,6 +62,7 @@ from gostore.protocol.neighbourhood import (
     destinations,
     on_graph,
 )
+from gostore.protocol.notices import MESSAGE_TALLIES
 from gostore.protocol.roles import is_in_group
 from gostore.protocol.rounds import NEEDED_S, OPTIONAL_S, ROUND_TIMER
 from gostore.protocol.tasks import AWAITABLE_TYPES, Tasks, relays_layers
@@ -249,6 +250,9 @@ class Core:
 
     def start(self) -> list[Action]:
         """Instantiate the user's protocol class, call its ``on_start``, and return the resulting actions."""
+        if self.modules is not None:
+            self.modules.on_sharing = self._report_shared_modules  # A callback may import a further one.
+            self._report_shared_modules()
         actions = self._run("__init__", self._make)
         on_start = getattr(self.app, "on_start", None)
         if self._on_round() is not None:
@@ -262,6 +266,8 @@ class Core:
 
     def message(self, sender: str, data: bytes) -> list[Action]:
         """Handle a serialized message: pass it to its layer, to the task that it concerns, or to ``on_message``."""
+        if MESSAGE_TALLIES and not self.is_byzantine:
+            MESSAGE_TALLIES[-1].note_arrival(sender)
         if self.group and not is_in_group(sender, self.group) and node_ignores(self, data):
             report_ignored(self, sender, data)
             return []
@@ -596,6 +602,11 @@ class Core:
             self.do(write)
 
     # callbacks
+
+    def _report_shared_modules(self) -> None:
+        for name, error in self.modules.shared.items() if self.modules else ():
+            text = f"All nodes share the module {name}, with its variables and clock, as it cannot be loaded twice"
+            self.me.notify(f"{text} ({error}).", topic=f"the module {name}", is_caveat=True)
 
     def _make(self) -> None:
         """Create the instance of the user's protocol class."""

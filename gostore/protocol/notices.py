@@ -6,6 +6,7 @@ the messages of a Byzantine node have had no effect. A verdict without a violati
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
@@ -14,6 +15,9 @@ CAVEATS: Final = "caveats"
 """The key of ``checked.bounds`` that has the caveats of a run."""
 
 TOPICS_MAX: Final = 20
+
+ILL_FORMED: Final = "ill-formed messages"
+"""The topic of the caveat with which a node drops the message that it is handling."""
 
 _collected: Final[list[dict[str, str]]] = [{}]
 """The caveats of this process by their topics, and then those of each search that is running in it."""
@@ -46,3 +50,35 @@ def caveat_bounds(run: object) -> dict[str, Any]:
     watch = getattr(run, "model_watch", None)
     caveats = [] if watch is None else [notice.text for notice in watch.notices.values() if notice.is_caveat]
     return {CAVEATS: caveats} if caveats else {}
+
+
+class MessageTally:
+    """Counts, within a ``with`` block, the messages that correct nodes get and those that they drop as ill-formed."""
+
+    def __init__(self) -> None:
+        self._arrived: Counter[str] = Counter()
+        self._dropped: Counter[str] = Counter()
+        self._sender = ""
+
+    def __enter__(self) -> None:
+        MESSAGE_TALLIES.append(self)
+
+    def __exit__(self, *_: object) -> None:
+        MESSAGE_TALLIES.remove(self)
+
+    def note_arrival(self, sender: str) -> None:
+        self._sender = sender
+        self._arrived[sender] += 1
+
+    def note_drop(self) -> None:
+        """Count the latest message as ill-formed."""
+        self._dropped[self._sender] += 1
+
+    def vacuity(self) -> str:
+        """Name the senders of which no message has reached a rule of the protocol, or return ""."""
+        senders = ", ".join(name for name, count in self._arrived.items() if self._dropped[name] >= count)
+        return senders and f"all messages of {senders} were ill-formed, so the attack has tested nothing"
+
+
+MESSAGE_TALLIES: Final[list[MessageTally]] = []
+"""The tallies of the running searches, the innermost last."""

@@ -27,6 +27,7 @@ from gostore.check.history import Operation
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest
 from gostore.protocol import open_programs
+from gostore.protocol.actions import is_indefinite
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, Timer
 from gostore.protocol.durable_state import state_after
@@ -642,7 +643,8 @@ class RecordedCluster(SimProtocolCluster):
             elif reply is not None and reply.ok:
                 self.history.ok(operation, unpack(reply.data, self.classes))
             elif reply is not None:
-                self.history.fail(operation, str(unpack(reply.data)))
+                end = self.history.info if is_indefinite(reply.ok, reply.data) else self.history.fail
+                end(operation, str(unpack(reply.data)))
         elif asked.outcome == "fail":
             self.history.fail(operation, asked.error)
         else:

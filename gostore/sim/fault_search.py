@@ -47,7 +47,7 @@ from gostore.faults.scripted_scenario import PlannedStep, Schedule, read_schedul
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of
 from gostore.protocol.cluster_arguments import cluster_arguments
 from gostore.protocol.graph_conversion import keyed_by_name
-from gostore.protocol.notices import CAVEATS, collecting_caveats
+from gostore.protocol.notices import CAVEATS, MessageTally, collecting_caveats
 from gostore.sim import simulate
 from gostore.sim.determinism_check import first_different_event
 from gostore.sim.fault_search_result import NOT_EVALUATED, FaultSearchResult, Moment, Trial
@@ -448,9 +448,12 @@ def search_faults(
     trials = TrialRunner(_cluster_factory(system, options), workload, check, specs)
     search = _Search(trials)
     seed_list = _seed_list(seeds)
+    tally = MessageTally()
     # The result names the broken assumptions once, instead of a warning for each run.
-    with warnings.catch_warnings(action="ignore", category=AssumptionWarning), collecting_caveats() as caveats:
+    with warnings.catch_warnings(action="ignore", category=AssumptionWarning), collecting_caveats() as caveats, tally:
         result = search.over_seeds(seed_list, faults, max_down, schedule)
+    if result and (vacuity := tally.vacuity()):
+        result = replace(result, reason=vacuity)
     # The faults that the arguments ask for say more than those that the runs have happened to have.
     broken = [*trials.broken_by_arguments, *broken_assumptions] if broken_assumptions else list(trials.broken_by_runs)
     if broken:

@@ -692,7 +692,7 @@ def unwrap_reply(node: str, kind: str, ok: bool, value: Any) -> Any:
     """
     if ok:
         return value
-    if isinstance(value, dict):  # the error of an external program; a class gives a text
+    if isinstance(value, dict):  # the error of an external program, or an unknown outcome
         raise RequestFailed(
             f"{node} refused {kind}: {value['text']}", node=node, reason=value, definite=value["definite"]
         )

@@ -43,6 +43,8 @@ def find_bugs(
     seed: int | str | None = None,
     runs: int | None = None,
     jobs: int | None = None,
+    goals: bool = True,
+    timers: int | None = None,
 ) -> Exploration:
     """Look for a bug in a protocol, and return a short counterexample that a simulation has confirmed.
 
@@ -69,6 +71,7 @@ def find_bugs(
         subject: A ``gs.Specification``, whose nodes, requests and faults every run keeps. Or a class that declares its
             problem with ``gs.solves``, or a role of one. Its runs have several sizes, random workloads, and the faults
             that its ``gs.assumes`` tolerates. Some have clients that retry, if the problem has ``exactly_once=True``.
+            Or a mapping of roles, in which those that declare the problem get its requests.
         limit_s: The time after which no further run begins. The default is 30 s, or no limit if ``runs`` is given.
         nodes: The number of nodes in every run, up to 16, or their names, or a networkx graph. Inputs that the graph
             lacks, such as weights, are random. The default is a few small sizes, or the nodes of a specification.
@@ -77,6 +80,9 @@ def find_bugs(
             machine with the same versions of GoStore and Python, unless ``limit_s`` ends the search first. The
             exhaustive search then ends after a fixed amount of work, which takes a few seconds.
         jobs: The number of processes, by default one for each CPU core.
+        goals: If False, neither goals nor deadlocks are checked, and safety gets all the time instead of at least half.
+        timers: The number of timers that may expire in a random run, up to 1,000. The default is 200, or that of a
+            specification. A class that counts ticks may need more.
 
     Returns:
         The same kind of result as :func:`gostore.explore`. For a violation, its ``spec`` is the instance that shows it,
@@ -94,6 +100,6 @@ def find_bugs(
             from gostore.explore.bugs.search import BugSearch
             from gostore.explore.caveats import with_caveats
 
-        return with_caveats(BugSearch(subject, limit_s, seed, runs, jobs, interrupts, nodes).perform)
+        return with_caveats(BugSearch(subject, limit_s, seed, runs, jobs, interrupts, nodes, goals, timers).perform)
 
     return interrupts.run(run)

@@ -6,10 +6,11 @@ many processes share its batches.
 
 from __future__ import annotations
 
+import math
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
 from typing import Any, Final, NamedTuple, TypeVar
@@ -18,6 +19,7 @@ from gostore.check.specification import Specification
 from gostore.explore.bugs.class_search import ClassSearch
 from gostore.explore.bugs.instances import Instances, has_tampering
 from gostore.explore.findings import Findings
+from gostore.explore.goal_time import GoalTime
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import SearchLimits
 from gostore.explore.memory_limit import MemoryLimit
@@ -70,6 +72,8 @@ class Report(NamedTuple):
 
     requests: dict[Any, int] | None = None
     """The number of each client's requests that a counterexample needs."""
+    goals_left_s: float = math.inf
+    """The time for goals that a fork has left to the next ones."""
 
 
 def batches_of(runs: float) -> Iterator[Batch]:
@@ -92,6 +96,7 @@ class BatchSampler:
     limit_s: float
     end_s: float
     interrupts: Interrupts
+    goal_time: GoalTime = field(default_factory=GoalTime)
 
     @property
     def latest_s(self) -> float:
@@ -112,6 +117,7 @@ class BatchSampler:
                 work,
                 is_quiet=True,
                 latest_s=self.latest_s,
+                goal_time=self.goal_time,
             )
 
         with memory.applied():  # A fork does not inherit the timer that limits a callback.

@@ -19,9 +19,10 @@ from gostore.explore.bugs.stall_shrinking import confirm_with_fewer_requests
 from gostore.explore.findings import Findings, Violation
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.activity_log import ActivityLog
+from gostore.explore.model.approximations import LongStall
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.work_meter import WorkMeter
-from gostore.explore.sampling.execution import Execution
+from gostore.explore.sampling.execution import Execution, RoleNodes
 from gostore.explore.sampling.fault_sampler import (
     HEALING_STEPS_PER_NODE,
     SPOT_CHECK_SHARE,
@@ -40,6 +41,7 @@ from gostore.explore.sampling.shared_search import SharedGuidance, SharedSearch,
 from gostore.explore.search_config import Setup
 from gostore.problems.declaration import declared_problem
 from gostore.problems.workloads import may_drop_requests
+from gostore.protocol.solving_layers import serving_nodes
 
 SETUP_STEPS: Final = 40
 """The number of steps that take as long as drawing and compiling an instance."""
@@ -101,6 +103,11 @@ class _SharedSampler(FaultSampler):
         system.has_timers = shared.has_timers
         system.durations_s = shared.durations_s
         system.aligns_clocks = not self.config.spec.is_timed
+        spec = self.config.spec
+        if len(spec.roles) > 1:
+            serving = serving_nodes(spec.protocol, spec.names)
+            roles = filter(None, spec.roles.values())
+            system.roles = [RoleNodes(tuple(map(spec.names.index, nodes)), nodes[0] in serving) for nodes in roles]
         asks = enumerate(self.config.asks)
         system.final_readers = {client for client, own in asks if own and own[0].client in FINAL_READERS}
         search_class = SharedTimedSearch if self.config.spec.is_timed else SharedSearch
@@ -262,10 +269,10 @@ class ClassSearch:
     def conclude(self) -> list[tuple[int, list[Findings]]]:
         """End all instances. For those of one size with the same properties, return one number and joint findings."""
         groups: dict[Hashable, dict[int, Findings]] = {}
-        with_witnesses = []  # A witness belongs to its own instance.
+        with_witnesses = []  # A witness or a stall belongs to its own instance.
         for number, parts in [self._conclude(number) for number, one in self._instances.items() if one.session]:
             spec = self._instances[number].config.spec
-            if len(parts) > 1:
+            if len(parts) > 1 or any(isinstance(text, LongStall) for _, text in parts[0].approximations):
                 with_witnesses.append((number, parts))
             else:
                 key = (len(spec.names), spec.crash_budget, *describe_properties(spec))

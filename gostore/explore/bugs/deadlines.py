@@ -210,7 +210,7 @@ class _TimelySampler(FaultSampler):
         view = self._view()
         if missing is True or str(missing) != str(self._missing()):
             self._note_doubt("a timely run has missed its deadline, but its repetition has another end")
-        elif not all(isinstance(getattr(one, "me", None), Me) for one in view.nodes.values()):
+        elif not all(isinstance(getattr(one, "me", None), Me) for one in view.all_roles.nodes.values()):
             self._note_doubt(f"a timely run has missed its deadline ({missing}), but a replay needs the attribute me")
         else:
             shown_until_s = min(run.shown_until_s, run.calm_from_s + self._stage.patience_s)

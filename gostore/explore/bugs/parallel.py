@@ -14,6 +14,7 @@ from gostore.explore.confirmation import trace_from_token
 from gostore.explore.counterexample_token import Token
 from gostore.explore.findings import Findings
 from gostore.explore.properties import with_goal, with_predicate
+from gostore.explore.sampling.live_nodes import can_run_live
 from gostore.explore.search_config import setup_for
 from gostore.explore.trace import Trace
 from gostore.protocol.notices import add_caveats, caveats_so_far
@@ -85,7 +86,7 @@ class ForkedBatches:
                     sent_s = time.monotonic()
 
             for report in self._sampler.sample(batch, count_run):
-                send(with_tokens(report))
+                send(with_tokens(report)._replace(goals_left_s=self._sampler.goal_time.left_s))
             send(None)
 
         try:
@@ -107,6 +108,8 @@ class ForkedBatches:
                 continue
             if isinstance(value, Report):
                 job.reports.append(value)
+                goal_time = self._sampler.goal_time
+                goal_time.left_s = min(goal_time.left_s, value.goals_left_s)
             elif value is None:
                 job.is_complete = True
             else:
@@ -136,6 +139,7 @@ def with_traces(sampler: BatchSampler, report: Report) -> Report:
 
     def rebuild(token: Token) -> Trace:
         config = setup_for(sampler.spec_of(report))
+        config.parts.samples_draws = can_run_live(config)
         if token.kind == "eventually":
             config = with_goal(config, token.predicates_in(config.spec)[0])
         elif token.kind == "sometimes":

@@ -25,6 +25,7 @@ from gostore.explore.bugs.instances import Instances, clock_error_of
 from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
 from gostore.explore.findings import Findings, Violation
+from gostore.explore.goal_time import GoalTime
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import INTERRUPTED
 from gostore.explore.model.approximations import Cause
@@ -73,21 +74,24 @@ class BugSearch:
     """The search for a bug in ``subject``. Raises :class:`ConfigError` for an invalid argument."""
 
     def __init__(
-        self, subject: Any, limit_s: Any, seed: Any, runs: Any, jobs: Any, interrupts: Interrupts, nodes: Any = None
-    ) -> None:
+        self, subject: Any, limit_s: Any, seed: Any, runs: Any, jobs: Any, interrupts: Interrupts, nodes: Any = None,
+        goals: bool = True, timers: int | None = None,
+    ) -> None:  # fmt: skip
         limit_s, seed, runs, jobs = map(from_numpy_scalar, (limit_s, seed, runs, jobs))
         _validate(limit_s, seed, runs, jobs)
         self._seed = choose_seed(seed)
-        self._instances = Instances(subject, self._seed, nodes)
+        self._instances = Instances(subject, self._seed, nodes, goals, from_numpy_scalar(timers))
         self._is_limit_given = limit_s is not None
         self._runs: float = runs or math.inf
         self._limit_s: float = limit_s or (math.inf if runs else LIMIT_S)
         self._jobs: int = 1 if IN_TAB else jobs or processors()
         self._interrupts = interrupts
         self._started_s = time.monotonic()
-        kept_s = 0 if self._instances.is_fixed else min(DEADLINES_SHARE * self._limit_s, DEADLINES_S_MAX)
+        self._has_deadlines = goals and not self._instances.is_fixed
+        kept_s = min(DEADLINES_SHARE * self._limit_s, DEADLINES_S_MAX) if self._has_deadlines else 0
         self._end_s = self._started_s + self._limit_s - kept_s
-        self._sampler = BatchSampler(self._instances, self._limit_s, self._end_s, interrupts)
+        goal_time = GoalTime(math.inf if runs else self._limit_s)  # With `runs`, nothing may depend on the time.
+        self._sampler = BatchSampler(self._instances, self._limit_s, self._end_s, interrupts, goal_time)
         self._status = StatusLine()
         self._runs_so_far = 0
 
@@ -109,7 +113,7 @@ class BugSearch:
         try:
             with fewer_collections(), self._interrupts.allowed():
                 self._sample(reports)
-                if not (self._instances.is_fixed or self._interrupts.has_occurred or _is_violated(reports)):
+                if self._has_deadlines and not (self._interrupts.has_occurred or _is_violated(reports)):
                     deadlines.perform(self._runs, self._started_s + self._limit_s)
         except KeyboardInterrupt:
             self._interrupts.has_occurred = True
@@ -127,8 +131,9 @@ class BugSearch:
         stopped = INTERRUPTED if self._interrupts.has_occurred else ""
         problem = None if self._instances.is_fixed else declared_problem(self._instances.subject)
         return clean_verdict(
-            exhaustive, instances, deadlines, self._seed, stopped, wall_s, runs_min=self._runs_so_far, problem=problem
-        )
+            exhaustive, instances, deadlines, self._seed, stopped, wall_s, runs_min=self._runs_so_far, problem=problem,
+            omitted=list(self._instances.omitted()),
+        )  # fmt: skip
 
     def _search_exhaustively(self) -> Exploration:
         limit_s = min(EXHAUSTIVE_SHARE * self._limit_s, EXHAUSTIVE_S_MAX)
@@ -142,7 +147,7 @@ class BugSearch:
         if clock_error_of(spec) is not None:
             # Only start the nodes. A search would have equal clocks, and could take minutes for one state.
             max_states = 1
-        options = SearchOptions(None, diagnoses=False, is_strict=True)
+        options = SearchOptions(None, diagnoses=False, is_strict=True, samples_draws=True)
         search_small = partial(search, spec, options, limit_s=limit_s, max_work=max_work, interrupts=self._interrupts)
         try:
             return search_small(max_states=max_states)

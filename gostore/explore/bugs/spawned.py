@@ -15,6 +15,7 @@ from gostore.core.errors import GoStoreError
 from gostore.explore.bugs.batches import Batch, BatchSampler, Report
 from gostore.explore.bugs.instances import Instances
 from gostore.explore.bugs.parallel import POLL_S, with_tokens, with_traces
+from gostore.explore.goal_time import GoalTime
 from gostore.explore.interrupts import Interrupts
 from gostore.system.gc_tuning import fewer_collections
 from gostore.system.process_pool import LostJob, Pool
@@ -31,7 +32,7 @@ _Outcome = list[Report] | None
 
 def pack_subject(instances: Instances) -> PickledFunction | None:
     """Return a function that makes ``instances`` in another process, or None if their subject cannot be sent."""
-    function = partial(Instances, instances.subject, instances.seed, instances.nodes)
+    function = partial(Instances, instances.subject, instances.seed, instances.nodes, instances.goals, instances.timers)
     try:
         return pack_with_modules(function, [ValueIdentity(function)])[0]
     except GoStoreError:  # cloudpickle is missing, or a property uses something like a lock
@@ -54,7 +55,7 @@ class SpawnedBatches:
         self._is_ordered = is_ordered
         # The monotonic clocks of two processes need not be comparable.
         end_epoch_s = time.time() + sampler.end_s - time.monotonic()
-        self._prepare = partial(_prepare, parcel, sampler.limit_s, end_epoch_s)
+        self._prepare = partial(_prepare, parcel, sampler.limit_s, end_epoch_s, sampler.goal_time)
 
     def reports(self, batches: Iterable[Batch]) -> Generator[Report, None, None]:
         """Yield the reports of ``batches``. Closing this generator ends all processes."""
@@ -84,11 +85,13 @@ class SpawnedBatches:
                 yield batch, ended.pop(batch)
 
 
-def _prepare(parcel: PickledFunction, limit_s: float, end_epoch_s: float) -> Callable[[Batch], _Outcome]:
+def _prepare(
+    parcel: PickledFunction, limit_s: float, end_epoch_s: float, goal_time: GoalTime
+) -> Callable[[Batch], _Outcome]:
     """Return the function with which a worker process samples a batch."""
     end_s = time.monotonic() + end_epoch_s - time.time()
     try:
-        sampler = BatchSampler(open_with_modules(parcel)(), limit_s, end_s, Interrupts())
+        sampler = BatchSampler(open_with_modules(parcel)(), limit_s, end_s, Interrupts(), goal_time)
     except Exception:  # The user's modules may raise anything. The caller has loaded them already.
         return lambda batch: None
 

@@ -8,7 +8,7 @@ from itertools import groupby
 from typing import Any, Final, NamedTuple
 
 from gostore.protocol.abridged_values import EVERY_FIELD, abridge, field_text, simplify
-from gostore.protocol.actions import Action, CancelTimer, Deliver, Failed, Reply, Send, SetTimer, Write
+from gostore.protocol.actions import Action, CancelTimer, Deliver, Failed, Reply, Send, SetTimer, Write, is_indefinite
 from gostore.protocol.call_tracer import LocalChange
 from gostore.protocol.layer_messages import own_label, payload_of, timer_label
 from gostore.protocol.message_labels import text_with_all_fields
@@ -23,6 +23,8 @@ from gostore.protocol.values import unpack
 QUOTED_CHARACTERS_MAX: Final = 48
 """The sender's step only names a longer message, because the receiver's step quotes it."""
 RECEIVERS_MAX: Final = 8
+FLOW_CONTROL: Final = "_admission"
+"""The private attribute in which the library's logs pace their commands. No rule of an algorithm reads it."""
 
 
 class Rank(IntEnum):
@@ -65,8 +67,12 @@ def _effect(rank: Rank, action: str, topic: str, value: str = "") -> Effect:
 
 def state_effects(before: Mapping[str, str], after: Mapping[str, str]) -> list[Effect]:
     """Return the changes between two states of a node, which have a text for each attribute."""
-    changes = attribute_changes(before, after, EVERY_FIELD)
+    changes = attribute_changes(_without_flow_control(before), _without_flow_control(after), EVERY_FIELD)
     return [Effect(Rank.CHANGE, one.text, one.action, f"change {one.path}", one.result) for one in changes]
+
+
+def _without_flow_control(state: Mapping[str, str]) -> dict[str, str]:
+    return {name: text for name, text in state.items() if FLOW_CONTROL not in name.split(".")}
 
 
 def variable_texts(variables: Iterable[LocalChange]) -> Iterator[str]:
@@ -103,6 +109,9 @@ def action_effects(
             case Deliver(data):
                 topic = f"deliver {plain_text(unpack(data, classes))}"
                 effects.append(_effect(Rank.OUTPUT, f"deliver {_value_text(data)}", topic, _whole_text(unpack(data))))
+            case Reply(number, is_ok, data) if is_indefinite(is_ok, data):
+                words = f"answer that the outcome of {requests.get(number, 'an earlier request')} is unknown"
+                effects.append(_effect(Rank.OUTPUT, words, words))
             case Reply(number, is_ok, data):
                 topic = f"{'answer' if is_ok else 'refuse'} {requests.get(number, 'an earlier request')}"
                 words = f"{topic} with {_value_text(data)}"

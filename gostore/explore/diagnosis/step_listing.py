@@ -1,6 +1,7 @@
 """Lists the steps of a counterexample with their effects, as text or as an HTML table.
 
-Successive steps in which time passes or a message is lost share one row, and so do a node's steps in a round.
+Successive steps in which time passes or a message is lost share one row, and so do a node's steps in a round, and
+the *idle ticks* of a timer: repeated expiries that change the same attributes, and have no other effect.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from html import escape
 from itertools import groupby
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from gostore.core.plural import plural
@@ -20,6 +22,8 @@ WAIT_S_MIN: Final = 1e-4
 """A shorter wait only puts two events in order, and is not listed."""
 LINES_MAX: Final = 96
 """A longer listing has one line for each step."""
+TICKS_MIN: Final = 3
+"""Fewer idle ticks are listed one by one."""
 FUNCTIONS_MAX: Final = 8
 CLAUSES_MAX: Final = 40
 """The number of a row's changes, and that of its actions, beyond which those in the middle are only counted."""
@@ -47,14 +51,51 @@ def rows_of(reports: Sequence[StepReport]) -> Iterator[StepRow]:
         if round_number:
             arrivals = sum(step.kind == StepKind.MESSAGE for step in steps)
             yield StepRow(_numbers(steps), f"round {round_number}: {plural(arrivals, 'message')}")
-        for is_idle, run in groupby(steps, key=_is_idle):
-            if is_idle:
-                yield from _idle_row(list(run))
-            elif round_number:
-                for _, turn in groupby(run, key=lambda step: step.node):
-                    yield _row(list(turn))
-            else:
-                yield from (_row([step]) for step in run)
+            yield from _plain_rows(steps)
+        else:
+            yield from _folded_rows(steps)
+
+
+def _plain_rows(steps: Sequence[StepReport]) -> Iterator[StepRow]:
+    for is_idle, run in groupby(steps, key=_is_idle):
+        if is_idle:
+            yield from _idle_row(list(run))
+        elif steps[0].round:
+            for _, turn in groupby(run, key=lambda step: step.node):
+                yield _row(list(turn))
+        else:
+            yield from (_row([step]) for step in run)
+
+
+def _tick_of(step: StepReport) -> tuple[str, ...]:
+    """Return what the repetitions of a timer's step without an output have in common, or else ()."""
+    is_silent = step.kind == StepKind.TIMER and not (step.actions or step.deviations)
+    return (step.text, *step.topics) if is_silent else ()
+
+
+def _folded_rows(steps: Sequence[StepReport]) -> Iterator[StepRow]:
+    for _, group in groupby(steps, key=lambda step: _is_idle(step) or bool(_tick_of(step))):
+        silent = list(group)
+        counts = Counter(filter(None, map(_tick_of, silent)))
+        idle = {step.number for step in silent if _is_idle(step) or counts[_tick_of(step)] >= TICKS_MIN}
+        for is_idle, marked in groupby(((step.number in idle, step) for step in silent), key=itemgetter(0)):
+            run = [step for _, step in marked]
+            is_long = is_idle and sum(not _is_idle(step) for step in run) >= TICKS_MIN
+            yield from [_ticks_row(run)] if is_long else _plain_rows(run)
+
+
+def _ticks_row(steps: Sequence[StepReport]) -> StepRow:
+    """Count the ticks of each timer, and show the changes of its first and its last one."""
+    by_timer: dict[tuple[str, ...], list[StepReport]] = defaultdict(list)
+    for step in filter(_tick_of, steps):
+        by_timer[_tick_of(step)].append(step)
+    events = [f"{ticks[0].text} {plural(len(ticks), 'time')}" for ticks in by_timer.values()]
+    effects = [
+        f"{ticks[0].node}: first {', '.join(ticks[0].changes)}, last {', '.join(ticks[-1].changes)}"
+        for ticks in by_timer.values()
+        if ticks[0].changes
+    ]
+    return _row(steps)._replace(text="; ".join(filter(None, [*events, _describe_idle(steps)])), effects=effects)
 
 
 def film_notes(reports: Sequence[StepReport], *, has_changes: bool = True) -> dict[int, dict[str, str]]:

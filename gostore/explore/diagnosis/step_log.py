@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, NamedTuple
@@ -20,6 +20,7 @@ from gostore.explore.model.step import Step, StepKind
 from gostore.explore.timing.exact_time import ExactTime
 from gostore.explore.walk import Walk
 from gostore.protocol.actions import Action, Write
+from gostore.protocol.call_tracer import LocalChange
 from gostore.protocol.layer_messages import own_label
 from gostore.protocol.message_labels import describe_call, text_with_all_fields
 from gostore.protocol.state_observer import Observation, updated_texts
@@ -46,6 +47,8 @@ class StepReport:
     """The time that has passed on each node's clock, and under "" the real time."""
     functions: list[str] = field(default_factory=list)
     changes: list[str] = field(default_factory=list)
+    topics: list[str] = field(default_factory=list)
+    """What the step has changed, without the values."""
     actions: list[str] = field(default_factory=list)
     deviations: list[Deviation] = field(default_factory=list)
 
@@ -74,6 +77,7 @@ class StepLog:
         """For each node, the step in which it has sent each of its messages."""
         self._arrivals: dict[tuple[int, int], int] = {}
         self._rounds = 0
+        self._shown_variables: dict[tuple[str, str, str], str] = {}
 
     @property
     def step(self) -> int:
@@ -163,14 +167,23 @@ class StepLog:
         if report.node not in self.byzantine:  # Only the messages of a Byzantine node matter.
             report.functions += observation.functions
             is_first_start = event == "start" and not before
-            changes = [] if is_first_start else [effect.text for effect in state_effects(before, after)]
-            changes += variable_texts(observation.variables)
+            effects = [] if is_first_start else state_effects(before, after)
+            variables = list(self._new_variables(report.node, observation.variables))
+            changes = [*(effect.text for effect in effects), *variable_texts(variables)]
+            report.topics += [*(effect.topic for effect in effects), *(name for _, name, _, _ in variables)]
         is_second_part = event == "start" and bool(report.changes or report.actions)
         if not is_second_part:
             report.changes += changes
             report.actions += done
         elif changes or done:
             report.actions.append(f"after the restart: {'; '.join([*changes, *done])}")
+
+    def _new_variables(self, node: str, variables: Iterable[LocalChange]) -> Iterator[LocalChange]:
+        """Leave out a local variable that a further call sets to the value with which it was last shown."""
+        for function, name, old, new in variables:
+            if old or self._shown_variables.get((node, function, name)) != new:
+                yield function, name, old, new
+            self._shown_variables[node, function, name] = new
 
     def correct_reasons(self, history: StateHistory) -> None:
         """Remove from ``history`` the reasons that an entry's code has given for steps which it would not take."""

@@ -12,6 +12,8 @@ from operator import attrgetter
 from typing import Final, NamedTuple, TypeVar
 
 from gostore.check.deliveries import is_delivery_check
+from gostore.check.idle_properties import is_idle
+from gostore.check.observed_properties import view_function_of
 from gostore.check.planned_requests import REQUESTS_MAX
 from gostore.check.specification import Specification
 from gostore.explore.model.step import StepKind
@@ -46,6 +48,9 @@ class Tried(NamedTuple):
     requests: dict[str, bool]
     """Whether a request of each planned kind has completed."""
     lines: dict[Lines, bool]
+    installed: frozenset[str] = frozenset()
+    lacked_timers: bool = False
+    ended_in_ticks: bool = False
 
     @classmethod
     def by(cls, config: Setup, *, is_complete: bool = False) -> Tried:
@@ -68,7 +73,8 @@ class Tried(NamedTuple):
         )
         return cls(
             crashes, bool(config.byzantine), forgery, losses, bool(config.spec.retries), methods,
-            frozenset(log.faults), observed.delivered, requests, log.lines.coverage(),
+            frozenset(log.faults), observed.delivered, requests, log.lines.coverage(), frozenset(log.installed),
+            log.lacked_timers, log.ended_in_ticks,
         )  # fmt: skip
 
     @classmethod
@@ -86,6 +92,9 @@ class Tried(NamedTuple):
             any(part.deliveries for part in parts),
             _merged(part.requests for part in parts),
             _merged(part.lines for part in parts),
+            frozenset(name for part in parts for name in part.installed),
+            any(part.lacked_timers for part in parts),
+            any(part.ended_in_ticks for part in parts),
         )
 
 
@@ -109,9 +118,20 @@ def describe_unseen(spec: Specification, tried: Tried, problem: Problem | None) 
         yield "requests"
     yield from (f"a completed request {kind}" for kind, has_completed in tried.requests.items() if not has_completed)
     yield from () if problem is None else untried_requests(problem, tried.requests)
-    if not tried.deliveries:
+    if not tried.deliveries and _reads_deliveries(spec):
         yield "deliveries, as no node has delivered anything"
     yield from _lines(tried)
+    for name in sorted(tried.installed):
+        yield (
+            f"clocks, draws and global variables in the installed package {name}, which all nodes share (if it is "
+            "part of the protocol, copy its source beside your class)"
+        )
+
+
+def _reads_deliveries(spec: Specification) -> bool:
+    functions = filter(None, map(view_function_of, (*spec.invariants, *spec.goals)))
+    lack_input = (is_idle(function, spec, has_requests=True, has_deliveries=False) for function in functions)
+    return is_delivery_check(spec.check) or any(lack_input)
 
 
 def untried_line(untried: Iterable[str]) -> str:

@@ -21,9 +21,14 @@ class ActivityLog:
         self.known: dict[str, None] = {}
         self.ran: set[str] = set()
         self.has_crashed = False
+        self.ended_in_ticks = False
+        self.lacked_timers = False
+        """Whether a random run has used up its budget of timers."""
         self.faults: set[StepKind] = set()
         """Which of a restart, a loss and a duplicate the random runs have had."""
         self.lines = LineLog()
+        self.installed: dict[str, None] = {}
+        """The installed packages that the nodes of the random runs have shared."""
 
     def __deepcopy__(self, memo: object) -> Self:
         return self  # All searches of one call share the log.

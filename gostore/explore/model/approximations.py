@@ -7,7 +7,7 @@ only place that decides that a property holds.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
@@ -59,7 +59,8 @@ class Approximation(NamedTuple):
 class LongStall(str):
     """The text of an entry about a goal that has stayed false in a long run, although no cycle was found."""
 
-    __slots__ = ()
+    steps: Sequence[Any] = ()
+    """The beginning of that run, as an execution records it."""
 
 
 class UnconfirmedRun(str):

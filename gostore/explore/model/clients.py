@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from gostore.check.planned_requests import REQUESTS_MAX, PlannedRequest
 from gostore.explore.model.monitors import PropertyMonitor, Rejection
 from gostore.explore.model.transitions import VisibleEffects
+from gostore.protocol.actions import is_indefinite
 
 
 def request_entry(client: str, node: str, kind: str, args: Sequence[Any], names: Collection[str]) -> tuple[Any, ...]:
@@ -158,7 +159,11 @@ class Clients:
                 at = (*at[:client], at[client] + 1, *at[client + 1 :])
             else:
                 continue  # a reply to a request that the client has given up on
-            known = self.monitor.replied(known, request, ok, data, self.waiting(number))
+            if is_indefinite(ok, data):  # As after a crash, the request may still take effect.
+                self.monitor.observed.answered.add(request)
+                lost = tuple(sorted((*lost, request)))
+            else:
+                known = self.monitor.replied(known, request, ok, data, self.waiting(number))
             if isinstance(known, Rejection):
                 return known
             number = self._number(ClientState(at, lost, known))

@@ -158,6 +158,8 @@ class FixedRandom(Random):
         self.depth = 0
         """The number of running methods of this generator. Only the outermost is shown."""
         self.chooser: DrawChooser | None = None
+        self.samples_draws = False
+        """Whether the ``chooser`` tries only one value of a wide range."""
         self.ids = KnownIds()
         """Gets each unique ID that is drawn."""
         self.orders = IdOrders()

@@ -19,7 +19,7 @@ from gostore.explore.model.copying.hidden_state import (
     is_special,
 )
 from gostore.explore.model.copying.set_order import OrderProbe, has_set, set_subclasses, watching_subclasses
-from gostore.explore.model.copying.state_copy import Constants, Frames, UncomparableValue, attribute_at_fault, key_of
+from gostore.explore.model.copying.state_copy import Constants, Frames, UncomparableValue, key_of, part_at_fault
 from gostore.explore.model.copying.state_recipes import FrozenState, StoredState
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.protocol.layers import LayerStack
@@ -337,12 +337,10 @@ class NodeInstance:
     def explain(self, error: UncomparableValue) -> str:
         """Return an error message that names the attribute that cannot be copied, and suggests a remedy."""
         node_object = self.core.app
-        attributes = getattr(node_object, "__dict__", {})
-        attribute = attribute_at_fault(attributes, lambda value: self.test(value, for_reading=True))
+        path, part = part_at_fault(node_object, lambda value: self.test(value, for_reading=True))
         # If no single attribute is at fault, name only the class.
-        where = f"{type(node_object).__name__}.{attribute}" if attribute else type(node_object).__name__
-        kind = type(attributes[attribute]).__name__ if attribute else error.kind
-        return _cannot_copy(where, kind, error)
+        kind = type(part).__name__ if path else error.kind
+        return _cannot_copy(type(node_object).__name__ + path, kind, error)
 
     def thaw(self, frozen: FrozenState | None) -> None:
         """Replace the live state. None stands for the class as it is when it has been loaded."""

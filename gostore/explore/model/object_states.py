@@ -41,7 +41,15 @@ from gostore.explore.model.durations import draws_only_durations
 from gostore.explore.model.fixed_random import EXACT, KINDS, SAMPLING, Draws, FixedRandom, first_unique_id
 from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
-from gostore.explore.model.random_branches import RUNS_MAX, SAMPLING_RUNS_MAX, Batches, Probe, TimerRange, branches_of
+from gostore.explore.model.random_branches import (
+    BRIEF_RUNS_MAX,
+    RUNS_MAX,
+    SAMPLING_RUNS_MAX,
+    Batches,
+    Probe,
+    TimerRange,
+    branches_of,
+)
 from gostore.explore.model.running_line import LineFinder, callback_boundary
 from gostore.explore.model.source_lines import TracedEffect, trace_effects
 from gostore.explore.model.work_meter import LOAD_WORK, WorkMeter
@@ -185,7 +193,7 @@ class LocalCallbacks:
         self._answers = answers
         self._shared = shared
         self.find_line = LineFinder(program.source for program in programs)
-        self._new_probe = functools.partial(Probe, self.find_line, answers.next_id_ranks)
+        self._new_probe = functools.partial(Probe, self.find_line, answers.next_id_ranks, samples=answers.samples_draws)
         self._ids = IdUses(self._note_misused_id, answers.ids, answers.orders)
         self.record_in_property: Callable[[Cause, str], None] | None = None
         """The search's own record, once a property has a view. It may call the view's methods outside any callback."""
@@ -330,6 +338,8 @@ class LocalCallbacks:
         results: dict[Hashable, CallbackResult] = {}
         approximations: dict[Approximation, None] = {}
         runs_max = SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX
+        if answers.samples_draws:
+            runs_max = min(runs_max, BRIEF_RUNS_MAX)
         only_durations = draws_only_durations(self._programs[node].source.source)
         for result, timer_ranges, gap in branches_of(run, runs_max, self._new_probe, only_durations=only_durations):
             if not result.draws:  # The callback draws nothing, so this is its only result.

@@ -38,6 +38,9 @@ RUNS_MAX: Final = 2_000
 SAMPLING_RUNS_MAX: Final = 12
 """The same for the random mode, which takes only one branch at a time."""
 
+BRIEF_RUNS_MAX: Final = 64
+"""The same for the exhaustive stage of ``gs.find_bugs``, and for the replay of a random run."""
+
 DRAWS_MAX: Final = 24
 """The number of draws in one callback that are choices. It ends a loop that draws until it likes the result."""
 
@@ -96,7 +99,10 @@ class Branch(NamedTuple, Generic[T]):
 class Probe:
     """Chooses the draws of one run along ``path``, and collects the ``alternatives`` that branch off it."""
 
-    def __init__(self, find_line: LineFinder, next_id_ranks: Callable[[], int], path: Path) -> None:
+    def __init__(
+        self, find_line: LineFinder, next_id_ranks: Callable[[], int], path: Path, *, samples: bool = False
+    ) -> None:
+        self._samples = samples
         self._next_id_ranks = next_id_ranks
         self._find_line = find_line
         self._lines: dict[int, RunningLine] = {}
@@ -136,7 +142,7 @@ class Probe:
         # seeds, and of an ID that could have several ranks.
         if is_seed or (can_be_id and index >= DRAWS_MAX):
             cell = cell.only(UNIQUE, is_sample=is_seed or self._next_id_ranks() > 1)
-        value = cell.low + int(_FRACTIONS[index % len(_FRACTIONS)] * (cell.high - cell.low))
+        value = _first_value(index, cell.low, cell.high)
         self.values.append(value)
         self._cells.append(cell)
         if cell.is_sample:
@@ -214,7 +220,10 @@ class Probe:
         draw = self._draws[index]
         cell = self._cells[index]
         width = draw.high - draw.low
-        if width <= VALUES_MAX:  # Enumerate all values.
+        if self._samples and SAMPLING_RUNS_MAX < width <= VALUES_MAX:
+            # A token omits the draws of the first branch, so this must be the value with which an enumeration begins.
+            cells = [cell.only(_first_value(index, draw.low, draw.high), is_sample=True)]
+        elif width <= VALUES_MAX:  # Enumerate all values.
             cells = [Cell(cell.size, draw.low, draw.high, is_plain=True)]
         elif width < cell.size:  # A comparison has narrowed the cell, so sample its two ends.
             cells = [cell.only(value, is_sample=True) for value in (draw.low, draw.high - 1)]
@@ -238,6 +247,10 @@ class Probe:
     def close(self) -> None:
         """Drop the draws, which refer back to this probe and would otherwise wait for the garbage collector."""
         self._draws.clear()
+
+
+def _first_value(index: int, low: int, high: int) -> int:
+    return low + int(_FRACTIONS[index % len(_FRACTIONS)] * (high - low))
 
 
 def _has_failed(batches: Batches) -> bool:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.run_records import Answered, Crash, Delivery, Entry, Records, RecordSource, Requested
 from gostore.explore.model.approximations import Approximations, Cause
 from gostore.explore.model.node_instance import HiddenStateFound
+from gostore.protocol.actions import is_indefinite
 from gostore.protocol.node import Deliver, Reply
 from gostore.protocol.request_identity import RequestNumber
 from gostore.protocol.value_classes import ClassTable
@@ -120,7 +121,8 @@ class RecordMonitor:
                 entries.append(self._requests[packed])
             elif packed[0] in self._requests:  # otherwise, the client of a simulation has given up on the request
                 request, ok, data = packed
-                entries.append(Answered(*self._requests[request], ok, unpack(data, self._classes) if ok else None))
+                result = unpack(data, self._classes) if ok else None
+                entries.append(Answered(*self._requests[request], ok, result, is_indefinite(ok, data)))
         return entries
 
 

@@ -216,6 +216,8 @@ class TrackedStateParts:
         self.life = False
         self.records = Detail.WHOLE
         """How much of the nodes' records is tracked if a property can read them."""
+        self.samples_draws = False
+        """Whether wide draws are not enumerated. The steps of a random run have their own, recorded draws."""
         self.ids = KnownIds()
         self.id_orders = IdOrders()
         self.shared: set[tuple[str, str]] = set()
@@ -226,6 +228,7 @@ class TrackedStateParts:
         """Return a random generator of this ``kind`` for the nodes, whose unique IDs are tracked here."""
         generator = FixedRandom(kind)
         generator.ids = self.ids
+        generator.samples_draws = self.samples_draws
         generator.orders = self.id_orders
         return generator
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
 from gostore.check.predicates import without_witness
 from gostore.check.specification import specification_of
+from gostore.check.witnesses import describe_witness
 from gostore.compat.renames import renamed_keywords
 from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest
@@ -280,6 +281,12 @@ class CounterexampleReplay(ReplayResult):
 def step_log_of(replayed: CounterexampleReplay) -> StepLog:
     """Return the record of what each step of a replay has done."""
     return replayed._director.log
+
+
+def missing_in(replayed: CounterexampleReplay) -> str:
+    """Return the sentence on what the stalled goal of a replay misses, or ""."""
+    stalled = replayed._run.stalled
+    return "" if stalled is None else describe_witness(stalled.goal)
 
 
 def perform(token: Token, found: Setup) -> CounterexampleReplay:

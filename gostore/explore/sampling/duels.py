@@ -44,7 +44,11 @@ class DuelScheduler(FailoverScheduler):
         asked = {node for node, client in execution.ready_clients() if client not in execution.system.final_readers}
         one, other, pivot, *rest = sorted(rng.sample(self._nodes, self._count), key=lambda node: node not in asked)
         further = self._count // 2 - 1
-        rivals = [_Rival(one, [one, pivot, *rest[:further]]), _Rival(other, [other, pivot, *rest[::-1][:further]])]
+        if roles := execution.system.roles:  # The quorums of the largest role are those that barely intersect.
+            sizes = {node: (len(role.nodes), not role.is_serving) for role in roles for node in role.nodes}
+            pivot, *rest = sorted([pivot, *rest], key=sizes.__getitem__, reverse=True)
+        orders = ([one, pivot, *rest, other], [other, pivot, *rest[::-1], one])
+        rivals = [_Rival(order[0], self._majority(order)) for order in orders]
         hops = rng.choice(HOPS)
         without_pivot = [one, other, *rest[:further]] if self._varies() else None
         attempts = 2 if self._varies() else 1

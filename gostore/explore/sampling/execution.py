@@ -54,6 +54,13 @@ class Move(NamedTuple):
     cut: int = 0
 
 
+class RoleNodes(NamedTuple):
+    """The ``nodes`` of a role, and whether these get the problem's requests."""
+
+    nodes: tuple[int, ...]
+    is_serving: bool
+
+
 @dataclass(slots=True)
 class System:
     """What all executions of a search share. Of ``rules``, they use the clients, the budget and the steering.
@@ -71,6 +78,8 @@ class System:
     byzantine: Sequence[int] = ()
     final_readers: Collection[int] = ()
     """The clients whose requests a scheduler keeps for the end of a run."""
+    roles: Sequence[RoleNodes] = ()
+    """The roles, if quorums are drawn for each of them."""
     on_malformed: Callable[[BadRequest], None] | None = None
     """Receives the check's error for a malformed reply. Without it, the error ends the search."""
     may_remember: bool = False
@@ -139,6 +148,8 @@ class Execution:
         self.crashes_left = rules.budget.crashes
         self.requests = 0
         self.has_restarted = False
+        self.ticks = 0
+        """The number of the latest expiries that had no output, and set their timers again."""
         self.steps_in_bounds: int | None = None
         """The number of steps before :meth:`lift_bounds`, if that was called."""
         self.is_known = False
@@ -217,6 +228,11 @@ class Execution:
         """Return whether the budget holds back a timer that could expire next."""
         return not all(self._is_allowed(node, timer) for node, _, timer in self._next_timers(range(self._rules.count)))
 
+    @property
+    def has_spent_timers(self) -> bool:
+        """Whether the execution has reached the end of its budget of timers, with one still set."""
+        return self._timeouts_left <= 0 and any(timers.pending for timers in self.timers)
+
     def _next_timers(self, nodes: Iterable[int]) -> list[tuple[int, Hashable, Timer]]:
         return [(node, name, timer) for node in nodes for name, timer in self.timers[node].next_ones()]
 
@@ -294,7 +310,10 @@ class Execution:
         if not timer.is_instant:
             self._timeouts_left -= 1
             self._timeouts_left_at[node] -= 1
-        return self._handle(move, "timer", move.what, index)
+        move = self._handle(move, "timer", move.what, index)
+        is_tick = not (self.outputs or timer.is_instant) and move.what in self.timers[node].pending
+        self.ticks = self.ticks + 1 if is_tick else 0
+        return move
 
     def _ask(self, move: Move) -> Move | None:
         clients = self._rules.clients

@@ -15,7 +15,7 @@ from typing import Final
 from gostore.explore.model.step import StepKind
 from gostore.explore.sampling.channels import Packet
 from gostore.explore.sampling.execution import Move
-from gostore.explore.sampling.phases import Phase, links_outside
+from gostore.explore.sampling.phases import Phase, links_outside, quorum_of_roles
 from gostore.explore.sampling.scheduler import RETRYING_SHARE, Scheduler
 
 MOVES_PER_NODE: Final = 16
@@ -81,8 +81,13 @@ class FailoverScheduler(Scheduler):
         sender = moves[-1].node
         heard = {move.node for move in moves[-self._count :]}
         others = [node for node in self._rng.sample(self._nodes, self._count) if node != sender]
-        group = [sender, *sorted(others, key=heard.__contains__)[: self._count // 2]]
+        group = self._majority([sender, *sorted(others, key=heard.__contains__)])
         self._run_to_result(self._exchange(group, self._execution.sent), is_final=False)
+
+    def _majority(self, order: list[int]) -> list[int]:
+        """Return the first nodes of ``order`` that are a bare majority of all nodes, or of each role."""
+        roles = self._execution.system.roles
+        return quorum_of_roles(order, roles, self._rng) if roles else order[: self._count // 2 + 1]
 
     def _exchange(self, group: Sequence[int], packets: Collection[Packet]) -> Phase:
         """Return a phase without timeouts and requests, in which only ``packets`` and their consequences arrive."""
@@ -115,6 +120,10 @@ class FailoverScheduler(Scheduler):
         order = sorted(rng.sample(self._nodes, count), key=absent.__contains__)
         quorum = 2 * count // 3 + 1 if execution.system.byzantine else count // 2 + 1
         group = order[: rng.choice((quorum, quorum, quorum, quorum, max(count - 1, 1), count))]
+        if execution.system.roles and len(group) == count // 2 + 1:
+            serving = [node for role in execution.system.roles if role.is_serving for node in role.nodes]
+            actor = min(serving, key=order.index)
+            group = self._majority(sorted(order, key=lambda node: node != actor))
         withheld = set(self._channels.in_flight) if rng.random() < 0.5 else set()
         return Phase(
             length=MOVES_PER_NODE * count,

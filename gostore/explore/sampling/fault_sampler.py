@@ -14,6 +14,7 @@ from gostore.check.witnesses import with_witness
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.explore.confirmation import describe_late_replay
+from gostore.explore.goal_time import GOALS_ABANDONED
 from gostore.explore.limits import SearchLimits
 from gostore.explore.model.approximations import Approximation, Cause, LongStall
 from gostore.explore.model.global_state import Budget
@@ -65,6 +66,9 @@ SHORTENING_WORK: Final = 60_000
 CLIENT_STATES_MAX: Final = 100_000
 """The number of states of the clients and their monitor after which the live executions forget those."""
 
+TICKS_MIN: Final = 10
+"""A run that ends with so many ticks suggests a timeout that the class counts in ticks."""
+
 MISMATCHES_MAX: Final = 3
 """The number of wrong executions that are shrunk in vain, because the model does not reproduce them."""
 
@@ -81,6 +85,7 @@ class FaultSampler(Sampler):
 
     def __init__(self, config: Setup, budget: Budget, limits: SearchLimits, rng: Random) -> None:
         self._is_live = can_run_live(config)
+        config.parts.samples_draws = self._is_live
         self._detail = Detail.NONE if self._is_live else config.parts.records
         """How much of the records the model keeps. With less, more states repeat, and so more cycles are found."""
         super().__init__(config, budget, limits)
@@ -98,7 +103,7 @@ class FaultSampler(Sampler):
         )
         self._spot_checks = ModelShare(SPOT_CHECK_SHARE, lambda: self._system.steps, self.model_work)
         self._shortening: ModelShare | None = None
-        self._false_goals: dict[Predicate, str] = {}
+        self._false_goals: dict[Predicate, LongStall] = {}
         """Describes an execution for each goal that has stayed false, without a confirmation by the model."""
 
     def build_model(self) -> None:
@@ -182,8 +187,7 @@ class FaultSampler(Sampler):
         return self._search is not None and self._system.has_stepped
 
     def doubts(self) -> list[Approximation]:
-        texts = [LongStall(describe_undecided(*item)) for item in self._false_goals.items()]
-        own = [Approximation(Cause.UNDECIDED, text) for text in texts]
+        own = [Approximation(Cause.UNDECIDED, text) for text in self._false_goals.values()]
         return own + super().doubts()
 
     def sample(self) -> Iterator[Found]:
@@ -193,7 +197,8 @@ class FaultSampler(Sampler):
             system.rules = self.new_rules(keeps_one_order=True)
         with ROUTING:  # Otherwise, each callback replaces the standard streams again.
             execution = self._search.sample()
-            healing = self._healed(execution)
+            heal = partial(self._healed, execution)
+            healing = self._within_goal_time(heal) if self.cycles else heal()
         self._note_faults(execution)
         self.limits.states += system.steps - self._counted
         self._counted = system.steps
@@ -201,16 +206,25 @@ class FaultSampler(Sampler):
         if execution.ending not in (None, PRUNED, MALFORMED) and execution.steps_in_bounds is None:
             found = self._shrunk(execution)
         elif healing is not None:
-            found = self._missing_progress(healing)
+            found = self._within_goal_time(partial(self._missing_progress, healing))
         self.limits.end_overtime()
         self._counted = system.steps  # Shrinking does not count towards the limit.
         if found is not None:
             yield found
 
+    def _within_goal_time(self, work: Callable[[], T]) -> T | None:
+        goal_time = self.limits.goal_time
+        result = goal_time.spend(work)
+        if goal_time.left_s <= 0:
+            self.config.observed.approximations.add(Cause.UNDECIDED, GOALS_ABANDONED)
+        return result
+
     def _note_faults(self, execution: Execution) -> None:
         log = self.config.parts.log
         log.has_crashed |= execution.crashes_left < self._system.rules.budget.crashes
         log.faults |= execution.channels.faults
+        log.ended_in_ticks |= execution.ticks >= TICKS_MIN
+        log.lacked_timers |= self._budget.timers > 0 and execution.has_spent_timers
         if execution.has_restarted:
             log.faults.add(StepKind.RESTART)
 
@@ -334,6 +348,7 @@ class FaultSampler(Sampler):
         found = self._check_suspicion(healing, lambda: confirmed(healing, is_shortened=False))
         if found is None:
             return None
+        self.limits.goal_time.let_finish()
         shrunk = self._shrunk_healing(healing, is_missing)
         return confirmed(shrunk, is_shortened=True) or found
 
@@ -360,6 +375,7 @@ class FaultSampler(Sampler):
             is_violated = self._spot_checks.ask(can_stay_false)
         if not is_violated:
             return None
+        self.limits.goal_time.let_finish()
         moments = [moment]
         if is_missed:
             shrunk = self._shrunk_healing(healing, lambda one: goal in one.missed_goals())
@@ -385,6 +401,7 @@ class FaultSampler(Sampler):
         self._shortening = share = ModelShare(0, lambda: 0, self.model_work, granted=SHORTENING_WORK)
         if (moment := share.ask(lambda: next(filter(is_violating, moments), None))) is None:
             return None
+        self.limits.goal_time.let_finish()
         violation = partial(model_checks.missed_goal, self, moment, goal)
         shortened = None
         # An attempt to shorten it can take as much work as finding it did.
@@ -408,7 +425,9 @@ class FaultSampler(Sampler):
     def _endless_stall(self, healing: Healing, goal: Predicate) -> Found | None:
         """Let the model follow ``healing`` until it repeats, unless that takes more than the search's overtime."""
         with suppress(OutOfTime), self.limits.within_overtime():
-            return self._in_model(partial(model_checks.endless_stall, self, healing, goal))
+            if found := self._in_model(partial(model_checks.endless_stall, self, healing, goal)):
+                self.limits.goal_time.let_finish()
+            return found
         return None
 
     def _shrunk_stall(self, healing: Healing, goal: Predicate, found: Found) -> Found:
@@ -438,4 +457,6 @@ class FaultSampler(Sampler):
         when = "at its end" if healing.is_idle else f"{steps:,} steps after the last fault"
         for goal in healing.missed_goals():
             text = f"in one execution it is still false {when}, but no cycle was found that keeps it false for ever"
-            self._false_goals.setdefault(goal, with_witness(text, goal))
+            stall = LongStall(describe_undecided(goal, with_witness(text, goal)))
+            stall.steps = healing.beginning()
+            self._false_goals.setdefault(goal, stall)

@@ -68,6 +68,12 @@ class Healing:
         """The first moment like :attr:`last` that follows the ``active_steps``, or else the last one."""
         return self.last if self._settled_steps is None else Moment(self.execution.steps[: self._settled_steps], ())
 
+    def beginning(self) -> list[TokenStep]:
+        """Return the steps up to the last request or fault, and enough further ones to show what follows."""
+        steps = self.execution.steps
+        ends = [end for end, step in enumerate(steps, 1) if step[0] in (StepKind.REQUEST, StepKind.RESTART)]
+        return steps[: max([len(self.first.steps), *ends]) + LASTING_STEPS_PER_NODE * self._rules.count]
+
     def run(self, steps: int) -> None:
         """Take up to so many further ``steps``, until nothing is missing any more."""
         execution = self.execution

@@ -107,6 +107,8 @@ class _LiveNode:
                 saved=None, note=lambda text: None,
             )  # fmt: skip
         self._log.add_class(core)
+        if core.modules is not None:
+            self._log.installed |= core.modules.installed
         if isinstance(history := getattr(core, "history", None), InputHistory):
             history.drop()
         return core

@@ -160,6 +160,14 @@ def _endless_timed_stall(sampler: Sampler, encoded: Sequence[TokenStep], goal: P
     return Found(rules, Failure(text, "eventually", steps), goal)
 
 
+def unbounded_run(sampler: Sampler, steps: Sequence[TokenStep]) -> ModelRun:
+    """Return the model's run of ``steps``, which may exceed the budget of timers."""
+    rules = _with_old_messages(sampler)
+    rules = rules.again(rules.network, rules.budget._replace(timers=len(steps)))
+    rules.steering = rules.steering.without_bounds()
+    return ModelRun(rules, steps, is_plain=False)
+
+
 def _stem_to_cycle(sampler: Sampler, moment: Moment, goal: Predicate) -> tuple[ModelRun, FairState] | None:
     stem = _stem_to(sampler, moment, goal)
     return None if stem is None or sampler.cycles[goal].counterexample(stem[1]) is None else stem

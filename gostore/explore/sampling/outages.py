@@ -11,6 +11,9 @@ These executions therefore consist of *outages*, each with four parts:
 4. The links are restored, and the messages that were held back arrive, or are lost.
 
 An outage may also cut no link, so that concurrent requests just run to their ends.
+
+A stale copy shows only if its node is read before it expires, and the workload rarely has such a read left. The final
+readers of a class's search therefore read before the cut, which gives their nodes leases, in part 3, and at the end.
 """
 
 from __future__ import annotations
@@ -39,12 +42,18 @@ MOVES_PER_NODE: Final = 40
 EXCHANGE_MOVES_PER_NODE: Final = 4
 """The rough length of an exchange of messages, such as a heartbeat and its answers, per node."""
 
+ROUND_TRIP_MOVES: Final = 2
+
 ISOLATION_SHARE: Final = 0.3
 ONE_LINK_SHARE: Final = 0.2
 """The shares of outages that cut all links of the busiest node, and only one, so that a third node hears both ends."""
 
 LOSS_SHARE: Final = 0.3
 """The share of outages after which the messages that were held back are lost, if the channels may lose them."""
+
+READING_SHARE: Final = 0.7
+READS_PER_OUTAGE: Final = 3
+"""The share of outages in which the final readers take part, if there are any, and the reads of each."""
 
 CRASH_SHARE: Final = 0.2
 """The share of outages in which a node also crashes."""
@@ -82,25 +91,44 @@ class OutageScheduler(Scheduler):
     def run_outage(self) -> None:
         """Run the four parts of one outage."""
         rng = self._rng
-        self._run_into_exchange()
+        has_reads = bool(self._execution.system.final_readers) and rng.random() < READING_SHARE
+        readers = self._nodes if has_reads else ()
+        self._run_into_exchange(readers)
         busiest = self._busiest_node()
         cut_links, asked = self._drawn_cut(busiest)
         if rng.random() < CRASH_SHARE:
             self._take(self._move(StepKind.CRASH, rng.choice((busiest, rng.choice(self._nodes)))))
+        timeouts = None
+        if readers:  # Their own results must not end the next part.
+            self._run(self._phase(cut_links, timeouts=0))
+            timeouts = rng.choice((None, None, 0))  # Without any, the links are back before a lease expires.
         requests = rng.choice((1, 1, 2, math.inf))
-        self._run(self._phase(cut_links, asked=asked, requests=requests, goal=RESULT))
-        self._run(self._phase(cut_links, asked=self._nodes, timeouts=rng.choice((0, 0, 1, self._count))))
+        self._run(self._phase(cut_links, asked=asked, requests=requests, goal=RESULT, timeouts=timeouts))
+        if readers:
+            self._read_at(readers)
+        else:
+            self._run(self._phase(cut_links, asked=self._nodes, timeouts=rng.choice((0, 0, 1, self._count))))
         self._restart_some()
-        if rng.random() < LOSS_SHARE and self._channels.has_loss_steps:
+        if readers and self._channels.has_loss_steps:  # A late grant may then arrive without its revocation.
+            self._lose([packet for packet in self._channels.in_flight if rng.random() < LOSS_SHARE])
+        elif rng.random() < LOSS_SHARE and self._channels.has_loss_steps:
             self._lose(self._channels.in_flight[:])
         self._run(self._phase(timeouts=0))
+        self._read_at(readers)
 
-    def _run_into_exchange(self) -> None:
+    def _read_at(self, nodes: Sequence[int]) -> None:
+        """Let the final readers of ``nodes`` send their next reads, if they can."""
+        for node in nodes:
+            if move := self._request(self._phase(), [node], is_final=True):
+                self._take(move)
+
+    def _run_into_exchange(self, readers: Sequence[int]) -> None:
         """Let a few timers and their messages take their course, and then only the first moves of one more."""
         rng = self._rng
         self._run(self._phase(timeouts=rng.choice((0, 1, 1, 2, self._count))))
-        exchange = self._phase(timeouts=1)
-        exchange.length = rng.randrange(EXCHANGE_MOVES_PER_NODE * self._count)
+        self._read_at(readers)
+        exchange = self._phase(timeouts=0 if readers and self._channels.in_flight else 1)
+        exchange.length = rng.randrange(ROUND_TRIP_MOVES * len(readers) or EXCHANGE_MOVES_PER_NODE * self._count)
         self._run(exchange)
 
     def _busiest_node(self) -> int:

@@ -27,7 +27,7 @@ from random import Random
 from typing import Final, NamedTuple, Self
 
 from gostore.explore.sampling.channels import Packet
-from gostore.explore.sampling.execution import RESULT
+from gostore.explore.sampling.execution import RESULT, RoleNodes
 
 STEPS_PER_NODE: Final = 10
 """The greatest length of a phase, per node. A phase in which all timers expire may be three times as long."""
@@ -182,8 +182,10 @@ class Phases:
     """
 
     def __init__(
-        self, nodes: int, have_clients: Collection[int], mixture: Mixture, rng: Random, outputs: Counter[Hashable]
-    ) -> None:
+        self, nodes: int, have_clients: Collection[int], mixture: Mixture, rng: Random, outputs: Counter[Hashable],
+        roles: Sequence[RoleNodes] = (),
+    ) -> None:  # fmt: skip
+        self._roles = roles
         self._count = nodes
         self._nodes = range(nodes)
         self._mixture = mixture
@@ -264,16 +266,19 @@ class Phases:
         group = nodes_at(plan.group)
         reach = nodes_at(plan.reach)
         actor = order[0]
+        if self._roles and len(group) == self._count // 2 + 1:
+            group = quorum_of_roles([actor, *order[:0:-1]], self._roles, self._rng)
+            reach = group if plan.reach is plan.group else reach
         replies = sum(1 << sender * self._count + actor for sender in reach)
         return Phase(
             length=STEPS_PER_NODE * self._count,
             goal=plan.goal,
             times=plan.times,
             cut_links=links_outside(group, self._count) & ~replies,
-            ticking=nodes_at(plan.ticking),
+            ticking=group if plan.ticking is plan.group else nodes_at(plan.ticking),
             timeouts=plan.timeouts,
             asked=group,
-            eager=nodes_at(plan.eager),
+            eager=group if plan.eager is plan.group else nodes_at(plan.eager),
             request=plan.request,
             requests=plan.requests,
             diverted=self.cast.diverted,
@@ -318,6 +323,20 @@ class Phases:
             request=pick((0.0, 0.05, 0.3, 0.9)),
             requests=pick((0, 0, 1, 1, 2, 2, 4)),
         )
+
+
+def quorum_of_roles(order: Sequence[int], roles: Sequence[RoleNodes], rng: Random) -> list[int]:
+    """Return the first node of ``order``, and the first nodes that make a bare majority of each role.
+
+    The nodes that get requests may be replicas, or else independent clients of the other roles. Half of the quorums
+    therefore have no further one of them.
+    """
+    has_rivals = all(role.is_serving for role in roles) or rng.random() < 0.5
+    chosen = {order[0]}
+    for nodes, is_serving in roles:
+        if has_rivals or not is_serving:
+            chosen.update(sorted(nodes, key=order.index)[: len(nodes) // 2 + 1])
+    return [node for node in order if node in chosen]
 
 
 def links_outside(group: Sequence[int], nodes: int) -> int:

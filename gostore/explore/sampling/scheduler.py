@@ -63,7 +63,7 @@ class Scheduler:
         self._nodes = range(self._count)
         asks = enumerate(execution.system.rules.clients.asks)
         have_clients = {one.node for client, own in asks if client not in execution.system.final_readers for one in own}
-        self.phases = Phases(self._count, have_clients, mixture, rng, outputs)
+        self.phases = Phases(self._count, have_clients, mixture, rng, outputs, execution.system.roles)
         self._is_timed = execution.system.rules.timing is not None
         durations_s = sorted(execution.system.durations_s)
         self._pauses = Conditions.drawn(rng, self._count, durations_s, isolates=False) if self._is_timed else None

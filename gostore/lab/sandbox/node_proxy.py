@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.sandbox.client import START_S_MAX, RemoteProgram, SandboxProcess
+from gostore.protocol.actions import is_indefinite
 from gostore.protocol.class_loading import packed_role
 from gostore.protocol.node import Action, CancelTimer, Deliver, Failed, Me, Note, Reply, Request, Send, SetTimer, Write
 from gostore.protocol.request_identity import RequestNumber
@@ -86,6 +87,8 @@ class SubmissionProxy:
             match action:
                 case Send(to, _, data):
                     me.send(to, unpack(data))
+                case Reply(number, ok, data) if is_indefinite(ok, data):
+                    self._requests[number].fail(unpack(data).get("text"), definite=False)
                 case Reply(number, ok, data):
                     request = self._requests[number]
                     (request.reply if ok else request.fail)(unpack(data))

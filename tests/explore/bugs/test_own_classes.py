@@ -53,7 +53,6 @@ def test_a_verdict_names_the_faults_requests_and_lines_that_never_occurred():
         "duplicated messages",
         "the request cas (add it to kinds=)",
         "requests with a key (has_keys=True)",
-        "deliveries, as no node has delivered anything",
     ]
     assert last.startswith(f"line {unreached} of ")
 

@@ -19,13 +19,18 @@ from __future__ import annotations
 import enum
 import functools
 import gc
+import inspect
 import io
 import itertools
 import operator
 import pickle
+import threading
 import traceback
 import types
+from _thread import LockType
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final, NoReturn
 
 from gostore.core.class_cache import cache_by_class
@@ -35,6 +40,7 @@ from gostore.explore.model.copying.set_order import WATCHED, WatchedFrozenSet, b
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.layers import LayerMe, arguments_of
 from gostore.protocol.node import Core, Me, Request
+from gostore.protocol.object_attributes import own_attributes
 from gostore.protocol.tasks import Wait
 from gostore.protocol.value_walk import EXACT_ATOMS
 from gostore.usercode.protocol_code import is_protocol_library
@@ -44,11 +50,16 @@ from gostore.usercode.runtime.original_classes import sentinel_name
 DEPTH_MAX: Final = 200
 """The maximum nesting depth of the values in a node's state."""
 
+PATH_PARTS_MAX: Final = 8
+"""The depth to which an error names the part of a state that cannot be copied."""
+
 _MUTABLE: Final = frozenset({list, dict, set})
 _SHARED: Final = (type, types.BuiltinFunctionType, types.ModuleType, types.CodeType, types.MethodDescriptorType,
                   types.WrapperDescriptorType, functools._lru_cache_wrapper, Core, Me)  # fmt: skip
 """The types whose instances are constants, which all copies of a state share."""
 
+_NATIVE_LOCKS: Final[dict[type, Any]] = {type(new()): new for new in (threading.Lock, threading.RLock)}
+"""The constructor of each kind of lock that an installed package may put into a node's state."""
 
 _DICT_VIEWS: Final[tuple[Any, ...]] = ({}.keys(), {}.values(), {}.items())
 _HASHED_ITERATORS: Final = frozenset(
@@ -186,7 +197,30 @@ class _Freezer(pickle.Pickler):
         if type(value) is types.MethodType and not _is_found_by_name(value):
             return types.MethodType, (value.__func__, value.__self__)
         kind: Any = type(value)
+        if kind in _NATIVE_LOCKS:
+            return _new_lock, (kind, _times_held(value))
         return _reduce_directly(value) if defeats_pickle(kind) else NotImplemented
+
+
+def _times_held(lock: Any) -> int:
+    """Return how often a native lock has been acquired. Only releasing it tells that for a reentrant one."""
+    if isinstance(lock, LockType):
+        return int(lock.locked())
+    count = 0
+    with suppress(RuntimeError):
+        while True:
+            lock.release()
+            count += 1
+    for _ in range(count):
+        lock.acquire()
+    return count
+
+
+def _new_lock(kind: type, count: int) -> Any:
+    lock = _NATIVE_LOCKS[kind]()
+    for _ in range(count):
+        lock.acquire()
+    return lock
 
 
 def _is_found_by_name(method: types.MethodType) -> bool:
@@ -504,6 +538,9 @@ class _Keys:
     def _inside(self, value: Any, depth: int) -> Iterator[Any]:
         """Yield the parts of the key of an object that is not a built-in container, after the name of its class."""
         kind: Any = type(value)
+        if kind in _NATIVE_LOCKS:
+            yield _times_held(value)
+            return
         if issubclass(kind, Request):
             yield from (value.number, value.answered, self.of((value.kind, value.args), depth))
             return
@@ -685,11 +722,38 @@ def defines_slots(cls: type) -> bool:
     return any(vars(base).get("__slots__") for base in cls.__mro__)
 
 
-def attribute_at_fault(held: dict[str, Any], test: Callable[[Any], object]) -> str:
-    """Return the first name in ``held`` for whose value ``test`` raises :class:`UncomparableValue`, or ""."""
-    for name, value in held.items():
-        try:
-            test(value)
-        except UncomparableValue:
-            return name
-    return ""
+def part_at_fault(holder: object, test: Callable[[Any], object]) -> tuple[str, object]:
+    """Return the innermost part of ``holder`` that ``test`` refuses, after a path such as ".core.links['n2']"."""
+    seen: set[int] = set()
+
+    def find(path: str, value: object, depth: int) -> tuple[str, object] | None:
+        if id(value) in seen:
+            return None
+        seen.add(id(value))
+        faulty = [(step, part) for step, part in _parts_of(value) if _is_refused(part, test)]
+        if not faulty or depth == PATH_PARTS_MAX:
+            return path, value
+        # A part that refers back to its owner is refused too, but leads to nothing new.
+        return next(filter(None, (find(path + step, part, depth + 1) for step, part in faulty)), None)
+
+    return find("", holder, 0) or ("", holder)
+
+
+def _parts_of(value: object) -> list[tuple[str, object]]:
+    if isinstance(value, dict):
+        return [(f"[{key!r:.40}]", item) for key, item in value.items()]
+    if isinstance(value, list | tuple | deque):
+        return [(f"[{index}]", item) for index, item in enumerate(value)]
+    if isinstance(value, types.MethodType):
+        return [(".__self__", value.__self__)]
+    if isinstance(value, types.FunctionType):
+        return [(f".{name}", part) for name, part in inspect.getclosurevars(value).nonlocals.items()]
+    return [(f".{name}", part) for name, part in own_attributes(value).items()]
+
+
+def _is_refused(value: object, test: Callable[[Any], object]) -> bool:
+    try:
+        test(value)
+    except UncomparableValue:
+        return True
+    return False
