@@ -130,9 +130,11 @@ class Controls:
         self.click(".gs-where")
         self.expect(".gs-answer", "/a.txt is on")
         self.photograph("mark")
-        self.click(".gs-unmark")
-        self.wait("the mark to go", lambda: not self.find(".gs-asked"))
+        self.expect(".gs-lines", "/a.txt")
         self.find(".gs-ask input")[0].clear()
+        self.click(".gs-follow")
+        self.wait("the mark to go", lambda: not self.find(".gs-asked"))
+        self.wait("the answer", lambda: "looking" not in self.text(".gs-target"))
         self.find(".gs-ask input")[0].send_keys("/")
         self.click(".gs-follow-write")
         self.expect(".gs-why", "is a directory")
@@ -154,9 +156,10 @@ class Controls:
         self.follow_rumour()
         self.follow_write()
         self.use_faults()
-        self.click(".gs-groups-toggle")
-        assert self.find(".gs-groups-list li")[0].is_displayed()
-        self.click(".gs-groups-toggle")
+        self.click("[data-row=database]")
+        self.click(".gs-line[data-id='shard 0']")
+        self.expect(".gs-detail", "committed")
+        self.click(".gs-detail .gs-close")
 
 
 def set_window(driver: Any, width: int, height: int) -> None:

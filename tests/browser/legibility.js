@@ -1,5 +1,5 @@
 // Steps through the frames of the player in this page, and returns what a reader could not read in each of them.
-// arguments[0] has the indexes of the frames to measure.
+// arguments[0] has the indexes of the frames to measure, or is null for the present picture of a live view.
 
 const TEXT_PX_MIN = 10.95;
 const TOLERANCE_PX = 1.5;
@@ -7,6 +7,12 @@ const view = document.querySelector(".gs-view");
 
 const isVisible = (element) => element.checkVisibility({ visibilityProperty: true, opacityProperty: true });
 const common = (a, b, from, to) => Math.min(a[to], b[to]) - Math.max(a[from], b[from]);
+
+// The store's lists scroll. A line that is partly in sight still counts as clipped.
+function isScrolledAway(element, box) {
+  const list = element.closest("[data-table] :is(.gs-lines, .gs-events-list, .gs-detail-body)");
+  return list && common(box, list.getBoundingClientRect(), "top", "bottom") < 2 * TOLERANCE_PX;
+}
 
 // Return each line of visible text, with its box on the screen.
 function linesOfText() {
@@ -17,7 +23,10 @@ function linesOfText() {
     if (!text.trim() || element.closest(".gs-hidden, select, title, style") || !isVisible(element)) continue;
     const range = document.createRange();
     range.selectNodeContents(walker.currentNode);
-    for (const box of range.getClientRects()) if (box.width) lines.push({ element, text, box });
+    for (const box of range.getClientRects()) if (box.width && !isScrolledAway(element, box)) lines.push({ element, text, box });
+  }
+  for (const element of view.querySelectorAll("select")) {
+    if (isVisible(element)) lines.push({ element, text: "a menu", box: element.getBoundingClientRect() });
   }
   return lines;
 }
@@ -81,4 +90,4 @@ function measure(captioned) {
 }
 
 const isLaidOut = new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)));
-return isLaidOut.then(() => measure(arguments[0]));
+return isLaidOut.then(() => (arguments[0] ? measure(arguments[0]) : faults()));

@@ -38,12 +38,12 @@ def test_the_store_shows_a_control_when_it_is_needed_or_asked_for(store, tools, 
     def shown(query):
         return chromium.execute_script(SHOWN, query)
 
-    assert shown(BUTTONS) == ["More", "Dock", "Lecture", "×", "Play", "Step"]
-    assert shown(PANELS) == []
+    assert shown(BUTTONS) == ["More", "Dock", "Lecture", "×", "Play", "Step", "Cluster", "Follow"]
+    assert shown(PANELS) == ["Events"]
     assert "epoch" not in shown(".gs-facts")[0]
     play, stage, frame = (store.find(query)[0].rect for query in (".gs-clock-toggle", ".gs-stage", ".gs-frame"))
     assert play["y"] + play["height"] < stage["y"]
-    assert stage["width"] > frame["width"] - 3
+    assert stage["width"] + store.find(".gs-table")[0].rect["width"] > frame["width"] - 3
     assert frame["height"] <= 600, "a cell fits above it in JupyterLab at 1366 x 768"
 
     store.click("[data-node=n2]")
@@ -54,8 +54,10 @@ def test_the_store_shows_a_control_when_it_is_needed_or_asked_for(store, tools, 
     assert shown(".gs-actions button") == ["Heal"]
 
     store.find(".gs-more")[0].send_keys("m")
-    assert shown(PANELS) == ["Cluster", "Last minute", "Events"]
-    assert {"Less", "Where?", "Follow a write", "Glossary", "Show groups", "Kill"} <= set(shown(BUTTONS))
+    assert shown(PANELS) == ["Last minute", "Events"]
+    store.click(".gs-to-cluster")
+    assert shown(PANELS) == ["Cluster", "Last minute"]
+    assert {"Less", "Where?", "Follow a write", "Glossary", "Kill"} <= set(shown(BUTTONS))
     assert "epoch" in shown(".gs-facts")[0]
 
 

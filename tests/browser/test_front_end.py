@@ -13,18 +13,20 @@ from typing import Any
 
 import pytest
 
+from gostore.testbed.index import StoreIndex
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.view_model import cluster_picture, ring_of
 from gostore.viz.live.event_downsampling import Gauges, with_traffic
 from gostore.viz.live.event_ticker import Ticker
 from gostore.viz.live.key_markers import key_mark, shown_mark
+from gostore.viz.store_table.table import Selection, live_table
 
 HERE = Path(__file__).parent
 
 PANELS = """
 return [...document.querySelectorAll(".gs-head, .gs-stage, .gs-legend, .gs-ask, .gs-detail, .gs-gauges, .gs-events,"
-  + " .gs-consensus, .gs-groups-list")]
+  + " .gs-table")]
   .map((e) => { const b = e.getBoundingClientRect(); return [e.className, b.x, b.y, b.width, b.height].join(" "); });
 """
 
@@ -38,6 +40,20 @@ def scene(feed: ModuleType, snapshot: dict[str, Any], ticker: Ticker | None = No
             node["counters"] = {k: v - back * (100 + back * 7 % 31) for k, v in node["counters"].items()}
         gauges.add(earlier)
     return {"ring": ring_of(graph), "picture": with_traffic(cluster_picture(graph), gauges, ticker or Ticker())}
+
+
+def scene_with_shards(feed: ModuleType, groups: list[dict[str, Any]]) -> dict[str, Any]:
+    """A scene of five nodes whose table has the row Database open."""
+    snapshot = feed.snapshot(5, groups=groups)
+    found = scene(feed, snapshot)
+    shards = [
+        group | {"shard": number, "state": "healthy", "holders": group["voters"], "leaderless": False}
+        for number, group in enumerate(groups[1:])
+    ]
+    index = StoreIndex()
+    index.update(snapshot | {"health": {"shards": shards}})
+    found["picture"]["table"] = live_table(index, found["picture"], Selection(), "database") | {"choices": 0}
+    return found
 
 
 def busy(feed: ModuleType, count: int) -> tuple[dict[str, Any], Ticker]:
@@ -274,42 +290,56 @@ def test_lines_come_in_on_top_and_grow_in_place(opened: Open, feed: ModuleType) 
 
 
 def test_elections_terms_and_snapshots_are_seen_in_their_rows(opened: Open, feed: ModuleType) -> None:
-    page = opened(scene(feed, feed.snapshot(5, groups=feed.groups())))
+    page = opened(scene_with_shards(feed, feed.groups()))
 
-    def text(group: str, selector: str) -> str:
-        return str(query(page, f"[data-group='{group}'] {selector}")[0].text)
+    def details(group: str) -> str:
+        query(page, f"[data-id='{group}']")[0].click()
+        return str(query(page, ".gs-detail dl")[0].get_property("textContent"))
 
-    def looks(group: str) -> dict[str, str]:
-        found = query(page, f"[data-group='{group}'] .gs-replica")
-        return {cell.get_attribute("data-replica"): cell.get_attribute("data-look") for cell in found}
-
-    assert len(query(page, ".gs-groups-list li")) == 17
-    assert (text("shard 0", ".gs-lead"), text("shard 0", ".gs-term")) == ("n1", "term 4")
-    assert looks("shard 0") == {"n1": "leader", "n2": "follower", "n3": "follower"}
-    assert not query(page, ".gs-news, .gs-installed"), "nothing is news at first sight"
-    first = query(page, "[data-group='shard 0'] .gs-replica")[0]
+    cells = query(page, "[data-id='shard 0'] .gs-slot")
+    assert len(query(page, ".gs-line")) == 16
+    assert [cell.get_attribute("data-state") for cell in cells] == ["leader", "held", "held", "", ""]
+    assert "leader n1, term 4" in details("shard 0")
     before = page.execute_script(PANELS)
 
-    put(page, scene(feed, feed.snapshot(5, groups=feed.troubled())))
+    put(page, scene_with_shards(feed, feed.troubled()))
     assert page.execute_script(PANELS) == before
-    assert text("shard 0", ".gs-lead") == "election"
-    assert query(page, "[data-group='shard 0']")[0].get_attribute("data-look") == "election"
-    assert looks("shard 0") == {"n1": "stands", "n2": "follower", "n3": "follower"}
-    assert [row.text for row in query(page, ".gs-term.gs-news")] == ["term 5"], "one term is new"
-    assert text("shard 1", "[data-replica=n3]") == "n3\n37 %"
-    assert query(page, "[data-group='shard 1'] [data-replica=n3] i")[0].value_of_css_property("width") != "0px"
-    assert text("shard 2", "[data-member=learner]").startswith("+n1")
-    assert len(query(page, "[data-group='shard 6'] [data-member=leaving]")) == 1
+    assert query(page, "[data-id='shard 0'] small")[0].text == "election"
+    assert [cell.get_attribute("data-state") for cell in cells] == ["held", "held", "held", "", ""]
+    assert "n3 is receiving a snapshot, 786 of about 2,100 kB" in details("shard 1")
+    assert "election, term 5" in details("shard 0")
+    assert "learnern1" in details("shard 2")
+    assert "leaving" in details("shard 6")
+    query(page, ".gs-columns .gs-slot")[1].click()
+    assert query(page, ".gs-detail h3")[0].text == "n2"
 
-    groups = feed.groups()
-    groups[2]["replicas"]["n3"]["installed"] = 1
-    put(page, scene(feed, feed.snapshot(5, groups=groups)))
-    assert len(query(page, ".gs-installed")) == 1
-    assert query(page, "[data-group='shard 0'] .gs-replica")[0] == first, "rows and cells are kept"
-    query(page, "[data-group='shard 0'] .gs-lead")[0].click()
-    assert query(page, ".gs-detail h3")[0].text == "n1"
-    mine = [row.get_attribute("data-group") for row in query(page, ".gs-mine")]
-    assert mine == ["masters", "shard 0", "shard 5", "shard 10", "shard 15"]
+
+BACKLOG = """
+const titles = [];
+const title = document.querySelector(".gs-view h2");
+new MutationObserver((changes) => titles.push(...changes)).observe(title, { childList: true });
+model.emit({ type: "tick", sent_s: Date.now() / 1000 + 3600 }); // the kernel's clock is an hour ahead
+for (let number = 1; number <= 200; number++) {
+  model.emit({ type: "tick", sent_s: Date.now() / 1000 + 3600 - 30.9 });
+  model.set("picture", { ...model.get("picture"), title: `picture ${number}` });
+  await null;
+}
+while (title.textContent !== "picture 200") await new Promise(requestAnimationFrame);
+return titles.length;
+"""
+
+
+def test_a_late_page_draws_only_the_newest_picture_and_says_its_age(
+    tools: ModuleType, opened: Open, feed: ModuleType
+) -> None:
+    page = opened(scene(feed, feed.snapshot(5)))
+    status = query(page, ".gs-status")[0]
+    assert page.execute_script(BACKLOG) == 1
+    assert status.text in ("30 s behind", "31 s behind")
+    for waited_s, words in ((7.2, "7 s behind"), (0, "live")):
+        tick = "model.emit({ type: 'tick', sent_s: Date.now() / 1000 + 3600, waited_s: arguments[0] })"
+        page.execute_script(tick, waited_s)
+        tools.wait_for(words, lambda words=words: status.text == words)
 
 
 def test_it_works_from_the_keyboard(tools: ModuleType, opened: Open, feed: ModuleType) -> None:
@@ -332,7 +362,7 @@ def test_no_letter_typed_reaches_the_notebook(opened: Open, feed: ModuleType) ->
     page.execute_script("window.heard = 0; document.addEventListener('keydown', () => window.heard++)")
     query(page, ".gs-ask input")[0].send_keys("dd /notes/raft.md\n")
     sent = page.execute_script("return window.model.sent.filter((message) => message.type !== 'sight')")
-    assert sent == [{"type": "locate", "text": "dd /notes/raft.md"}]
+    assert sent == [{"type": "select", "text": "dd /notes/raft.md"}]
     assert page.execute_script("return window.heard") == 0
 
 

@@ -83,6 +83,14 @@ def test_each_layout_is_legible(tools: ModuleType, chromium: Any, tmp_path: Path
         chromium.execute_script('document.querySelector(".gs-now").click()')
 
 
+@pytest.mark.parametrize("width", [786, 898])
+def test_a_long_name_leaves_room_for_the_switch(tools: ModuleType, chromium: Any, tmp_path: Path, width: int) -> None:
+    chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", PLAYER | {"width": width})
+    chromium.get(gs.demo(gs.algorithms.EagerReliableBroadcast).save(tmp_path / "film.html").as_uri())
+    tools.wait_for("the switch", lambda: chromium.find_elements("css selector", ".gs-mistakes select"))
+    assert chromium.execute_script(MEASURE, [0, 12]) == {}
+
+
 def test_the_measurement_finds_planted_faults(tools: ModuleType, chromium: Any, tmp_path: Path) -> None:
     open_demonstration(tools, chromium, tmp_path, gs.algorithms.LamportClock)
     for fault, rule in {

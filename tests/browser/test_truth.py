@@ -126,6 +126,8 @@ def test_whatever_is_clicked_the_screen_tells_one_truth(tools: ModuleType, chrom
                 what = rng.choice(choices)
                 node = rng.choice(down if what == "restart" else up)
                 done = f"action {number}, {what} {node}"
+                click(f"[data-row={('database', 'members', 'files')[number % 3]}]")
+                assert read()["leads"], "each row has a group"
                 if what == "rewind":
                     rewind(chromium, tools, truth, rng, read, wrong, done)
                     continue

@@ -213,12 +213,13 @@ def test_a_recorded_run_lists_what_has_happened_so_far(
 
 
 def test_every_word_explains_itself_and_the_journal_adds_why(opened: Callable[..., Any], feed: ModuleType) -> None:
-    page = opened(scene(feed, feed.snapshot(5, groups=feed.groups())))
-    page.execute_script("document.querySelector('[data-group=\"shard 3\"] .gs-word').focus()")
-    page.switch_to.active_element.send_keys("\n")
+    page = opened(front_end.scene_with_shards(feed, feed.groups()))
+    query(page, "[data-id='shard 3'] button")[0].send_keys("\n")
     assert page.execute_script(SENT) == [], "the picture has its answers"
-    assert query(page, ".gs-why h3")[0].text == "Why does n4 lead shard 3?"
-    assert "sends them to the others" in query(page, ".gs-meaning")[0].text
+    why = page.execute_script("return model.get('picture').answers['group:shard 3'][1]")
+    assert why in query(page, ".gs-detail")[0].get_property("textContent")
+    query(page, ".gs-detail .gs-word")[0].send_keys("\n")
+    assert "The leader proposes entries" in query(page, ".gs-meaning")[0].text
     unknown = page.execute_script(
         "return [...document.querySelectorAll('.gs-word')].filter((e) => !e.textContent || e.tabIndex < 0).length"
     )
@@ -238,14 +239,14 @@ return { shown, element: e };
 USABLE = """
 return [...document.querySelectorAll(".gs-view :is(button, input, .gs-word, ol[tabindex], [role=button])")]
   .filter((e) => !e.disabled && e.checkVisibility({ visibilityProperty: true }))
-  .filter((e) => !e.matches(".gs-node, .gs-dot, .gs-lead"));
+  .filter((e) => !e.matches(".gs-node, .gs-dot"));
 """
 
 
 def test_the_keyboard_alone_reaches_everything_and_all_of_it_has_a_name(
     tools: ModuleType, opened: Callable[..., Any], feed: ModuleType
 ) -> None:
-    page = opened(scene(feed, feed.snapshot(5, groups=feed.groups())))
+    page = opened(front_end.scene_with_shards(feed, feed.groups()))
     keys = tools.ActionChains(page)
     reached: list[Any] = []
     page.execute_script("document.activeElement.blur()")

@@ -18,7 +18,9 @@ const all = (selector) => [...document.querySelectorAll(selector)];
 const nodes = all(".gs-node")
   .map((node) => [node.dataset.node, node.querySelector(".gs-state").textContent, node.ariaDescription]);
 const facts = all(".gs-detail dt").map((term) => [term.textContent, term.nextSibling.textContent]);
-const leads = all(".gs-groups-list li").map((row) => [row.dataset.group, row.querySelector(".gs-lead").textContent]);
+const columns = all(".gs-columns .gs-slot").map((column) => column.textContent);
+const leader = (line) => [...line.querySelectorAll(".gs-slot")].findIndex((cell) => cell.dataset.state === "leader");
+const leads = all(".gs-line[data-kind=shard]").map((line) => [line.dataset.id, columns[leader(line)] ?? ""]);
 const why = document.querySelector(".gs-why");
 return {
   head: text(".gs-story b"), more: text(".gs-story span"), nodes, facts: Object.fromEntries(facts),

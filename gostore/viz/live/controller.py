@@ -269,7 +269,7 @@ class LiveViewController(StoreFollowing, Filming):
             path: The file's path in the cluster.
         """
         self._track_location(lambda: self._source.locate_file_sync(path), partial(file_mark, path))
-        self._select(self._look_up(f"/{path}", None))
+        self._select(Selection(path, "files"))
 
     def show_nothing(self) -> None:
         """Stop following a file, key or node, remove its marker from the ring, and close a replay."""

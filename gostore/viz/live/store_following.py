@@ -65,9 +65,12 @@ class StoreFollowing(Following):
             *keys: Keys that the transaction must have touched.
 
         Raises:
+            BadRequest: A key is not a string.
             NotFound: There was no such transaction since the view was opened.
             NotSupported: The view does not show the store.
         """
+        if not all(isinstance(key, str) for key in keys):
+            raise BadRequest(f'keys = {keys!r:.60}: expected strings, as in follow_transaction("alice", "bob")')
         index = self._current_index()
         found = index.activity.transactions(keys)
         if not found:
@@ -123,7 +126,7 @@ class StoreFollowing(Following):
         if not text:
             return Selection()
         if container is None and text.startswith("/"):
-            return Selection("/" + "/".join(filter(None, text.split("/"))), "files")
+            return Selection(text, "files")
         if container is None and any(node["id"] == text for node in self.picture["nodes"]):
             return Selection(text, "members")
         places = {text: self._places_of(text, container)}

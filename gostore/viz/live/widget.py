@@ -97,7 +97,7 @@ class ClusterView(PictureView, LiveViewController):
     walkthrough = traitlets.Dict().tag(sync=True)
     docking = traitlets.Dict().tag(sync=True)
     """Whether the view asks for the dock (``wanted``), and since when it exists or asks (``since_s``)."""
-    open_row = traitlets.Unicode(None, allow_none=True)
+    open_row = traitlets.Union([traitlets.Unicode(), traitlets.Instance(type(None))])  # allow_none skips validators
     """The open row of the store's table: "files", "database" or "members". Set None to follow the latest activity."""
     selection = traitlets.Unicode()
     """The path, key or node that the store's table follows, or "". Setting it calls :meth:`follow`."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.health import AVAILABLE
 from gostore.core.plural import plural
 from gostore.trace.followed_write import format_duration
 from gostore.viz.cluster.headline import names_of
@@ -145,8 +146,12 @@ def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str
         head = f"Repair: {done:,} of {copies(len(made))} made."
         lacking = earlier.totals().short_chunks
         caption = f"{plural(lacking, 'chunk')} still short of a copy." if lacking else "No chunk lacks a copy."
-        if done < len(made):
-            caption += " New owners fetch from the holders."
+        if (
+            lacking
+            and not earlier.totals().unread_shards
+            and all(file.health in AVAILABLE for file in earlier.files(1))
+        ):
+            caption += " Every file is readable."
         if repair.count > len(made):
             caption += f" {repair.count - len(made):,} later copies are not replayed."
         steps.append(_step(head, caption, made[max(done - 1, 0)].offset_s, step_table(earlier, picture, "files", row)))

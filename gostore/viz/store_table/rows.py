@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from gostore.trace.rumour import Rumour
 
 FILES_MAX: Final = 12
+UNREADABLE_MAX: Final = 4
+"""The most files that are listed in full because they cannot be read."""
 CHUNKS_MAX: Final = 6
 """The most chunks that are lettered on the ring, or listed for a file that is not followed."""
 BINS: Final = 120
@@ -60,7 +62,7 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
     lines = []
     ring = _chunks_on_ring(index)
     if first is not None:
-        worst = sorted(first.chunks, key=_severity, reverse=True)[:CHUNKS_MAX]
+        worst = _worst_chunks(first)
         lines += _file_lines(first, first.chunks if path else worst, shard_line(shards[first.shard], groups))
         ring["path"] = first.path
         ring["pins"] = [[round(chunk.turn, 4), letter_of(chunk), chunk.health in _SHORT] for chunk in worst]
@@ -72,15 +74,21 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         lines.append(heading("The list of files is incomplete"))
     elif totals.unread_shards:
         lines.append(heading(f"{plural(len(totals.unread_shards), 'shard')} cannot list files", is_troubled=True))
-    if others := [file for file in files if first is None or file.path != first.path]:
-        lacking = totals.short_files - (first is not None and first.health in _SHORT)
+    listed = [] if first is None else [first]
+    others = [file for file in files if first is None or file.path != first.path]
+    while others and others[0].health in (UNREACHABLE, LOST) and len(listed) < UNREADABLE_MAX:
+        file = others.pop(0)
+        listed.append(file)
+        lines += _file_lines(file, _worst_chunks(file), shard_line(shards[file.shard], groups))
+    if others:
+        lacking = totals.short_files - sum(file.health in _SHORT for file in listed)
         note = f"{lacking:,} short of copies, worst first" if lacking else "newest first"
-        lines.append(heading(plural(totals.files - (first is not None), "more file"), note, is_troubled=bool(lacking)))
+        lines.append(heading(plural(totals.files - len(listed), "more file"), note, is_troubled=bool(lacking)))
         lines += [_brief_line(file, shards[file.shard], groups) for file in others]
     words = ""
     if first is not None and is_known and not totals.short_files:
-        each = copies(sum(state == "held" for state in shards[first.shard].copies.values()))
-        words = f"{plural(totals.files, 'file')}, {each} of each."
+        each = copies(min(list(part.copies.values()).count("held") for part in (*shards, *first.chunks)))
+        words = f"{plural(totals.files, 'file')}, {each}{' of each' if totals.files > 1 else ''}."
     return {"lines": lines, "ring": ring, "words": words}
 
 
@@ -91,6 +99,10 @@ def letter_of(chunk: Chunk) -> str:
 
 def _severity(part: Chunk | Shard) -> int:
     return STATES.index(part.health)
+
+
+def _worst_chunks(file: File) -> list[Chunk]:
+    return sorted(file.chunks, key=_severity, reverse=True)[:CHUNKS_MAX]
 
 
 def _file_lines(file: File, chunks: Sequence[Chunk], header: Line) -> list[Line]:
@@ -125,7 +137,7 @@ def _chunks_on_ring(index: StoreIndex) -> dict[str, Any]:
         [round((number + 0.5) / BINS, 4), math.ceil(count / per_dot), math.ceil(lacking / per_dot)]
         for number, count, lacking in bins
     ]
-    scale = "a dot each" if per_dot == 1 else f"up to {per_dot:,} a dot"
+    scale = "a dot each" if per_dot == 1 else f"≤ {per_dot:,} per dot"
     noun = "chunk" if totals.chunks == 1 else "chunks"
     ring = {"dots": dots, "total": [f"{totals.chunks:,}", f"{noun},\n{scale if index.is_complete else 'so far'}"]}
     if totals.short_chunks:

@@ -9,7 +9,10 @@ const LINE_PX = { least: 13, scrolling: 18, most: 26 };
 const WORD_COLUMN_PX = 48; // a narrower column has symbols instead of words
 const LETTER_PX = 7;
 /** @type {Record<string, string>} */
-const SYMBOLS = { up: "", suspect: "?", down: "×", joining: "+", leaving: "−", "not yet": "no", decided: "self" };
+const SYMBOLS = {
+  unknown: "·", up: "", suspect: "?", down: "×", joining: "+", leaving: "−",
+  "not yet": "no", decided: "self",
+};
 /** @type {Record<string, string>} */
 const KEY_WORDS = { "chunk held": "copy", "shard held": "follower" };
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 0 });
@@ -221,7 +224,7 @@ export class StoreTable {
     const x = (from - to) * this.columnPx;
     const y = 20 - (2 * (this.linePx ?? LINE_PX.most)) / this.zoom;
     const angle = (Math.atan2(-y, -x) * 180) / Math.PI;
-    const isInside = Math.abs(x) > 110;
+    const isInside = Math.abs(x) > 90;
     const isLeft = from + to >= (this.table?.columns.length ?? 0);
     const beside = isLeft ? Math.min(x, 0) - 34 : Math.max(x, 0) + 34;
     const label = svg("text", { x: isInside ? x / 2 : beside, y: y / 2 + 4 }, y < -11 ? words : "");

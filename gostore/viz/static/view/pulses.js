@@ -62,7 +62,7 @@ extend(
     // The shape tells the store's service. A request is hollow, data is solid, and a heartbeat is grey.
     shape({ kind, service }, x, y) {
       const pen = this.pen;
-      const k = this.zoom;
+      const k = this.zoom * (this.data && this.tight ? 0.7 : 1);
       pen.fillStyle = pen.strokeStyle = this.colors[kind] ?? this.colors.call;
       pen.beginPath();
       if (kind === "drop") {
