@@ -53,6 +53,8 @@ export class StoreTable {
     this.bands = new Map();
     this.zoom = 1;
     this.columnPx = 0;
+    this.linePx = 0;
+    this.hiddenLines = 0;
     this.fontFamily = "sans-serif";
     this.pen = /** @type {CanvasRenderingContext2D} */ (html("canvas").getContext("2d"));
     const about = { title: "The master, the placement and the totals" };
@@ -222,7 +224,7 @@ export class StoreTable {
   /** Return the message from the previous step. @param {number} from @param {number} to @param {string} words */
   arrow(from, to, words) {
     const x = (from - to) * this.columnPx;
-    const y = 20 - (2 * (this.linePx ?? LINE_PX.most)) / this.zoom;
+    const y = 20 - (2 * this.linePx) / this.zoom;
     const angle = (Math.atan2(-y, -x) * 180) / Math.PI;
     const isInside = Math.abs(x) > 90;
     const isLeft = from + to >= (this.table?.columns.length ?? 0);
