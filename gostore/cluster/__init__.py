@@ -39,10 +39,9 @@ from gostore.cluster.view import (
     View,
     changes_between,
     initial_shard_members,
-    shard_key,
 )
 from gostore.cluster.watchers import Watcher, Watchers
-from gostore.core.ring_tokens import token_of
+from gostore.core.ring_tokens import shard_key, token_of
 
 __all__ = [
     "DEFAULT_POLICY",

@@ -10,8 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from gostore.core.ring_tokens import shard_token
-
 HEALTHY: Final = "healthy"
 UNDER_REPLICATED: Final = "under-replicated"
 UNKNOWN: Final = "unknown"
@@ -128,18 +126,4 @@ def shard_health(
         "needed": needed,
         "missing": max(wanted - copies, 0),
         "leaderless": leaderless,
-    }
-
-
-def shard_location(shard: int, health: Mapping[str, Any], planned: Sequence[str]) -> dict[str, Any]:
-    """Return the answer to "where?" for a shard. ``planned`` are its owners on the ring, which order the holders."""
-    holders = [node for node in dict.fromkeys([*planned, *health["holders"]]) if node in health["holders"]]
-    return {
-        "shard": shard,
-        "token": shard_token(shard),
-        "planned": list(planned),
-        "owners": holders,
-        "holders": list(holders),
-        "leader": health["leader"],
-        "health": health["state"],
     }

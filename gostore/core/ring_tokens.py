@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
 
 from xxhash import xxh3_64_intdigest
 
@@ -35,3 +35,17 @@ def shard_key(shard: int) -> bytes:
 def shard_token(shard: int) -> str:
     """Return a shard's position on the hash ring, as 16 hexadecimal digits."""
     return f"{token_of(shard_key(shard)):016x}"
+
+
+def shard_location(shard: int, health: Mapping[str, Any], planned: Sequence[str]) -> dict[str, Any]:
+    """Return the answer to "where?" for a shard. ``planned`` are its owners on the ring, which order the holders."""
+    holders = [node for node in dict.fromkeys([*planned, *health["holders"]]) if node in health["holders"]]
+    return {
+        "shard": shard,
+        "token": shard_token(shard),
+        "planned": list(planned),
+        "owners": holders,
+        "holders": list(holders),
+        "leader": health["leader"],
+        "health": health["state"],
+    }

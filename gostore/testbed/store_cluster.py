@@ -25,9 +25,9 @@ from gostore.client.status.snapshot import NodeFacts, snapshot
 from gostore.client.status.wait_conditions import Missing, Statuses, successful_statuses
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout, TooLarge, Unavailable
 from gostore.core.events import Event, Events
-from gostore.core.health import chunk_health, shard_location
+from gostore.core.health import chunk_health
 from gostore.core.policy_slots import SERVICE_PREFIX
-from gostore.core.ring_tokens import shard_key, shard_of, shard_of_token
+from gostore.core.ring_tokens import shard_key, shard_location, shard_of, shard_of_token
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.core.tab_completion import hidden_members
 from gostore.system.lazy_views import load_view

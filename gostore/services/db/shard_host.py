@@ -7,13 +7,14 @@ from collections.abc import Awaitable, Sequence
 from typing import Any, Final, Protocol, cast
 
 from gostore.cluster.member_state import node_of
-from gostore.cluster.view import View, shard_key
+from gostore.cluster.view import View
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint, Reply
 from gostore.config import NodeConfig
 from gostore.consensus.multi_raft import Compaction, Groups
 from gostore.core.errors import BadRequest, ConfigError, PolicyError, Unavailable
 from gostore.core.keyvalue import VersionedValue
+from gostore.core.ring_tokens import shard_key
 from gostore.core.values import unpack
 from gostore.env import Env
 from gostore.services.db.catalogue import SYSTEM

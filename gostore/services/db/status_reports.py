@@ -7,7 +7,8 @@ from typing import Any, Final, cast
 
 from gostore.cluster.member_state import LIVE, NodeState
 from gostore.core.errors import GoStoreError
-from gostore.core.health import AVAILABLE, HEALTHY, ReplicaReport, shard_health, shard_location
+from gostore.core.health import AVAILABLE, HEALTHY, ReplicaReport, shard_health
+from gostore.core.ring_tokens import shard_location
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.shard_host import ShardHost
 

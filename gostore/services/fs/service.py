@@ -431,7 +431,7 @@ class FsService(FileSystem):
         return (await self.collector.collect()).to_wire()
 
     @remote
-    async def references(self, call: Call, keys: list[str]) -> Any:
+    async def references(self, call: Call, keys: builtins.list[str]) -> Any:
         """Return which of these chunks or intents each local replica names; see :meth:`.ReplicaSurvey.answer`."""
         if self.collector.survey is None:
             raise BadRequest("this node's replication policy is linearizable, so its replicas need no survey")

@@ -10,8 +10,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import Unavailable
-from gostore.core.health import shard_location
-from gostore.core.ring_tokens import shard_key, shard_of, token_of
+from gostore.core.ring_tokens import shard_key, shard_location, shard_of, token_of
 from gostore.services.fs.header import Header
 from gostore.services.fs.namespace.sharding import ENTRIES, ROOT_ID, entry_key
 

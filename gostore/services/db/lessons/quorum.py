@@ -506,7 +506,10 @@ class Quorum:
         view = self._group.view()
         founders = view.founders[self._group.shard] if view.founders else ()
         away = [name for name in view.members if name not in (*view.online, *view.in_states(NodeState.LEFT))]
-        accounted_for = [member.replica for name, member in view.members.items() if name not in away]
+        # An initial replica that has handed the shard over is evidence of continuity. One that is still an owner is
+        # asked instead, because the view may not show yet that it has lost its disk.
+        accounted_for = [member.replica for name, member in view.members.items() if name not in (*away, *self._owners)]
+        accounted_for.append(self._group.groups.replicas.me)
         has_founder = any(founder in accounted_for for founder in founders)
         is_founder = self._group.groups.replicas.me in founders and self._origin_count == 1  # It has never left.
         if is_founder or not founders or (has_founder and len(away) < view.rings[GLOBAL_RING].replicas):

@@ -405,7 +405,8 @@ class Collector:
 
     async def next_references(self, patience_s: float) -> References | None:
         """Share the next scan of the headers, or scan if none begins in time. None means that a shared scan failed."""
-        self._scan_wanted = wanted = asyncio.get_running_loop().create_future()
+        wanted: asyncio.Future[References | None] = asyncio.get_running_loop().create_future()
+        self._scan_wanted = wanted
         self._scan_begun.clear()
         try:
             async with asyncio.timeout(patience_s):
