@@ -62,7 +62,7 @@ from gostore.protocol.neighbourhood import (
     destinations,
     on_graph,
 )
-from gostore.protocol.notices import MESSAGE_TALLIES
+from gostore.protocol.notices import MESSAGE_TALLIES, SHARED_MODULE
 from gostore.protocol.roles import is_in_group
 from gostore.protocol.rounds import NEEDED_S, OPTIONAL_S, ROUND_TIMER
 from gostore.protocol.tasks import AWAITABLE_TYPES, Tasks, relays_layers
@@ -606,7 +606,7 @@ class Core:
     def _report_shared_modules(self) -> None:
         for name, error in self.modules.shared.items() if self.modules else ():
             text = f"All nodes share the module {name}, with its variables and clock, as it cannot be loaded twice"
-            self.me.notify(f"{text} ({error}).", topic=f"the module {name}", is_caveat=True)
+            self.me.notify(f"{text} ({error}).", topic=SHARED_MODULE + name, is_caveat=True)
 
     def _make(self) -> None:
         """Create the instance of the user's protocol class."""

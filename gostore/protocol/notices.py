@@ -16,6 +16,9 @@ CAVEATS: Final = "caveats"
 
 TOPICS_MAX: Final = 20
 
+SHARED_MODULE: Final = "shared module "
+"""Precedes a module's name in the topic of a caveat that only verdicts show. The run has a note instead."""
+
 ILL_FORMED: Final = "ill-formed messages"
 """The topic of the caveat with which a node drops the message that it is handling."""
 

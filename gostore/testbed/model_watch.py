@@ -25,7 +25,7 @@ from gostore.protocol.fixed_membership import is_reconfigurable, keeps_first_nod
 from gostore.protocol.groups import UNGROUPED, roles_by_group
 from gostore.protocol.model_comparison import ScopedModel, declared_models
 from gostore.protocol.node_models import BrokenCondition, NodeModel, Notice, Report, SlowMessage
-from gostore.protocol.notices import TOPICS_MAX
+from gostore.protocol.notices import SHARED_MODULE, TOPICS_MAX
 from gostore.protocol.roles import Role, role_of
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.testbed.network.latency import RegionLatencies
@@ -134,7 +134,8 @@ class ModelWatch:
         elif isinstance(report, Notice):
             if report.topic not in self.notices and len(self.notices) < TOPICS_MAX:
                 self.notices[report.topic] = report
-                self._unshown.append(report)
+                if not report.topic.startswith(SHARED_MODULE):
+                    self._unshown.append(report)
         elif (report, group) not in self._reported:
             self._reported.add((report, group))
             self._note_membership(report.declared)

@@ -93,8 +93,11 @@ class ProtocolEnvironment:
         top = name.partition(".")[0]
         if top == "asyncio" and not level:
             return _ASYNCIO
-        if top == "threading" and not level:  # The class itself may start no thread, even on a real node.
+        # The class itself may start no thread, even on a real node. Its source imports a name from where it is defined.
+        if not level and (top == "threading" or (top == "_thread" and fromlist in (("allocate_lock",), ("lock",)))):
             return THREADING
+        if top == "_queue" and not level:
+            return self._give("queue")
         if top in _REFUSED_MODULES and not level:
             raise Refused(f"import {name}: {_REFUSED_MODULES[top]}")
         return self.modules.find(name, globals, locals, fromlist, level)

@@ -149,7 +149,7 @@ class IsolatedModules:
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded
             self._note(f"{name} cannot be loaded twice, so all nodes share it: {type(error).__name__}: {error}")
             self.loaded[name] = original
-            self.shared[name] = f"{type(error).__name__}: {error}"
+            self.shared[name] = f"{type(error).__name__}: {error}".splitlines()[0]
             self.on_sharing()
             for forgive in on_shared:
                 forgive(error)

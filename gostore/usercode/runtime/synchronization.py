@@ -96,6 +96,17 @@ class _Queue(queue.Queue[Any]):
 
 
 class _Unstartable:
+    """A thread without its native parts, so that the object of a class that derives from one can be copied."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        for native in ("_stderr", "_invoke_excepthook", "_handle", "_os_thread_handle", "_context"):
+            vars(self).pop(native, None)
+        self._name = options.get("name") or "Thread"  # The default counts the threads of the whole process.
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self._name}>"
+
     def start(self) -> NoReturn:
         raise RuntimeError("a node cannot start a thread: use me.timer(name, seconds) for its work")
 
@@ -112,7 +123,9 @@ _LOCKS: Final[dict[str, Any]] = {
     **_proxies(_Semaphore, threading.Semaphore, threading.BoundedSemaphore),
 }
 
-THREADING: Final = ProxyModule(threading, **_LOCKS, **_proxies(_Unstartable, threading.Thread, threading.Timer))
+THREADING: Final = ProxyModule(
+    threading, allocate_lock=Lock, lock=Lock, **_LOCKS, **_proxies(_Unstartable, threading.Thread, threading.Timer)
+)
 QUEUE: Final = ProxyModule(
     queue,
     **_proxies(_Queue, queue.Queue, queue.LifoQueue, queue.PriorityQueue),

@@ -2,11 +2,12 @@
 
 import importlib
 import json
-import queue
 import sys
 import threading
 import time
 import uuid
+from queue import SimpleQueue
+from threading import Lock
 
 import pytest
 
@@ -78,8 +79,7 @@ def test_a_module_with_a_decorator_gets_the_virtual_clock(wrap):
 def test_verdicts_name_a_module_that_the_nodes_share(wrap):
     adapter = wrap(top="assert globals() is vars(sys.modules[__name__])")
     assert "share the module wrapped_engine" in search(adapter, 5, nodes=1).summary
-    with pytest.warns(RuntimeWarning, match="share the module wrapped_engine"):
-        assert "share the module wrapped_engine" in str(gs.run(adapter, 1).verdict)
+    assert "share the module wrapped_engine" in str(gs.run(adapter, 1).verdict)
 
 
 def test_a_verdict_names_an_installed_package(wrap):
@@ -95,6 +95,7 @@ def test_a_verdict_names_an_installed_package(wrap):
         ("threading.Event()", "self.part.set(); assert self.part.wait()"),
         ("threading.BoundedSemaphore()", "with self.part: assert not self.part.acquire(timeout=60)"),
         ("queue.PriorityQueue()", "self.part.put(2); self.part.put(1); assert self.part.get() == 1"),
+        ("threading.Thread(target=self.work)", "assert not self.part.is_alive()"),
         ("queue.SimpleQueue()", "self.part.put(1); assert self.part.get() == 1"),
         ("sys.modules['queue'].Queue()", "self.part.put(1)"),
     ],
@@ -121,8 +122,8 @@ def test_a_call_that_would_block_is_an_error_at_its_line(wrap, part, work):
 
 class Buffered:
     def on_start(self):
-        self.lock = threading.Lock()
-        self.items = queue.Queue()
+        self.lock = Lock()
+        self.items = SimpleQueue()
 
     def on_request(self, request):
         with self.lock:
@@ -273,6 +274,9 @@ def test_an_estimate_that_raises_is_a_violation():
 
 
 class Careful:
+    def on_request(self, request):
+        return True
+
     def on_message(self, sender, message):
         if message != "signed":
             self.me.notify("Dropped.", topic="ill-formed messages", is_caveat=True)
@@ -289,9 +293,12 @@ class Skilled(Clumsy):
         self.me.send("n2", "signed")
 
 
+@pytest.mark.filterwarnings("ignore:Dropped")
 @pytest.mark.parametrize(("attacker", "outcome"), [(Clumsy, "inconclusive"), (Skilled, "holds")])
 def test_an_attack_without_a_well_formed_message_proves_nothing(attacker, outcome):
     assert gs.explore(Careful, 2, byzantine={"n1": attacker}, always=lambda nodes: True).outcome == outcome
+    spec = gs.Specification(Careful, 2, byzantine={"n1": attacker}, ask={"n2": ["ping"]}, always=lambda nodes: True)
+    assert ("ill-formed" in gs.search_faults(spec, seeds=1).reason) == (attacker is Clumsy)
 
 
 @gs.solves("register")
