@@ -13,6 +13,7 @@ import pkgutil
 import re
 import sys
 import tokenize
+import tomllib
 import typing
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
@@ -32,6 +33,7 @@ from gostore.problems.problem import GOAL, SAFETY
 from gostore.protocol.callback_names import LAYER_CALLBACK, NETWORK_CALLBACKS
 from gostore.sim.faults import ProtocolFaults, SimFaults
 from gostore.testbed.attached import AttachedFaults
+from gostore.testbed.store_totals import GAUGES
 from gostore.usercode.protocol_code import CALLBACKS
 
 DOCS: Final = Path(__file__).parent
@@ -97,6 +99,8 @@ LIMITS: Final[dict[str, tuple[tuple[str, str, str], ...]]] = {
         ("chunks of a file (25 GB by default)", "services.fs.header:CHUNKS_MAX", ""),
         ("body of a REST request", "", "rest.body_size_bytes_max"),
         ("path of a file", "", "fs.path_size_bytes_max"),
+        ("requests of a load", "testbed.load:REQUESTS_MAX", ""),
+        ("records of a YCSB workload", "testbed.store_load.workloads:YCSB_RECORDS_MAX", ""),
         ("message between nodes", "", "comm.message_size_bytes_max"),
     ),
 }
@@ -334,6 +338,36 @@ def events() -> str:
     return "\n".join(lines)
 
 
+REPORTS: Final = {
+    "statistics": 'The result maps each node that answers to its components, as in `result["n1"]["db"]["commits"]`. '
+    "A *gauge* describes the present. All other keys count since the start of the node's process. Most counters of "
+    "`comm` are absent until their first event.",
+    "totals": "The result has each component of `statistics()`, summed over the nodes, and the following keys. "
+    "Processes that have ended do not contribute to the gauges.",
+    "snapshot": "The result describes the cluster's present state with JSON values.",
+}
+"""The introduction to the keys of each report."""
+
+
+def report_keys() -> str:
+    """The page of the keys of a store's statistics, totals and snapshot."""
+    lines = [
+        "# Statistics and snapshots",
+        "",
+        "Generated from `docs/report_keys.toml` by `python docs/generate.py`; do not edit.",
+        "",
+        "This page lists the keys of a store's reports, for [experiments](../applications/experiments.md).",
+    ]
+    for report, tables in tomllib.loads((DOCS / "report_keys.toml").read_text(encoding="utf-8")).items():
+        lines += ["", f"## `cluster.{report}()`", "", REPORTS[report]]
+        for path, entries in tables.items():
+            lines += ["", f"### `{path}`"] if path else []
+            lines += ["", "| key | unit | meaning |", "|---|---|---|"]
+            for key, (unit, meaning, *_) in entries.items():
+                lines.append(f"| `{key}` | {unit} | {meaning}{' (gauge)' if key in GAUGES.get(path, ()) else ''} |")
+    return "\n".join(lines) + "\n"
+
+
 def source_map() -> str:
     """Return the page that lists every package with the first sentence of its docstring."""
     lines = [
@@ -538,6 +572,7 @@ def _first_line(file: Path) -> str:
 PAGES: Final[dict[str, Callable[[], str]]] = {
     "reference/glossary.md": glossary,
     "reference/events.md": events,
+    "reference/statistics.md": report_keys,
     "reference/settings.md": settings,
     "reference/command-line.md": commands,
     "development/map.md": source_map,

@@ -3,53 +3,15 @@
 The views are drawn from :class:`ClusterGraph`, which does not need networkx. :func:`graph_of` converts it to the
 ``networkx.DiGraph`` that ``cluster.graph()`` returns.
 
-The snapshot (``testbed.snapshot()``) is a dictionary of JSON values:
+``docs/reference/statistics.md`` lists the keys of a snapshot (``testbed.snapshot()``). Only ``name`` and the nodes'
+``name`` and ``state`` are required. A view may add these:
 
 ====================  ==================================================================================================
-``name``              the cluster's name
-``time_s``            seconds since the cluster started, on the testbed's clock
-``started_ms``        Unix time of the start in milliseconds; event times are shown relative to it
-``running``           false once the cluster has stopped, and before it starts (when ``begun`` is false too)
-``epoch``             the epoch of the newest membership view
-``master``            the master's name, or ``None``
-``replicas``          the number of replicas
-``shards``            the number of shards
-``placement``         the name of the placement class
-``world``             the backend, such as ``processes`` or ``simulation``
-``nodes``             in launch order; each has ``name``, ``state`` and, if known, ``alive``, ``paused``, ``suspect``
-                      (the nodes that suspect it), ``stale``, ``roles``, ``epoch``, ``incarnation``, ``address``,
-                      ``rest``, ``pid``, ``shards`` (those it leads), ``shards_held``, ``chunks``, ``bytes``,
-                      ``counters`` (cumulative) and ``life`` (the state of its process, as the testbed knows it)
-``arcs``              ``[start, end, owners]``: tokens as 16 hex digits, start <= token < end, and the preference list
 ``former_tokens``     where the nodes that have lost their tokens had the first one, so that they keep their places
-``replication``       the shards' replication policy: ``raft`` or a teaching mode; ``None`` until a node has reported it
-``groups``            the consensus groups, ``masters`` first, then the shards by number; see below
-``links``             the links with a fault: ``from``, ``to``, ``blocked``, ``drop``, ``delay_s``; also ``rates``
 ``partition``         the nodes of each side, where ``links`` cannot tell: on a graph, or with too many links to list
-``repair``            ``active``, ``missing`` (copies of chunks), ``copied`` (since this repair began)
-``health``            ``state`` (the worst), ``wanted`` (copies of each item), ``shards`` and ``chunks``; see below
-``beliefs``           for each answering node, the state in which it sees each member, or ``suspect``
+``life``              of a node: the state of its process, as the testbed knows it
+``rates``             of a link
 ====================  ==================================================================================================
-
-Only ``name`` and the nodes' ``name`` and ``state`` are required.
-
-A group has ``name``, ``kind`` (``raft``, or the policy), ``state``, ``leader``, ``term``, ``quiet``, ``last`` and
-``committed`` (log indices), ``voters``, ``learners``, ``outgoing``, ``decides_alone`` (the only voter, or ``None``) and
-``replicas``. Its ``state`` is ``led``, ``election`` (there is a candidate), ``leaderless`` (no candidate yet),
-``no quorum`` (too few voters are alive) or ``unknown`` (no replica responds). Under a leaderless policy, a shard with
-a quorum is ``serving``. A shard's group also has its ``health`` and the number of its ``objects``.
-
-:mod:`gostore.core.health` defines the states of ``health``. Each of its ``shards`` has ``state``, ``leader``,
-``leaderless``, ``voters``, ``holders`` (the voters that report a replica), ``reached`` (the most holders that one of
-them reaches), ``needed`` (for a write) and ``missing``. Its ``chunks`` have ``state``, the numbers of ``copies`` and
-``missing`` copies, those of ``unreachable`` and ``lost`` chunks, and ``exact``, which is false until all are counted.
-
-A group's ``replicas`` maps each node to ``last`` (its last log index as known to the leader; ``None`` if unknown),
-``state`` (the leader's progress state for it: ``probe``, ``replicate``, ``snapshot`` or ``None``), ``member``, ``down``
-(dead or paused) and ``stale`` (it did not respond). If the replica has reported them, there are also ``role``,
-``term``, ``applied``, ``snapshot`` (the index of its latest snapshot), ``installed`` (the number of snapshots received
-from a leader), ``vote`` (in this term) and ``timer`` (seconds left and total length of its election timeout; ``None``
-if none is running). During a snapshot transfer, ``sent_bytes`` of about ``size_bytes`` have been sent.
 """
 
 from __future__ import annotations
