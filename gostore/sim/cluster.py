@@ -377,7 +377,7 @@ class SimCluster(SimulatedCluster, Testbed):
             self._ended_statistics.append(_statistics_of(app))
 
     async def totals(self) -> dict[str, Any]:
-        present = []
+        present: list[Statistics] = []
         ended = list(self._ended_statistics)
         for machine in self._machines.values():
             if machine.app is not None:

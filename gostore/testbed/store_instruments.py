@@ -58,8 +58,6 @@ class StoreInstruments(Cluster):
         snapshot = await super().snapshot()
         return snapshot if self._load_report is None else {**snapshot, "load": self._load_report()}
 
-    snapshot_sync = sync_twin(snapshot)
-
     async def load(
         self,
         to: NodeSelection,
@@ -144,6 +142,7 @@ class StoreInstruments(Cluster):
 
     async def start_load(
         self,
+        /,
         to: NodeSelection,
         request: str | Sequence[object] | Callable[..., object],
         *,

@@ -151,6 +151,7 @@ class BackgroundLoad(SyncTwins):
         self._shown = {number: self._shown.get(number) or self._interval(number, INTERVAL_S) for number in numbers}
         return {
             "running": self.running,
+            "time_s": self._cluster.time_s,
             "error": None if self._error is None else f"{type(self._error).__name__}: {self._error}",
             "every_s": INTERVAL_S,
             "timeline": list(self._shown.values()),

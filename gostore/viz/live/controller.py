@@ -44,6 +44,7 @@ from gostore.viz.live.filming import Filming
 from gostore.viz.live.following import SAMPLE_PATH
 from gostore.viz.live.key_markers import Location, Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.lecture_demos import FAILS, DemoRunner
+from gostore.viz.live.load_strip import load_strip
 from gostore.viz.live.periodic import pump_of_view
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.run_navigator import RunNavigator
@@ -386,7 +387,7 @@ class LiveViewController(StoreFollowing, Filming):
         advanced = self._clock is not None and self._clock.advance(visible=self.seen)
         if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
             self._snapshots.nudge()
-        if self._is_table_outdated():
+        if self._is_table_outdated() or self._snapshot.get("load", {}).get("running"):
             self._snapshots.interval_s = SNAPSHOT_S
         motion = None
         if self._protocol is not None and self._protocol.control is not None and advanced:
@@ -546,6 +547,8 @@ class LiveViewController(StoreFollowing, Filming):
         ring = self._with_joined_keys(ring_of(graph))
         picture["mark"] = shown_mark(self._mark, picture, ring)
         picture["note"] = self._note
+        if strip := load_strip(self._snapshot):
+            picture["load"] = strip
         if self._protocol is not None:
             self._protocol.decorate(picture, self._snapshot)
             picture["motion"] = self._motion(self._protocol)

@@ -19,6 +19,7 @@
 
 import { html, put, rebuild, say, svg } from "../modules/dom.js";
 import { FigurePanel } from "../modules/figure_panel.js";
+import { drawLoad } from "../modules/load_strip.js";
 import { MistakeSwitch } from "../modules/mistake_switch.js";
 import { FilmControls } from "../modules/film_controls.js";
 import { decodeFrames, motionTowards, unpack } from "../modules/film_data.js";

@@ -484,6 +484,7 @@ class View {
     if (picture.motion) this.protocol.drawFigures(picture);
     if (picture.motion) this.showMotion(picture.motion);
     this.gauges.apply(picture.gauges);
+    drawLoad(this.strips, picture.load ?? null);
     this.store.draw();
     if (picture.table?.selection !== this.selection) this.input.value = this.selection = picture.table?.selection ?? "";
     if (this.root.dataset.election) this.drawElection();
