@@ -1,0 +1,26 @@
+"""The docked view shows what a fault costs a background load on real processes."""
+
+from contextlib import closing
+
+import pytest
+
+from tests.browser.store_scenes import StoreNotebook
+
+pytestmark = [pytest.mark.slow, pytest.mark.processes, pytest.mark.timeout(900)]
+
+START = "load = await cluster.start_load(None, 'ycsb-a', rate=30, seconds=600, keys=50, timeout_s=1)"
+IS_IN_WINDOW = "const box = arguments[0].getBoundingClientRect(); return box.height > 0 && box.bottom <= innerHeight"
+
+
+def test_a_lost_majority_appears_as_failures_in_the_dock(tools, lab, chromium):
+    with closing(StoreNotebook(tools, lab, chromium, 5)) as store:
+        assert not store.find(".gs-load-strip")
+        store.execute(START)
+        store.expect(".gs-load-strip", " ms")
+        store.execute("await cluster.faults.kill('n1')\nawait cluster.faults.kill('n3')")
+        store.wait("failures", lambda: "failures 0/s" not in store.text(".gs-load-strip"))
+        store.execute("await load.stop()")
+        store.expect(".gs-load-strip", "load ended")
+        assert store.find(".gs-load-faults")[0].get_attribute("d").count("M") == 2
+        assert chromium.execute_script(IS_IN_WINDOW, store.find(".gs-load-strip")[0])
+        assert store.illegible() == []
