@@ -7,7 +7,7 @@ import functools
 import re
 from collections.abc import Iterable
 from difflib import get_close_matches
-from typing import Final
+from typing import Final, TypeGuard
 
 from gostore.usercode.protocol_code import CALLBACKS
 from gostore.usercode.syntax_trees import shared_nodes
@@ -57,6 +57,21 @@ def misspelled(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> t
     return None
 
 
+def indented_too_far(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]) -> tuple[str, str] | None:
+    """Find one of ``callbacks`` that is an unused function inside a method: ``(method, callback)`` or None."""
+    missing = [name for name in callbacks if name not in vars(cls)]
+    members = (part for one in _class_statements(texts) if one.name == cls.__name__ for part in one.body)
+    for method in filter(_is_plain_function, members):
+        for inner in filter(_is_plain_function, method.body):
+            if inner.name in missing and not _may_be_used(inner.name, texts):
+                return method.name, inner.name
+    return None
+
+
+def _is_plain_function(statement: ast.stmt) -> TypeGuard[ast.FunctionDef | ast.AsyncFunctionDef]:
+    return isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef) and not statement.decorator_list
+
+
 def is_never_called(name: str, cls: type, texts: tuple[str, ...]) -> bool:
     """Return whether a class has the method ``name``, but its own code certainly does not call it."""
     may_get_rounds = any(re.search(r"me\.network\b", text) for text in texts)  # from its owner
@@ -73,8 +88,7 @@ def _methods(texts: tuple[str, ...], cls: type) -> list[str]:
     for class_statement in _class_statements(texts):
         if class_statement.name not in class_names:
             continue
-        methods = [part for part in class_statement.body if isinstance(part, ast.FunctionDef | ast.AsyncFunctionDef)]
-        names += [method.name for method in methods if not method.decorator_list]
+        names += [method.name for method in filter(_is_plain_function, class_statement.body)]
     return names
 
 

@@ -21,6 +21,7 @@ from gostore.core.policy_slots import PolicySource
 from gostore.protocol.callback_names import (
     NETWORK_CALLBACKS,
     checked_callbacks,
+    indented_too_far,
     is_never_called,
     misspelled,
     uses_layers,
@@ -377,6 +378,12 @@ class Program:
                 f"{owner}.{written} would never be called: did you mean {meant}? "
                 f"The callbacks are {', '.join(dict.fromkeys([*CALLBACKS, *callbacks]))}"
             )
+        if nested := indented_too_far(cls, self._texts, callbacks):
+            method, callback = nested
+            text = (
+                f"{owner}.{callback} is never called, because it is inside {method}; indent it only as far as {method}"
+            )
+            warnings.warn(text, RuntimeWarning, stacklevel=2)
         for name in callbacks:
             function = getattr(cls, name, None)
             if callable(function):

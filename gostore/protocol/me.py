@@ -507,7 +507,9 @@ class Me(Handle):
         if type(seconds) is not float or not 0.0 <= seconds < _FOREVER:
             is_valid = 0 <= seconds < _FOREVER if type(seconds) is int else is_duration(seconds)
             if not is_valid:
-                raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}")
+                swapped = f"; the name comes first, as in timer({seconds!r}, {name!r})"
+                hint = swapped if is_duration(name) and isinstance(seconds, str | tuple) else ""
+                raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}{hint}")
             seconds = float(seconds)
         if type(name) is not str:
             hash(name)  # an unhashable name raises here, at the user's line, and not later in the driver

@@ -147,6 +147,8 @@ def _me_hint(error: AttributeError) -> str:
     """Return the remedy for a missing attribute of a node's object or of its ``me``, as in ``self.send``."""
     if error.name is None or error.obj is None:
         return ""
+    if isinstance(error.obj, str) and error.name in ("send", "call"):
+        return f"; a peer is only a name, so write self.me.{error.name}(peer, message)"
     if (me := _me_of(error.obj)) is not None:
         if error.name in dir(me):
             return f"; did you mean self.me.{error.name}?"
