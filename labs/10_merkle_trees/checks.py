@@ -149,6 +149,20 @@ def small_differences_are_seen(tree, rng):
     for inner, outer in (("", ""), ("=", ","), (":", ","), ("=", ";"), (":", "|"), ("=", "\n"), ("\0", "\0")):
         compare(tree, {"a": "1", "b": "2"}, {"a": f"1{outer}b{inner}2"},
                 "One value can look like several pairs. Is it clear in a digest where each pair ends?")  # fmt: skip
+    hint = "Key and value are joined ambiguously in a leaf's digest. Use repr() or a length prefix."
+    compare(tree, {}, {"": ""}, hint)
+    for mark in ("", "", *" =:,;|/\n\0"):
+        cuts = all_cuts(rng, mark)
+        compare(tree, dict(cuts[::2]), dict(cuts[1::2]), hint, place=tree.in_second_process)
+
+
+def all_cuts(rng, mark):
+    """Return pairs that all give one text if ``mark`` joins key and value.
+
+    Two such pairs are confused only if they share a leaf. Among 300, some do in a tree with a few thousand leaves.
+    """
+    letters = rng.choices("abcdefgh", k=301)
+    return [(mark.join(letters[:cut]), mark.join(letters[cut:])) for cut in range(1, len(letters))]
 
 
 def several_comparisons(tree, rng):

@@ -219,6 +219,12 @@ MISTAKES = [
         ),
     ),
     Mistake(
+        "joins key and value within a leaf",
+        "small_differences_are_seen",
+        "Key and value are joined ambiguously in a leaf's digest. Use repr() or a length prefix.",
+        ("digest(leaf)", "digest([key + pairs[key] for key in leaf])"),
+    ),
+    Mistake(
         "keeps the result of an earlier comparison",
         "exactly_the_keys_that_differ",
         "These objects were compared before. Is anything left over from an earlier call?",
