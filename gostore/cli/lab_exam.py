@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import click
 
@@ -13,6 +13,9 @@ from gostore.cli.common import FILE, FOLDER, INPUT_FILE, checking_command, comma
 from gostore.cli.lab_roster import load_roster, roster_column_option, roster_encoding_option
 from gostore.core.errors import BadRequest
 from gostore.system.files.output_files import FileKind
+
+if TYPE_CHECKING:
+    from gostore.lab.exam.sheets import ExamKeys
 
 QUESTIONS_MAX: Final = 30
 
@@ -100,9 +103,18 @@ def _names_in(options: Sequence[str]) -> list[str]:
 @click.option("--paper", metavar="TABLE", type=INPUT_FILE, help="The table into which the paper sheets were typed.")
 @click.option("--csv", "table", type=FILE, help="Write a table of the marks, which `gostore lab total` reads.")
 @click.option("--feedback", metavar="DIR", type=FOLDER, help="Write a marked copy for each student into this folder.")
+@click.option(
+    "--all-or-nothing", is_flag=True,
+    help="Give no partial credit for an execution, as GoStore 0.3.0.post3022 and earlier did.",
+)  # fmt: skip
 @checking_command
 def exam_mark(
-    folder: Path, files: tuple[Path, ...], paper: Path | None, table: Path | None, feedback: Path | None
+    folder: Path,
+    files: tuple[Path, ...],
+    paper: Path | None,
+    table: Path | None,
+    feedback: Path | None,
+    all_or_nothing: bool,
 ) -> None:
     """Mark the answers to the exam in the folder EXAM. FILES are saved answers, or folders or archives of them.
 
@@ -112,7 +124,6 @@ def exam_mark(
     from gostore.lab.exam.answer_files import AnswerCollection
     from gostore.lab.exam.mark_table import class_marks, table_rows
     from gostore.lab.exam.marked_copies import MARKED_COPY, write_marked_copies
-    from gostore.lab.exam.sheets import read_exam
     from gostore.lab.gradebook.term_totals import write_table
     from gostore.system.files.output_files import check_kind, is_of_kind
 
@@ -120,7 +131,7 @@ def exam_mark(
         raise BadRequest("name the FILES with the saved answers, or the table of paper sheets with --paper")
     if table is not None:
         check_kind(table, _MARK_TABLE)
-    exam = read_exam(folder)
+    exam = _exam_to_mark(folder, all_or_nothing)
     collection = AnswerCollection(exam)
     copies = [file for file in feedback.glob("*.html") if is_of_kind(file, MARKED_COPY)] if feedback else []
     collection.add_files(files, [file for file in (paper, table, *copies) if file is not None])
@@ -146,3 +157,17 @@ def exam_mark(
     print_json({"students": [mark._asdict() for mark in marks], "absent": absent, "problems": collection.problems})
     if collection.problems:
         sys.exit(1)
+
+
+def _exam_to_mark(folder: Path, all_or_nothing: bool) -> ExamKeys:
+    from gostore.lab.exam.sheets import read_exam
+
+    exam = read_exam(folder)
+    if all_or_nothing:
+        exam = exam.without_partial_credit()
+    elif exam.version == 1:
+        say(
+            "This exam is from GoStore 0.3.0.post3022 or earlier, which gave each part all of its points or none. "
+            "Partial credit for an execution is new; for the former marks, pass --all-or-nothing."
+        )
+    return exam

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import click
@@ -21,6 +22,10 @@ from gostore.core.errors import BadRequest, NotFound
 @click.option("--csv", "table", type=FILE, help="Write a table with each student's total and parts, in percent.")
 @click.option("--canvas", type=FILE, help="Write the totals into a file that Canvas's gradebook imports.")
 @click.option("--moodle", type=FILE, help="Write the totals into a file that Moodle's gradebook imports.")
+@click.option(
+    "--moodle-max", metavar="POINTS", type=float,
+    help="The maximum grade of the item in Moodle. By default, it is what the roster shows, or else 100.",
+)  # fmt: skip
 @click.option("--column", metavar="NAME", default="Term total", show_default=True, help="The column on the platform.")
 @click.option(
     "--excuse", "excuses", metavar="TABLE=ID", multiple=True,
@@ -33,7 +38,7 @@ from gostore.core.errors import BadRequest, NotFound
 @command
 def lab_total(
     tables: tuple[str, ...], roster_file: Path, table: Path | None, canvas: Path | None, moodle: Path | None,
-    column: str, excuses: tuple[str, ...], late_penalty: float,
+    moodle_max: float | None, column: str, excuses: tuple[str, ...], late_penalty: float,
     roster_columns: tuple[str, ...], roster_encoding: str | None,
 ) -> None:  # fmt: skip
     """Total the tables of a term's labs and exams, each with a weight, as in lab03.csv=1 exam.csv=3.
@@ -42,11 +47,14 @@ def lab_total(
     """
     from gostore.lab.gradebook import term_totals
     from gostore.lab.gradebook.canvas_upload import canvas_upload
+    from gostore.lab.gradebook.moodle_upload import moodle_upload
     from gostore.system.files.output_files import check_kind
 
     roster = load_roster(roster_file, roster_columns, roster_encoding)
     if not 0 <= late_penalty <= 100:
         raise BadRequest(f"--late-penalty {late_penalty:g}: expected a percentage from 0 to 100")
+    if moodle_max is not None and (moodle is None or not 0 < moodle_max < math.inf):
+        raise BadRequest(f"--moodle-max {moodle_max:g}: expected a number above 0, together with --moodle FILE")
     weighted = _weighted_files(tables)
     excused = _excused_ids(excuses, [file for file, _ in weighted])
     parts = [term_totals.read_part(file, weight, roster, excused[file], late_penalty) for file, weight in weighted]
@@ -57,7 +65,7 @@ def lab_total(
         outputs.append((table, term_totals.TOTAL_TABLE, term_totals.total_table(totals, parts)))
     for file, kind, upload in (
         (canvas, term_totals.CANVAS_IMPORT, canvas_upload),
-        (moodle, term_totals.MOODLE_IMPORT, term_totals.moodle_upload),
+        (moodle, term_totals.MOODLE_IMPORT, partial(moodle_upload, maximum=moodle_max)),
     ):
         if file is not None:
             rows, changes = upload(totals, roster, column)

@@ -26,6 +26,14 @@ def test_stored_answers_get_at_least_their_stored_marks(folder):
         assert all(now >= then for now, then in zip(marks[student], former, strict=True)), student
 
 
+@pytest.mark.slow
+def test_an_exam_of_version_1_offers_its_former_marks():
+    folder = EXAM / "7bdb763"
+    assert "--all-or-nothing" in run("exam", "mark", folder, folder / "answers").stderr
+    students = mark(folder, folder / "answers", "--all-or-nothing")["students"]
+    assert {one["roster_id"]: one["questions"] for one in students} == json.loads((folder / "marks.json").read_bytes())
+
+
 def test_a_seed_of_the_practice_keeps_its_questions():
     assert f"{gs.lab.practice(seed=1)!r}\n" == (EXAM / "7bdb763" / "practice.txt").read_text("utf-8")
 

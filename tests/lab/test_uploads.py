@@ -50,6 +50,33 @@ def test_moodle_keeps_a_grade_and_a_bonus_is_reported(tmp_path):
     assert "lab.csv, line 2: a@x.org has 110 %" in result.stderr
 
 
+@pytest.mark.parametrize(
+    ("exported", "options", "grade", "said"),
+    [
+        ("12.50;62.50 %", [], "7", "out of 20 points"),
+        ("2,00;26,67 %", [], "2.62", "out of 7.5 points"),
+        ("12.50;62.50 %", ["--moodle-max", "40"], "14", "shows a maximum of 20"),
+        ("1;5 %", [], "35", "in percent"),
+        ("0.00;0.00 %", [], "35", "in percent"),
+        ("-;-", ["--moodle-max", "10"], "3.5", "out of 10 points"),
+    ],
+)
+def test_moodle_gets_points_if_the_maximum_is_known(tmp_path, exported, options, grade, said):
+    write(tmp_path, "roster.csv", text=f"Email address;Quiz: Lab (Real);Quiz: Lab (Percentage)\na@x.org;{exported}\n")
+    write(tmp_path, "lab.csv", text=f"{HEAD}a,7,20\n")
+    result = total("lab.csv", "--roster", "roster.csv", "--moodle", "m.csv", "--column", "Lab", *options)
+    assert rows_of(tmp_path / "m.csv")[1][2] == grade
+    assert said in result.stderr
+
+
+def test_unposted_anonymous_grades_in_canvas_are_refused(tmp_path):
+    write(tmp_path, "roster.csv", text=EXPORT.replace("7.00", "N/A").replace("EX", "N/A").replace("18.00", "N/A"))
+    result = total("lab.csv", "--roster", "roster.csv", "--canvas", "c.csv", "--column", "Lab 1")
+    assert "post its grades" in result.stderr
+    assert result.exit_code != 0
+    assert not (tmp_path / "c.csv").exists()
+
+
 def test_an_excuse_removes_a_weight_and_lateness_costs_a_share_for_each_day(tmp_path):
     write(tmp_path, "exam.csv", text=f"{HEAD}1011,EX,\n1012,10,10,2\n1013,10,10,9\n")
     assert totals("lab.csv=1", "exam.csv=3") == [90, 87.5, 75]

@@ -22,6 +22,8 @@ HINTS: Final = {
     AnswerType.STEPS: "one step in each line, or steps with semicolons between them",
 }
 
+_DATE: Final = re.compile(r"\d+([-/.:])\d+(\1\d+)?")
+
 _BETWEEN_STEPS: Final = re.compile(r"[;\n]|,(?![^()]*(?:\([^()]*\)[^()]*)*\))")
 """A comma separates steps too, unless it is within the parentheses of a message, which may contain further ones."""
 
@@ -37,6 +39,12 @@ def normal_form(part: Part, answer: str) -> str:
         words = [word for word in words if word not in ("and", "case")]
         if sorted(words[::2]) == list(part.letters):  # Each number follows the letter of its case.
             words = [number for _, number in sorted(zip(words[::2], words[1::2], strict=False))]
+        elif _has_node_names(words):
+            words = [number for _, number in sorted(zip(words[::2], words[1::2], strict=True))]
+        if _DATE.fullmatch(answer.strip()) and [word.lstrip("0") or "0" for word in words] != part.key.split():
+            raise BadRequest(
+                f"{answer!r:.60} may be a date or time that a spreadsheet has made; enter the numbers as text"
+            )
         if words and all(map(str.isdecimal, words)) and not re.search(r"(?<!\d)-\d", answer):
             if part.has_fixed_length and len(words) != (length := len(part.key.split())):
                 raise BadRequest(
@@ -50,6 +58,11 @@ def normal_form(part: Part, answer: str) -> str:
             raise BadRequest(f"{answer!r:.60} cannot be read; expected some of {' '.join(part.letters)}, or {NONE}")
         return " ".join(sorted(set(letters)))
     raise BadRequest(f"{answer!r:.60} cannot be read; expected {HINTS[part.answer_type]}")
+
+
+def _has_node_names(words: list[str]) -> bool:
+    """Return whether each entry of a vector follows the name of its node, as in ``n1=1 n2=4 n3=3``."""
+    return sorted(words[::2]) == [f"n{number + 1}" for number in range(len(words) // 2)]
 
 
 def steps_in(answer: str) -> list[str]:

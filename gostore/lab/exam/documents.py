@@ -161,7 +161,7 @@ def _paper_part(label: str, part: Part) -> str:
         hint = " (letters, or “none”)" if part.answer_type is AnswerType.LETTERS else ""
         return f'<div class="part row"><p>{prompt}{hint}</p><p class="blank"></p></div>'
     lines = f'<ol class="lines" start="{len(part.scenario.prefix) + 1}">{"<li></li>" * STEP_LINES}</ol>'
-    return f'<div class="part"><p>{prompt}</p>{lines}</div>'
+    return f'<div class="part"><p>{prompt} Fields go in parentheses: “Type(2, x)”.</p>{lines}</div>'
 
 
 def _page_part(label: str, part: Part) -> str:

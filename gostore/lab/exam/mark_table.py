@@ -26,7 +26,7 @@ class StudentMark(NamedTuple):
     remarks: list[str]
     is_late: bool
     provisional: list[str]
-    """The labels of the answers that could not be read."""
+    """The labels of the answers that could not be read with certainty."""
 
 
 def class_marks(exam: ExamKeys, answers: Mapping[Student, Answers]) -> list[StudentMark]:
@@ -38,9 +38,14 @@ def part_marks(sheet: SheetKey, answers: Answers) -> list[list[tuple[str, Part, 
     """Return, for each question, the label of each part, the part and its mark."""
     questions = (labelled_parts(number, parts) for number, parts in enumerate(sheet.questions, 1))
     return [
-        [(label, part, mark_part(part, answers.by_label.get(label, ""))) for label, part in parts.items()]
+        [(label, part, _mark_on(sheet, part, answers.by_label.get(label, ""))) for label, part in parts.items()]
         for parts in questions
     ]
+
+
+def _mark_on(sheet: SheetKey, part: Part, answer: str) -> PartMark:
+    mark = mark_part(part, answer)
+    return mark if sheet.gives_partial_credit or mark.points == part.points else mark._replace(points=0)
 
 
 def remark_of(mark: PartMark) -> str:

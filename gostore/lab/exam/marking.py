@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable, Mapping
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from gostore.core.errors import BadRequest, NotSupported
@@ -23,6 +24,7 @@ from gostore.lab.exam.executions import graph_of
 from gostore.lab.exam.outcomes.fact_graph import fact_graph_of
 from gostore.lab.exam.puzzles import cast_of, renamed
 from gostore.lab.exam.questions import IMPOSSIBLE, Part, Scenario
+from gostore.lab.exam.step_wording import may_mean_sending
 
 
 class PartMark(NamedTuple):
@@ -33,7 +35,7 @@ class PartMark(NamedTuple):
 
 
 class ProvisionalMark(PartMark):
-    """The mark of an answer that could not be read completely, and at which the lecturer should look."""
+    """The mark of an answer that could not be read with certainty, and at which the lecturer should look."""
 
     __slots__ = ()
 
@@ -79,11 +81,27 @@ class _ExecutionMarker:
             self._successors = graph_of(scenario.puzzle, cast_of(scenario.roles)).successors
 
     def mark(self, answer: str) -> PartMark:
-        """Return the mark, which has a remark unless the steps reach the goal."""
-        states = [next(iter(self._successors))]
+        """Return the mark, which has a remark unless the steps certainly reach the goal."""
         steps = steps_in(answer)
         if not steps:
             return ProvisionalMark(0, f"{answer!r:.60} cannot be read; expected the steps of an execution")
+        mark = self._follow(steps)
+        doubtful = [step for step in steps if self._is_doubtful(step)] if mark.remark else []
+        if not doubtful:
+            return mark
+        # The student may have written both the sending and the arrival of a message, which are one step.
+        of_arrivals = self._follow([step for step in steps if step not in doubtful])
+        if not of_arrivals.remark:
+            return ProvisionalMark(self._points, f"steps such as {doubtful[0]!r:.60} were skipped as mere sending")
+        return ProvisionalMark(mark.points, f"{mark.remark}; {doubtful[0]!r:.60} was read as an arrival")
+
+    def _is_doubtful(self, written: str) -> bool:
+        """Return whether a step fits only arrivals of messages, but does not say that one arrives."""
+        fitting = fitting_steps(written, self._all_steps) if may_mean_sending(written) else []
+        return bool(fitting) and all("→" in name for name in fitting)
+
+    def _follow(self, steps: list[str]) -> PartMark:
+        states = [next(iter(self._successors))]
         for number, written in enumerate([*self._scenario.prefix, *steps], 1):
             if states[-1] is None:
                 break
@@ -91,7 +109,7 @@ class _ExecutionMarker:
             try:
                 states.append(enabled[matching_step(written, list(enabled))])
             except BadRequest as error:
-                is_understood = not fitting_steps(written, list(enabled)) and fitting_steps(written, self._all_steps())
+                is_understood = not fitting_steps(written, list(enabled)) and fitting_steps(written, self._all_steps)
                 fault = f"step {number} is {written!r:.60}, but {error.message}"
                 if is_understood:
                     fault = f"step {number} is {written!r:.60}, which is not possible here"
@@ -100,6 +118,7 @@ class _ExecutionMarker:
             return PartMark(self._points)
         return PartMark(self._partial_credit(states), "all steps are possible, but they do not reach the goal")
 
+    @cached_property
     def _all_steps(self) -> list[str]:
         names = {name for steps in self._successors.values() for name in steps}
         return [renamed(name, self._scenario.roles) for name in sorted(names)]

@@ -48,6 +48,7 @@ class SheetKey(NamedTuple):
     student: Student
     code: str
     questions: Sequence[Sequence[Part]]
+    gives_partial_credit: bool = True
 
 
 class ExamKeys(NamedTuple):
@@ -56,6 +57,11 @@ class ExamKeys(NamedTuple):
     title: str
     roster: Roster
     sheets: Sequence[SheetKey]
+    version: int = VERSION
+
+    def without_partial_credit(self) -> ExamKeys:
+        """Return the exam with the rule of version 1, by which each part earns all of its points or none."""
+        return self._replace(sheets=[sheet._replace(gives_partial_credit=False) for sheet in self.sheets])
 
 
 def labelled_parts(number: int, parts: Sequence[Part]) -> dict[str, Part]:
@@ -152,7 +158,7 @@ def read_exam(folder: Path) -> ExamKeys:
             raise NotSupported(f"{file} has version {stored['version']!r:.20} of the format; upgrade GoStore")
         sheets = [_sheet_in(sheet) for sheet in stored["sheets"]]
         roster = Roster(file, [sheet.student for sheet in sheets], is_from_canvas=stored["is_from_canvas"])
-        return ExamKeys(stored["title"], roster, sheets)
+        return ExamKeys(stored["title"], roster, sheets, stored["version"])
     except (ValueError, KeyError, TypeError, RecursionError):
         raise BadRequest(
             f"{file} is damaged; create the exam again with the same secret, options and edition"

@@ -32,6 +32,13 @@ def can_mean(written: str, name: str) -> bool:
     return _is_arrival(text, words_of(name)) if "→" in name else _is_local_step(text, words_of(name))
 
 
+def may_mean_sending(written: str) -> bool:
+    """Return whether words about a message leave open that it has only been sent, as "n1 sends Vote to n2" does."""
+    text = unicodedata.normalize("NFKC", written).casefold()
+    is_notation = re.match(rf"{_NODE}\W*(to\s+)?{_NODE}", text)
+    return not is_notation and not re.search(rf"{_RECEIVES}|arriv|reaches|deliver", text)
+
+
 def _is_local_step(text: str, name: list[str]) -> bool:
     node, action, *_ = name
     words = [action if word == f"{action}s" else word for word in words_of(text)]

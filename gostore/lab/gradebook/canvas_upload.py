@@ -41,6 +41,11 @@ def canvas_upload(totals: Sequence[Total], roster: Roster, column: str) -> tuple
             "Export the course's gradebook from Canvas, and use that file, unchanged, as the roster"
         )
     heading, points, grades = _assignment_in(roster.table, column.strip())
+    if all(grades.get(total.student.id) == "N/A" for total in totals):
+        raise BadRequest(
+            f"{roster.file} has N/A for every student in {heading!r}, so Canvas would import no grade. If the "
+            "assignment is graded anonymously, post its grades; otherwise assign it to the students. Then export again"
+        )
     rows = [["Student", "ID", "Section", heading], ["Points Possible", "", "", format_percent(points)]]
     origin = "the assignment" if grades else f"{roster.file} has no such column, so the new assignment"
     messages = [f"{origin} {heading!r} gets grades out of {points:g} points"]

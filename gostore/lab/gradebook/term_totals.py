@@ -1,4 +1,4 @@
-"""Totals the grades of a term by weight, and writes them for a spreadsheet or for Moodle."""
+"""Totals the grades of a term by weight, and writes them for a spreadsheet."""
 
 from __future__ import annotations
 
@@ -167,47 +167,6 @@ def total_table(totals: Sequence[Total], parts: Sequence[Part]) -> list[list[str
         cells = [EXCUSED if student in part.excused else format_percent(percent) for part, percent in pairs]
         rows.append([student.id, student.name, format_percent(total) or EXCUSED, *cells])
     return rows
-
-
-def moodle_upload(totals: Sequence[Total], roster: Roster, column: str) -> tuple[list[list[str]], list[str]]:
-    """Return the rows that Moodle's gradebook imports, and a message for each grade that they replace or that stays.
-
-    Raises :class:`BadRequest` if a student has no email address.
-    """
-    if missing := [student.id for student in roster.students if not student.email]:
-        raise BadRequest(
-            f"--moodle identifies students by their email addresses, but {roster.file} has none for {missing[0]}"
-            f"{' and others' if missing[1:] else ''}. Add them in a column email"
-        )
-    grades = _grades_in_moodle(roster, column)
-    rows = [["Email address", "Student name", column]]
-    messages = []
-    for student, percent, parts in totals:
-        before = grades.get(student.email, "")
-        if percent is None:
-            messages.append(f"{student.described} is excused, and has no row; exclude that grade in Moodle")
-        elif before and all(part is None for part in parts):
-            messages.append(f"{student.described} has no grade in any table, and keeps {before}")
-        else:
-            grade = format_percent(percent)
-            rows.append([student.email, student.name, grade])
-            if before and format_percent(number_in(before.rstrip(" %"))) != grade:
-                messages.append(f"{student.described} gets {grade}, which replaces {before}")
-            if float(grade) > 100:
-                messages.append(f"{student.described} has {grade} %; allow grades above 100, or the import may fail")
-    return rows, [f"Moodle: {message}" for message in messages]
-
-
-def _grades_in_moodle(roster: Roster, column: str) -> dict[str, str]:
-    """Return the grades by email address, if the roster is an export with a column such as "Quiz: NAME (Real)"."""
-    if roster.table is None:
-        return {}
-    emails = {student.email for student in roster.students}
-    for position, heading in enumerate(roster.table.headings):
-        if re.fullmatch(rf"([^:]+: )?{re.escape(column)}( \(\w+\))?", heading, re.IGNORECASE):
-            graded = [row for row in roster.table.rows.values() if row[position] != "-"]
-            return {email: row[position] for row in graded for email in emails.intersection(row)}
-    return {}
 
 
 def write_table(file: Path, kind: FileKind, rows: Iterable[Iterable[str]]) -> None:

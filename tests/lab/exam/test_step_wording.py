@@ -3,6 +3,8 @@
 import pytest
 
 from gostore.lab.exam.answer_text import fitting_steps, steps_in
+from gostore.lab.exam.marking import ProvisionalMark, mark_part
+from gostore.lab.exam.questions import AnswerType, Part, Scenario, numbers_part
 
 WORDINGS = {
     "n2 restart": ["n2 crash and restart", "N2 restarts.", "restart n2", "n2 crash; n2 recovers", "n2 crash, restart"],
@@ -35,3 +37,28 @@ def test_a_wording_means_exactly_its_step(name, written):
 )  # fmt: skip
 def test_a_wording_that_says_something_else_fits_no_step(written):
     assert fitting_steps(written, list(WORDINGS)) == []
+
+
+REST = "n2 → n1 Vote; n3 → n1 Vote; n1 restart; n1 timeout"
+START = Scenario("ForgetsDecision", ("n1", "n2", "n3"), ("n1 commit", "n1 → n2 Prepare"))
+EXECUTION = Part("", AnswerType.STEPS, f"n1 → n3 Prepare; {REST}", (), points=5, scenario=START)
+VECTOR = numbers_part("", [1, 4, 3])
+
+
+@pytest.mark.parametrize(
+    ("part", "answer", "points", "is_provisional"),
+    [
+        (EXECUTION, f"n1 sends Prepare to n3; {REST}", 5, False),
+        (EXECUTION, f"n1 sends Prepare to n3; n3 receives Prepare from n1; {REST}", 5, True),
+        (EXECUTION, "n1 sends Prepare to n3", 1, True),
+        (EXECUTION, "n3 receives Prepare from n1", 1, False),
+        (VECTOR, "n2=4 n1=1 n3=3", 1, False),
+        (VECTOR, "n1=4 n2=1 n3=3", 0, False),
+        (VECTOR, "n1=1 n1=4 n3=3", 0, True),
+        (VECTOR, "1/4/3", 1, False),
+        (VECTOR, "01/04/2003", 0, True),
+    ],
+)
+def test_a_mark_that_rests_on_a_guess_is_provisional(part, answer, points, is_provisional):
+    mark = mark_part(part, answer)
+    assert (mark.points, isinstance(mark, ProvisionalMark)) == (points, is_provisional)
