@@ -156,7 +156,8 @@ def generate(moves):
         if new is None:
             missing |= {old} & public
         elif home not in present:  # The module has moved, unless it only re-exported the name.
-            missing |= {module} if entry == name else set()
+            # A constant is no evidence of that, because unrelated modules use the same names for theirs.
+            missing |= {module} if entry == name and not name.isupper() else set()
         elif new != f"{home}:{name}" or (entry == name and module in sections["MERGED_MODULES"]):
             sections["DEFINITIONS" if entry == name else "EXPORTS"][old] = new
     text = HEADER
