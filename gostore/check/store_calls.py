@@ -35,7 +35,7 @@ def prepare_store_calls(
     has_transactions = any(call.kind == "transaction" for call in history)
     if model != TRANSACTIONS and not has_transactions:
         registers = as_model(history, "register", kinds)
-        return _with_initial_writes(registers) if infers_initial else registers
+        return _with_empty_start(registers) if infers_initial else registers
     if model == "register":
         raise BadRequest('the load has made transactions or partial writes; use gs.check(history, "transactions")')
     for call in history:
@@ -45,11 +45,11 @@ def prepare_store_calls(
     return history.derive(TRANSACTIONS, transactions)
 
 
-def _with_initial_writes(history: History) -> History:
-    """Begin a history of registers with a write of the value that each key had before the load.
+def _with_empty_start(history: History) -> History:
+    """Rename the value that each key had before the load to None, which the checkers take for the initial one.
 
     That value is the first one read that no write explains. Failing that, a read that began before any write was
-    acknowledged may have seen it. The added write precedes all others, so a stale read of it is still a violation.
+    acknowledged may have seen it. The renaming is one-to-one, so a stale read of it is still a violation.
     """
     written: set[tuple[str, str]] = set()
     acknowledged: dict[str, int] = {}
@@ -66,13 +66,14 @@ def _with_initial_writes(history: History) -> History:
             unexplained.setdefault(call.key, call.result)
         elif call.invoked <= acknowledged.get(call.key, call.invoked):
             early.setdefault(call.key, call.result)
-    seeded = history.derive(history.model, ())
-    for key, value in (early | unexplained).items():
-        if value is not None:
-            time_s = history.operations[0].invoked_s
-            seeded.ok(seeded.invoke("before the load", "write", key, value, time_s=time_s), time_s=time_s)
-    shift = 2 * len(seeded)
-    for call in history:
-        returned = None if call.returned is None else call.returned + shift
-        seeded.operations.append(replace(call, id=len(seeded), invoked=call.invoked + shift, returned=returned))
-    return seeded
+    initial = early | unexplained
+
+    def renamed(call: Operation) -> Operation:
+        value = call.argument if call.kind == "write" else call.result
+        if value == initial.get(call.key):
+            value = None
+        elif value is None:
+            value = "<absent>"
+        return replace(call, argument=value) if call.kind == "write" else replace(call, result=value)
+
+    return history.derive(history.model, map(renamed, history))

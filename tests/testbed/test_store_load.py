@@ -90,6 +90,20 @@ def test_the_history_shows_stale_reads_of_older_data(cluster: Any, consistency: 
     assert gs.check(History.load(cluster.history.dump())).outcome == outcome
 
 
+def test_a_read_of_older_data_after_ones_own_write_violates_the_session(cluster: Any) -> None:
+    async def write_and_read() -> None:
+        await cluster.db.set("t", "k", "new", via=place["leader"])
+        for name in place["holders"]:
+            await cluster.db.get("t", "k", consistency="stale", via=name)
+
+    cluster.db.set_sync("t", "k", "older")
+    cluster.wait_settled_sync()
+    place = cluster.locate_sync("k", container="t")
+    cluster.faults.delay_sync(0.2, target=next(name for name in place["holders"] if name != place["leader"]))
+    cluster.load_sync(None, write_and_read, clients=1, count=1, record=True)
+    assert gs.check(cluster.history, consistency="read-your-writes").outcome == "violated"
+
+
 def test_files_are_recorded_as_registers(cluster: Any) -> None:
     def request(rng: Any, key: int, number: int) -> tuple[Any, ...]:
         return rng.choice([("fs.write", f"/{key}", f"{number}"), ("fs.read", f"//{key}"), ("fs.delete", f"/{key}")])
