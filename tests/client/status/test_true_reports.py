@@ -177,3 +177,17 @@ def test_a_lasting_fault_outranks_a_healed_partition() -> None:
             assert "40 % of the messages" in story
             assert "healed" not in story
         view.close()
+
+
+@pytest.mark.slow_except("1")
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_a_leaderless_shard_that_was_handed_over_is_healthy(replicas: int) -> None:
+    db = {"shards": 4, "replication": "quorum", "read_quorum": 1, "write_quorum": replicas}
+    with gs.simulate(3, seed=1, ring={"replicas": replicas}, db=db) as cluster:
+        cluster.fs.write_sync("/a", "text")
+        for founder in list(cluster.nodes):
+            cluster.add_node_sync(f"new-{founder}")
+            cluster.remove_node_sync(founder)
+            cluster.wait_settled_sync(timeout_s=20)
+        assert cluster.snapshot_sync()["health"]["state"] == "healthy"
+        assert cluster.fs.read_sync("/a") == b"text"

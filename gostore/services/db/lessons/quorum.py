@@ -505,14 +505,8 @@ class Quorum:
             return
         view = self._group.view()
         founders = view.founders[self._group.shard] if view.founders else ()
-        away = [name for name in view.members if name not in (*view.online, *view.in_states(NodeState.LEFT))]
-        # An initial replica that has handed the shard over is evidence of continuity. One that is still an owner is
-        # asked instead, because the view may not show yet that it has lost its disk.
-        accounted_for = [member.replica for name, member in view.members.items() if name not in (*away, *self._owners)]
-        accounted_for.append(self._group.groups.replicas.me)
-        has_founder = any(founder in accounted_for for founder in founders)
         is_founder = self._group.groups.replicas.me in founders and self._origin_count == 1  # It has never left.
-        if is_founder or not founders or (has_founder and len(away) < view.rings[GLOBAL_RING].replicas):
+        if is_founder or not founders or self._seems_handed_over(NodeState.ONLINE):
             self._has_history = True
             return
         for name in self._online:
@@ -523,6 +517,18 @@ class Quorum:
             if has_history and await self._exchange(name):
                 self._has_history = True
                 return
+
+    def _seems_handed_over(self, state: NodeState) -> bool:
+        """Return whether an initial replica is in ``state`` with its disk, and too few are away to have all copies.
+
+        Other owners do not count. They are asked instead, because the view may not show yet that a disk was lost.
+        """
+        view = self._group.view()
+        away = len(view.members) - len(view.in_states(NodeState.ONLINE, NodeState.LEFT))
+        if not view.founders or away >= view.rings[GLOBAL_RING].replicas:
+            return False
+        disks = [view.members[name].replica for name in view.in_states(state) if name not in self._others]
+        return any(founder in disks for founder in view.founders[self._group.shard])
 
     async def _compare(self) -> None:
         """Run one round of anti-entropy with the next online replica, round-robin."""
@@ -598,7 +604,8 @@ class Quorum:
         held = len(self._log.entries)
         details: dict[str, Any] = {"late": self._late, "write_quorum": self._group.write_quorum}
         if not self._has_history and (self._ready or self._group.view().in_states(NodeState.OFFLINE)):
-            details["substitute"] = True
+            # A replaced disk also counts as having left for a moment, so this evidence is never remembered.
+            details["substitute"] = not self._seems_handed_over(NodeState.LEFT)
         if role == "recovering":
             details["obstacle"] = self._obstacle
         return ShardStatus(
