@@ -15,11 +15,15 @@ from typing import Any, Final
 
 import click
 
-from gostore.cli.common import at_option, client, command, print_json, report, say, set_option, wants_json
+from gostore.cli.common import at_option, client, command, print_json, report, say, set_option, show, wants_json
 from gostore.client.status.membership_reports import newest_reporter
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.system.extras import how_to_install
+
+AFTER_DEMO: Final = """Next, watch a cluster live:
+  make lab      in a clone: opens the notebooks (macOS: python3 run.py lab; Windows: py run.py lab)
+  gostore up    after pip install: runs a cluster, and shows it on a web page"""
 
 LOOK_S: Final = 0.5
 """The interval at which ``gostore up`` checks for crashed nodes, in seconds."""
@@ -38,7 +42,7 @@ LOG_LINES: Final = 3
 @click.option("--kill", metavar="NAME", help="The node to kill.  [default: the one that holds the most chunks]")
 @command
 def demo(nodes: int, path: Path | None, kill: str | None) -> None:
-    """Store a real directory tree, kill a node, recover, and verify every byte."""
+    """Store files, commit a transaction, kill a node, and verify all data."""
     import gostore as gs
     from gostore.experiments.demo import real_files, run, standard_library
 
@@ -53,7 +57,9 @@ def demo(nodes: int, path: Path | None, kill: str | None) -> None:
             return await run(cluster, files, kill=kill, progress=say)
 
     result = asyncio.run(job())
-    report(asdict(result), title="demo")
+    show(asdict(result), title="demo")
+    say(AFTER_DEMO)
+    print_json(asdict(result))
     if not result.fine:
         sys.exit(1)
 

@@ -1,4 +1,4 @@
-"""The end-to-end demo (``gostore demo``): store a real directory tree, kill a node, recover, and verify every byte."""
+"""The end-to-end demo (``gostore demo``): store files, commit a transaction, kill a node, and verify all data."""
 
 from __future__ import annotations
 
@@ -22,6 +22,11 @@ FILES_IN_FLIGHT_MAX = 32
 
 RECOVERY_TIMEOUT_S = 300.0
 
+BANK = "demo-bank"
+OPENING_BALANCE = 100
+TRANSFER = {"alice": -30, "bob": 30}
+"""The change that the demo's transaction makes to each account."""
+
 
 @dataclass(frozen=True, slots=True)
 class DemoResult:
@@ -39,10 +44,11 @@ class DemoResult:
     corrupt: int
     orphans: int
     under_replicated: int
+    wrong_balances: int = 0
 
     @property
     def fine(self) -> bool:
-        return not (self.lost or self.corrupt or self.orphans or self.under_replicated)
+        return not (self.lost or self.corrupt or self.orphans or self.under_replicated or self.wrong_balances)
 
 
 def standard_library() -> Path:
@@ -70,10 +76,11 @@ def real_files(root: Path) -> list[tuple[str, Path]]:
 
 
 async def run(cluster: Testbed, files: list[tuple[str, Path]], *, kill: str | None, progress: Progress) -> DemoResult:
-    """Store ``files``, kill a node, wait for the cluster to recover, and verify the contents.
+    """Store ``files``, commit a transaction, kill a node, wait for the cluster to recover, and verify the data.
 
     ``kill`` names the node to kill; None selects the node that holds the most chunks.
     """
+    progress(await _describe_members(cluster))
     sums: dict[str, str] = {}
     sizes = 0
     started_s = time.monotonic()
@@ -90,7 +97,8 @@ async def run(cluster: Testbed, files: list[tuple[str, Path]], *, kill: str | No
     await cluster.fs.mkdir_many(dict.fromkeys(f"{ROOT}/{below}".rpartition("/")[0] for below, _ in files))
     await cluster.fs.write_many(contents())
     written_s = time.monotonic() - started_s
-    progress(f"stored {len(sums)} files, {sizes / 1e6:.1f} MB, in {written_s:.1f} s")
+    progress(f"fs:  stored {len(sums)} files, {sizes / 1e6:.1f} MB, in {written_s:.1f} s")
+    await _transfer(cluster, progress)
 
     victim = kill or await _fullest(cluster)
     started_s = time.monotonic()
@@ -98,18 +106,49 @@ async def run(cluster: Testbed, files: list[tuple[str, Path]], *, kill: str | No
     progress(f"killed {victim}")
     await cluster.wait_settled(timeout_s=RECOVERY_TIMEOUT_S)
     recovered_s = time.monotonic() - started_s
-    progress(f"recovered in {recovered_s:.1f} s: all data is fully replicated again")
+    progress(await _describe_members(cluster))
+    health = (await cluster.snapshot())["health"]["state"]
+    progress(f"recovered in {recovered_s:.1f} s; state of the data: {health}")
 
     started_s = time.monotonic()
     lost, corrupt = await _verify(cluster, sums)
     read_s = time.monotonic() - started_s
     check = await cluster.fs.check()
-    progress(f"read back {len(sums)} files in {read_s:.1f} s")
+    progress(f"fs:  read back {len(sums)} files in {read_s:.1f} s")
+    wrong_balances = await _verify_balances(cluster, progress)
     return DemoResult(
         nodes=len(cluster.nodes), ready_s=round(cluster.ready_s, 3), files=len(sums), bytes=sizes,
         written_s=round(written_s, 3), killed=victim, recovered_s=round(recovered_s, 3), read_s=round(read_s, 3),
         lost=lost, corrupt=corrupt, orphans=check["orphans"], under_replicated=check["under_replicated"],
+        wrong_balances=wrong_balances,
     )  # fmt: skip
+
+
+async def _describe_members(cluster: Testbed) -> str:
+    view = await cluster.cls.beliefs()
+    members = ", ".join(f"{name} {state}" for name, state in view["members"].items())
+    return f"cls: {members}; the master is {view['master']}"
+
+
+async def _transfer(cluster: Testbed, progress: Progress) -> None:
+    """Open the accounts, and change them in one transaction."""
+    await cluster.db.create_container(BANK)
+    changes = []
+    for account, amount in TRANSFER.items():
+        await cluster.db.set(BANK, account, OPENING_BALANCE)
+        place = await cluster.locate(account, container=BANK)
+        changes.append(f"{account} {amount:+} in shard {place['shard']}")
+    async with cluster.db.transaction() as transaction:
+        for account, amount in TRANSFER.items():
+            transaction.add(BANK, account, amount)
+    progress(f"db:  committed one transaction: {', '.join(changes)}")
+
+
+async def _verify_balances(cluster: Testbed, progress: Progress) -> int:
+    """Read the accounts back, and return the number of those that do not show the transfer."""
+    balances = {account: await cluster.db.get(BANK, account) for account in TRANSFER}
+    progress("db:  read back " + ", ".join(f"{account} = {balance}" for account, balance in balances.items()))
+    return sum(balances[account] != OPENING_BALANCE + amount for account, amount in TRANSFER.items())
 
 
 async def _fullest(cluster: Testbed) -> str:

@@ -94,7 +94,13 @@ def test_curl_gets_the_token_from_a_private_file_and_uses_no_proxy(running: dict
 def test_demo_prints_its_figures(tmp_path: Path) -> None:
     (tmp_path / "a.txt").write_text("hello")
     (tmp_path / "b.bin").write_bytes(os.urandom(50_000))
-    found = figures("demo", "--nodes", "4", "--path", str(tmp_path))
+    result = invoke("demo", "--nodes", "4", "--path", str(tmp_path), "--json")
+    assert result.exit_code == 0, result.output
+    *_, next_command, last = result.output.splitlines()
+    assert "gostore up" in next_command
+    found = json.loads(last)
+    assert f"{found['killed']} offline" in result.output
+    assert "alice = 70, bob = 130" in result.output
     names = ("nodes", "ready_s", "files", "bytes", "lost", "corrupt", "recovered_s", "orphans")
     assert [name for name in names if name not in found] == []
     assert (found["nodes"], found["files"], found["bytes"]) == (4, 2, 50_005)

@@ -10,7 +10,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError
-from gostore.experiments.demo import real_files, run
+from gostore.experiments.demo import BANK, OPENING_BALANCE, real_files, run
 
 pytestmark = pytest.mark.processes
 
@@ -63,3 +63,21 @@ def test_what_cannot_be_stored_is_told(tmp_path: Path) -> None:
         real_files(tmp_path / "absent")
     with pytest.raises(ConfigError, match="holds no files"):
         real_files(tmp_path)
+
+
+def test_half_a_transfer_fails_the_demo(tmp_path: Path) -> None:
+    (tmp_path / "note").write_text("hello")
+
+    async def job() -> None:
+        async with gs.simulate(4, seed=1, db={"shards": 2}) as cluster:
+            check = cluster.fs.check
+
+            async def undo_credit_and_check():
+                await cluster.db.set(BANK, "bob", OPENING_BALANCE)
+                return await check()
+
+            cluster.fs.check = undo_credit_and_check
+            result = await run(cluster, real_files(tmp_path), kill="n3", progress=lambda text: None)
+            assert (result.wrong_balances, result.lost, result.fine) == (1, 0, False)
+
+    asyncio.run(job())
