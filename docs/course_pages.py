@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,14 +18,14 @@ TEACHING_PAGE: Final = ROOT / "docs" / "teaching" / "teaching.md"
 
 INTRODUCTION: Final = """# The GoStore course
 
-![Raft elects a leader and replicates a write, beside the message diagram of the run](../docs/images/demo-raft.gif)
-
 GoStore teaches distributed systems with clusters that really run. **Begin with [notebook 01](01_first_cluster.ipynb).**
 
-## Which call answers which question
+![Five processes store files, commit transactions, and repair the loss of a node](../docs/images/live-view.gif)"""
+
+CALLS: Final = """## Which call answers which question
 
 After `import gostore as gs`, pass a class of your own or of [the library](../docs/protocols/algorithms.md). \
-For example, `gs.demo(gs.algorithms.Raft)` plays the film above.
+For example, `gs.demo(gs.algorithms.Raft)` plays a film of Raft.
 
 | question | call |
 |---|---|
@@ -59,7 +60,7 @@ def course_files() -> dict[Path, str]:
     for part in course.parts:
         for unit in part.units:
             header = _header(course, part, unit)
-            following = _next_link(course, unit)
+            following = _tour_link(course, unit) + _next_link(course, unit)
             if unit.is_lab:
                 files[unit.file] = _with_block(_with_block(_read(unit.file), "header", header), "next", following)
                 files[unit.file.with_name("lab.toml")] = _lab_settings(unit)
@@ -95,6 +96,15 @@ def _header(course: Course, part: Part, unit: Unit) -> str:
 def _listed(items: list[str]) -> str:
     *others, last = items
     return f"{', '.join(others)} and {last}" if others else last
+
+
+def _tour_link(course: Course, unit: Unit) -> str:
+    """Return a paragraph that leads on along the first path, or nothing if that path does not continue from here."""
+    following = dict(pairwise(course.paths[0]["units"])).get(unit.name)
+    if following is None:
+        return ""
+    link = course.units[following].link(unit.file)
+    return f"**The tour of the store** continues with {link}. If you take the whole course instead:\n\n"
 
 
 def _next_link(course: Course, unit: Unit) -> str:
@@ -151,7 +161,8 @@ def _contents(course: Course) -> str:
     paths = "\n\n".join(_short_path(course, path) for path in course.paths)
     cells = [
         _markdown_cell("introduction", INTRODUCTION),
-        _markdown_cell("paths", f"## Three short paths\n\n{ABOUT_PATHS}\n\n{paths}"),
+        _markdown_cell("paths", f"## Four short paths\n\n{ABOUT_PATHS}\n\n{paths}"),
+        _markdown_cell("calls", CALLS),
     ]
     for number, part in enumerate(course.parts, 1):
         items = [f"- {unit.link(CONTENTS)} ({unit.duration}{_after(unit)})" for unit in part.units]

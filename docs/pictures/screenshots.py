@@ -210,10 +210,14 @@ class ViewRecording:
             self._write_file()
 
     def _write_file(self) -> None:
-        self.view.receive({"type": "sight", "view": "camera", "seen": True})
         number = len(self.updates)
         self.cluster.fs.write_sync(f"/photos/{number}.jpg", f"{number:8}".encode() * 5_000)
-        self.cluster.sleep_sync(0.25)
+        self.look(0.25)
+
+    def look(self, seconds: float) -> None:
+        """Let time pass, and tell the view that it is in sight, so that it keeps drawing."""
+        self.view.receive({"type": "sight", "view": "camera", "seen": True})
+        self.cluster.sleep_sync(seconds)
 
     def open_page(self, width: int, height: int, scale: float) -> Any:
         return open_page(script(), style(), self.traits, width, height, scale)
@@ -264,12 +268,32 @@ def photograph_classroom(target: Path) -> None:
 
 
 def film_live_view(target: Path) -> None:
-    """Write an animated GIF of five processes: one is killed, its replicas are restored, and it rejoins."""
-    with gs.launch(5, db={"shards": 4}) as cluster, closing(ViewRecording(cluster)) as recording:
-        recording.lose_node(lambda: cluster.faults.kill_sync("n2"))
-        cluster.faults.restart_sync("n2")
-        recording.write_files(2, after="all healthy")
-    with recording.open_page(1000, 740, 1) as page:
+    """Write an animated GIF of five processes: files, transactions, a crash with its repair, and the node's return."""
+    with gs.launch(5, db={"shards": 8}) as cluster:
+        cluster.db.create_container_sync("bank")
+        for number in range(24):
+            cluster.fs.write_sync(f"/notes/{number}.txt", f"note {number:3}" * 5_000)
+        cluster.wait_settled_sync()
+        with closing(ViewRecording(cluster)) as recording:
+            recording.write_files(3, after="all healthy")
+            recording.view.follow("alice, bob", container="bank")
+            for amount in range(10):
+                with cluster.db.transaction() as transfer:
+                    transfer.set("bank", "alice", 100 - amount)
+                    transfer.set("bank", "bob", amount)
+                recording.look(0.4)
+            recording.view.follow("/notes/7.txt")
+            recording.look(1)
+            victim = max(cluster.locate_file_sync("/notes/7.txt")["chunks"][0]["held"])
+            cluster.faults.kill_sync(victim)
+            cluster.wait_settled_sync()
+            recording.look(2)
+            recording.view.follow(victim)
+            recording.look(2)
+            cluster.faults.restart_sync(victim)
+            cluster.wait_settled_sync()
+            recording.write_files(1.5, after="all healthy")
+    with recording.open_page(900, 740, 1) as page:
         page.film(list(recording.frames(FRAME_S * SPEED)), target)
 
 

@@ -129,6 +129,15 @@ def test_the_first_notebook_runs_in_simulation(tools: ModuleType, chromium: Any,
     assert text(page.run(last, "view.save('run.svg').stat().st_size > 0")) == "True"
 
 
+def test_the_first_notebook_tours_the_three_services(tools: ModuleType, chromium: Any, course: str) -> None:
+    page = Notebook(tools, chromium, course, "01_first_cluster.ipynb")
+    for words in ("gs.simulate(5,", "cluster.view(", "fs.write(", "db.transaction(", '["n2"].kill()'):
+        page.run(page.code(words))
+    assert "'n2': 'offline'" in text(page.run(page.code("cls.members(")))
+    assert "('n1', 'n2', 'offline')" in text(page.run(page.code("cluster.graph(")))
+    assert text(page.run(page.code("cluster.stop()"))) == "('This is note 7.', 30)"
+
+
 def test_a_protocol_is_steered_in_the_live_view(tools, chromium, course):
     set_window(chromium, 1366, 768)
     page = Notebook(tools, chromium, course, "04_your_first_protocol.ipynb")

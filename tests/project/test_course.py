@@ -29,8 +29,17 @@ def test_every_unit_comes_after_its_prerequisites_and_has_goals():
     assert [name for name, unit in COURSE.units.items() if not 2 <= len(unit.goals) <= 3] == []
 
 
+def test_the_first_path_needs_no_other_unit_and_links_its_notebooks_on_real_processes():
+    tour = COURSE.paths[0]["units"]
+    assert_prerequisites_come_first(tour)
+    for unit, following in pairwise(COURSE.units[name] for name in tour):
+        text = unit.file.read_text(encoding="utf-8")
+        assert "await gs.launch(" in text
+        assert f"continues with {following.link(unit.file)}" in text
+
+
 def test_the_learners_path_begins_the_course():
-    learn = COURSE.paths[0]["units"]
+    (learn,) = (path["units"] for path in COURSE.paths if path["title"] == "Learn")
     assert learn == list(COURSE.units)[: len(learn)]
 
 

@@ -33,12 +33,16 @@ async def read_notebook():
     await run_cell("gs.launch(5", names)
     await run_cell("cluster.view(", names)
     cluster, view = names["cluster"], names["view"]
-    await run_cell("view.show_file(", names)
+    await run_cell("cluster.fs.write(", names)
     view.step(0.2)
     seen = SimpleNamespace(written=view.picture, still=view.svg())
     seen.chunks = [(await cluster.locate_file(path))["chunks"] for path in FILES]
     await cluster.fs.write("/small", b"x" * 8 * 1024)
     seen.chunks_of_small_file = (await cluster.locate_file("/small"))["chunks"]
+    await run_cell("db.transaction(", names)
+    view.step(0.2)
+    seen.database, seen.place_of_bob = view.picture["table"], names["where"]
+    view.show_file(FILES[7])
     await cluster.nodes["n2"].kill()
     view.step(0.1)
     seen.killed = view.picture
@@ -47,6 +51,8 @@ async def read_notebook():
     seen.repaired, seen.repaired_ring = view.picture, view.ring
     seen.pulses = [pulse for frame in view._film.frames for pulse in frame.pulses]
     seen.repaired_chunks = [(await cluster.locate_file(path))["chunks"] for path in FILES]
+    await run_cell("cls.members(", names)
+    seen.members = view.picture["table"]
     await run_cell("cluster.stop()", names)
     view.close()
     await run_cell("view.follow_rumour(", names)
@@ -116,6 +122,22 @@ def test_the_arrow_leads_from_a_dot_past_its_owners(seen):
     walk = seen.written["mark"]["walk"]
     assert walk["turn"] == pytest.approx(dot_of(chunk), abs=1e-5)
     assert [node for _, node, _ in walk["stops"]] == chunk["owners"]
+
+
+def cells_of(table, label):
+    """Return the cells of the open row's first line with this label."""
+    return next(line["cells"] for line in table["rows"][table["open"]]["lines"] if line["label"] == label)
+
+
+def test_the_table_shows_each_service_in_turn(seen):
+    claim('the line "chunk A" has a dot in the column of each node that holds this chunk')
+    assert cells_of(seen.written["table"], "chunk A") == dict.fromkeys(seen.chunks[7][0]["held"], "held")
+    claim("the table shows the shard of `bob`, with a star for its leader and squares for its followers")
+    place = seen.place_of_bob
+    expected = dict.fromkeys(place["holders"], "held") | {place["leader"]: "leader"}
+    assert cells_of(seen.database, f"shard {place['shard']}") == expected
+    claim("the table shows what each one *believes* about `n2`: that it is down")
+    assert cells_of(seen.members, "about n2") == dict.fromkeys(["n1", "n3", "n4", "n5"], "down")
 
 
 def test_heartbeats_move_between_the_nodes(seen):
