@@ -11,7 +11,7 @@ RUN = $(or $(PYTHON),$(error GoStore needs Python 3.11 or later: install it, or 
 WORKERS ?= 3
 # The folders or files for check, slow, sweeps and notebooks. ARGS goes to pytest.
 TESTS = tests
-STORE_TUTORIALS := $(foreach number,01 02 03 07 08 09 10 26 38,notebooks/$(number)_*.ipynb)
+STORE_TUTORIALS := $(foreach number,01 02 03 07 08 09 10 26 38 39,notebooks/$(number)_*.ipynb)
 # With STRICT=1, as in CI, a test that is left out or unexpectedly skipped fails the run.
 COMPLETE = $(if $(STRICT),-p tests.support.complete_run)
 KERNEL_SOCKETS := -p tests.support.kernel_sockets
