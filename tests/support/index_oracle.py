@@ -2,20 +2,12 @@
 
 from __future__ import annotations
 
-import hashlib
-from collections.abc import Iterator
 from typing import Any
 
 import msgpack
 import networkx as nx
 
-
-def _contents(directory: Any) -> Iterator[tuple[str, Any]]:
-    for name, inode in directory.cached.items():
-        if isinstance(inode.cached, dict):
-            yield from _contents(inode)
-        else:
-            yield name, inode.cached
+from tests.support.store_oracle import files_on, intact_chunks
 
 
 class Holdings:
@@ -24,10 +16,7 @@ class Holdings:
     def __init__(self, cluster: Any) -> None:
         self.names = list(cluster.nodes)
         self.up = {name: node for name, node in cluster.running().items() if cluster.process_state(name) == "running"}
-        self.disks = {}
-        for name in self.names:
-            files = _contents(cluster.sim.node(name).disk._root)
-            self.disks[name] = {key for key, data in files if key == hashlib.sha256(data).hexdigest()}
+        self.disks = {name: set(intact_chunks(files_on(cluster.sim.node(name).disk._root))) for name in self.names}
         self.view = max((node.cls.view for node in self.up.values()), key=lambda view: view.epoch)
 
     def replicas(self, shard: int) -> dict[str, Any]:
@@ -122,3 +111,84 @@ def _check_replicas(graph: nx.DiGraph, truth: Holdings) -> None:
             copies = sum(data["chunk"] in truth.disks[node] for node in present)
             absent = "lost" if len(present) == len(truth.names) else "unreachable"
             assert data["health"] == [absent, "under-replicated", "under-replicated", "healthy"][min(copies, 3)], data
+
+
+WORDS = {"online": "up", "offline": "down", "connecting": "joining", "disconnecting": "leaving"}
+
+
+def check_table(cluster: Any, table: dict[str, Any]) -> None:
+    """Raise ``AssertionError`` unless every cell of a view's table is true. The cluster has at most 12 nodes."""
+    truth = Holdings(cluster)
+    files = truth.files()
+    rows = table["rows"]
+    assert table["columns"] == truth.names
+    path = None
+    for line in rows["files"]["lines"]:
+        path = line.get("follow", path)
+        if path in files and "cells" in line:
+            shard, chunks = files[path]
+            assert line["id"] in (f"shard {shard}", *chunks), line
+    for row in rows.values():
+        for line in row["lines"]:
+            if "cells" in line:
+                _check_line(cluster, truth, line)
+    shards = [line for line in rows["database"]["lines"] if line["kind"] == "shard"]
+    assert len(shards) == len(next(iter(truth.up.values())).db.replicas)
+    assert [line["id"] for line in rows["members"]["lines"] if line["kind"] == "belief"] == truth.names
+    referenced = {chunk for _, chunks in files.values() for chunk in chunks}
+    knows_all_files = not any(line["is_troubled"] for line in shards)
+    if knows_all_files:
+        assert rows["files"]["ring"]["total"][0] == f"{len(referenced):,}"
+        assert len({line.get("follow") for line in rows["files"]["lines"]} & set(files)) >= min(len(files), 5)
+    for name in truth.names:
+        chunks, replicas, epoch = (rows[row]["summary"][name] for row in ("files", "database", "members"))
+        if name not in truth.up:
+            assert "count" not in {**chunks, **replicas, **epoch}
+            continue
+        cells = [line["cells"].get(name) for line in shards]
+        assert replicas == {"count": cells.count("held") + cells.count("leader"), "missing": cells.count("missing")}
+        assert epoch["count"] == truth.up[name].cls.view.epoch
+        assert chunks["count"] == len(truth.disks[name])
+        assert not knows_all_files or chunks["missing"] == sum(name in truth.lacking(chunk) for chunk in referenced)
+
+
+def _check_line(cluster: Any, truth: Holdings, line: dict[str, Any]) -> None:
+    cells = line["cells"]
+    if line["kind"] == "chunk":
+        truth.check_chunk(line["id"], cells)
+    elif line["kind"] == "belief":
+        beliefs = {name: truth.belief(name, line["id"]) for name in truth.up}
+        assert cells == {name: WORDS.get(belief, belief) for name, belief in beliefs.items() if belief}, line
+    elif line["id"] == "masters":
+        for name, cell in cells.items():
+            assert (cell == "down") == (name not in truth.up), line
+            if cell in ("held", "leader"):
+                roles = [group["role"] for group in truth.up[name].groups.described() if group["name"] == "masters"]
+                assert roles == ["leader"] or (roles and cell == "held"), (name, line)
+    elif line["kind"] == "shard":
+        shard = int(line["id"].removeprefix("shard "))
+        truth.check_shard(shard, cells)
+        applied = {name: replica.machine.applied for name, replica in truth.replicas(shard).items() if name in cells}
+        for name, note in line["notes"].items():
+            assert min(int(note[1:].rstrip("+")), 99) == min(max(applied.values()) - applied[name], 99), line
+    else:
+        _check_news(cluster, truth, line)
+
+
+def _check_news(cluster: Any, truth: Holdings, line: dict[str, Any]) -> None:
+    """Compare a line about the latest rumour with the nodes' views and their own events."""
+    events = cluster.events.of_kind("member")
+    decisions = (event for event in reversed(events) if event.data["path"] == [event.node])
+    decision = max(decisions, key=lambda event: event.data["epoch"])
+    epoch = decision.data["epoch"]
+    reports = [e for e in events if e.data["member"] == decision.data["member"] and e.data["epoch"] >= epoch]
+    for name, cell in line["cells"].items():
+        heard = next((event for event in reports if event.node == name and event.data["path"]), None)
+        if cell == "not yet":
+            assert name not in truth.up or truth.up[name].cls.view.epoch < epoch, (name, line)
+        elif line["id"] == "source":
+            source = ["decided", *heard.data["path"]][-2]
+            assert cell == ("log" if source == name else source), line
+        else:
+            scale = 1000 if "ms" in line["label"] else 1
+            assert abs(float(cell) - scale * (heard.time_s - decision.time_s)) <= (0.051 if "." in cell else 0.51), line

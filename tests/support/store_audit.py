@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import re
+import traceback
 from collections.abc import Awaitable
 from typing import Any
 
@@ -13,6 +14,7 @@ from gostore.cli.status import _look
 from gostore.core.values import unpack
 from gostore.services.fs.header import Header
 from gostore.services.fs.rest.reading import describe
+from tests.support.index_oracle import check_graphs, check_table
 from tests.support.store_oracle import COPIES, TABLE, Oracle
 
 
@@ -188,6 +190,11 @@ class Audit:
         try:
             view.step(0.1)
             self.check_words(view.picture)
+            try:
+                check_table(self.cluster, view.picture["table"])
+                check_graphs(self.cluster)
+            except AssertionError:
+                self.false["table and graphs"] = traceback.format_exc()
             if self.is_readable:
                 path, holders = self.worst_file()
                 view.show_file(path)

@@ -62,6 +62,7 @@ DISPLAYS = {
     "FilmPlayer": "film = view.film()\ndisplay(film)\nfilm.caption('$1 or $2')",
     "Recording": "store.events.play()",
     "GraphView": "graph = gs.GraphView(nx.path_graph(3))\ndisplay(graph)\ngraph.graph = nx.path_graph(4)",
+    "HashRing": "gs.HashRing({'$1': 1, '$2': 2}, 2, 4)",
     "SpaceTime": "display(cluster.space_time(), real.space_time())",
     "MessageDiagram": "cluster.message_diagram()",
     "Demonstration": "gs.demo(gs.algorithms.ChangRoberts)",

@@ -33,6 +33,13 @@ A longer interval sends fewer messages; a shorter one makes the live view smooth
 second).
 """
 
+BUSY_BATCH_EVENTS: Final = 4
+BUSY_INTERVAL_S: Final = 0.25
+"""The interval after a batch of at least that many events, in the feeds that a live view adds for a store.
+
+Under load, the calls that deliver the batches would otherwise cost more than the events.
+"""
+
 MESSAGES_PATIENCE: Final = 16
 """Number of batch intervals to wait before sending a batch that contains only message events.
 
@@ -197,7 +204,9 @@ class Feed:
                 self._sampled += sampled
                 pause_s = min(2 * pause_s, PAUSE_S_MAX)
                 await asyncio.sleep(pause_s)
-            await _wait_at_most(self._flushing, BATCH_INTERVAL_S if whole else 0)
+            is_busy = len(batch) >= BUSY_BATCH_EVENTS and not {"storage", "transaction"}.isdisjoint(self.categories)
+            interval_s = BUSY_INTERVAL_S if is_busy else BATCH_INTERVAL_S
+            await _wait_at_most(self._flushing, interval_s if whole else 0)
         self.close()
 
     async def _deliver(self, after: int, upto: int, sampled: int, batch: list[Event]) -> bool:

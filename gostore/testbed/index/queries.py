@@ -127,7 +127,7 @@ class StoreIndex:
         leader = health["leader"] if health["leader"] in applied else None
         keys = group.get("objects") if applied else None
         turn = _turn(shard_key(number))
-        return Shard(number, turn, keys, leader, group.get("term", 0), health["state"], copies, lag)
+        return Shard(number, turn, keys, leader, health["state"], copies, lag)
 
     def _holders(self, key: str) -> list[str]:
         return [name for name in self._states if key in self._disks[name].keys and key not in self._unusable[name]]
@@ -217,7 +217,6 @@ class StoreIndex:
         with self._lock:
             lacking = Counter(name for chunk in self._troubled.values() for name in chunk.lacking)
             replicas = Counter(item for shard in self._shards for item in shard.copies.items())
-            leaders = Counter(shard.leader for shard in self._shards)
             summaries = {}
             for node in self._snapshot["nodes"]:
                 name = node["name"]
@@ -227,7 +226,6 @@ class StoreIndex:
                     chunks_missing=lacking[name],
                     shards=replicas[name, "held"],
                     shards_missing=replicas[name, "missing"],
-                    leads=leaders[name],
                     epoch=node.get("epoch", 0),
                 )
             return summaries

@@ -38,7 +38,6 @@ class Shard(NamedTuple):
     turn: float
     keys: int | None
     leader: str | None
-    term: int
     health: str
     copies: dict[str, str]
     lag: dict[str, int]
@@ -56,14 +55,13 @@ class Totals(NamedTuple):
 
 
 class NodeSummary(NamedTuple):
-    """The numbers of chunks and shards that a node holds, lacks and leads, and the epoch that it knows."""
+    """The numbers of chunks and shards that a node holds and lacks, and the epoch that it knows."""
 
     is_up: bool
     chunks: int
     chunks_missing: int
     shards: int
     shards_missing: int
-    leads: int
     epoch: int
 
 

@@ -255,7 +255,8 @@ def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumo
 
 
 def _master_state(cell: Mapping[str, Any]) -> str:
-    follower = "missing" if cell["member"] == "learner" else "held"
+    has_log = cell["member"] != "learner" and cell["last"] != 0  # A voter may have lost its disk.
+    follower = "held" if has_log else "missing"
     return {"gone": "down", "leader": "leader"}.get(cell["look"], follower)
 
 
