@@ -146,7 +146,9 @@ def check_table(cluster: Any, table: dict[str, Any]) -> None:
             assert "count" not in {**chunks, **replicas, **epoch}
             continue
         cells = [line["cells"].get(name) for line in shards]
-        assert replicas == {"count": cells.count("held") + cells.count("leader"), "missing": cells.count("missing")}
+        numbers = [int(line["id"].split()[1]) for line in shards if line["cells"].get(name) != "missing"]
+        held = sum(name in truth.replicas(number) for number in numbers)
+        assert replicas == {"count": held, "missing": cells.count("missing")}
         assert epoch["count"] == truth.up[name].cls.view.epoch
         assert chunks["count"] == len(truth.disks[name])
         assert not knows_all_files or chunks["missing"] == sum(name in truth.lacking(chunk) for chunk in referenced)

@@ -213,18 +213,20 @@ class StoreIndex:
         return {**snapshot, "health": health, "repair": {**snapshot["repair"], "missing": totals.missing_copies}}
 
     def nodes(self) -> dict[str, NodeSummary]:
-        """Return the summary of each node. Its chunks include those that wait to be collected."""
+        """Return the summary of each node. It includes the chunks and replicas that the node has yet to delete."""
         with self._lock:
             lacking = Counter(name for chunk in self._troubled.values() for name in chunk.lacking)
             replicas = Counter(item for shard in self._shards for item in shard.copies.items())
             summaries = {}
             for node in self._snapshot["nodes"]:
                 name = node["name"]
+                held = set(node.get("shards_held", ()))
+                outdated = sum(shard.number in held and name not in shard.copies for shard in self._shards)
                 summaries[name] = NodeSummary(
                     is_up=reachability(node) == "up",
                     chunks=len(self._disks[name].keys) if self._states.get(name) == "up" else node.get("chunks", 0),
                     chunks_missing=lacking[name],
-                    shards=replicas[name, "held"],
+                    shards=replicas[name, "held"] + outdated,
                     shards_missing=replicas[name, "missing"],
                     epoch=node.get("epoch", 0),
                 )
