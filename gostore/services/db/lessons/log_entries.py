@@ -10,9 +10,11 @@ from __future__ import annotations
 from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from typing import Final, NamedTuple
-from zlib import crc32
+from zlib import compressobj, crc32, decompressobj
 
 from gostore.core.errors import PolicyError
+from gostore.core.packing import pack
+from gostore.core.values import unpack
 
 ENTRY_OVERHEAD_BYTES: Final = 24
 """The allowance for what a class stores and sends with each text, such as its term."""
@@ -47,12 +49,12 @@ class LogEntry(NamedTuple):
     author: str
     generation: int
     seen: Prefix
-    commands: tuple[bytes, ...] = ()
+    commands: bytes = b""
 
     def to_text(self) -> str:
         kind = "write" if self.commands else "claim"
-        commands = [b64encode(command).decode() for command in self.commands]
-        body = " ".join(map(str, [kind, self.author, self.generation, *self.seen, *commands]))
+        commands = b64encode(self.commands).decode()
+        body = " ".join(map(str, [kind, self.author, self.generation, *self.seen, commands]))
         return f"{body} {_checksum(body)}"
 
     @classmethod
@@ -61,13 +63,34 @@ class LogEntry(NamedTuple):
         body, _, checksum = text.rpartition(" ")
         if not body or checksum != str(_checksum(body)):
             raise broken_rule(f"delivered {text!r:.80}, which nobody has appended", ONLY_COMMANDS)
-        _, author, generation, length, prefix_checksum, *commands = body.split(" ")
+        _, author, generation, length, prefix_checksum, commands = body.split(" ")
         seen = Prefix(int(length), int(prefix_checksum))
-        return cls(author, int(generation), seen, tuple(map(b64decode, commands)))
+        return cls(author, int(generation), seen, b64decode(commands))
 
 
 def _checksum(text: str, previous: int = 0) -> int:
     return crc32(text.encode(errors="replace"), previous)
+
+
+class BatchCodec:
+    """Compresses a batch with the preceding ones as the dictionary, because a class may save its whole log each time.
+
+    Every replica decodes exactly the batches that take effect, and a primary encodes one only after the previous one.
+    """
+
+    WINDOW_BITS: Final = 11
+
+    def __init__(self) -> None:
+        self._recent = b""
+
+    def encode(self, commands: list[bytes]) -> bytes:
+        deflater = compressobj(wbits=-self.WINDOW_BITS, memLevel=4, zdict=self._recent)
+        return deflater.compress(pack(commands)) + deflater.flush()
+
+    def decode(self, data: bytes) -> list[bytes]:
+        packed = decompressobj(wbits=-self.WINDOW_BITS, zdict=self._recent).decompress(data)
+        self._recent = (self._recent + packed)[-(2**self.WINDOW_BITS) :]
+        return list(unpack(packed))
 
 
 class DeliveredLog:

@@ -41,7 +41,7 @@ from gostore.core.values import unpack
 from gostore.protocol.class_loading import Program
 from gostore.services.db.lessons.log_capacity import BATCH_BYTES_MAX, CLAIMS_BYTES_MAX, check_room, encoded_size
 from gostore.services.db.lessons.log_driver import MESSAGE, LogDriver, LogListener
-from gostore.services.db.lessons.log_entries import DeliveredLog, LogEntry, Prefix
+from gostore.services.db.lessons.log_entries import BatchCodec, DeliveredLog, LogEntry, Prefix
 from gostore.services.db.replication import Group, ShardStatus
 
 VERSION: Final = 1
@@ -89,6 +89,7 @@ class ProtocolLog:
         self._wal_group = self.first_wal_group + group.shard
         self._claims = self._read_claims()
         self._delivered = DeliveredLog(self._claims)
+        self._codec = BatchCodec()
         self._driver: LogDriver | None = None  # None on a node that is not a replica
         self._members: tuple[str, ...] = ()
         self._peers: tuple[str, ...] = ()
@@ -165,7 +166,7 @@ class ProtocolLog:
             self._begin_generation(entry.author)
         elif entry.generation == self._generation:
             outcomes = []
-            for command in entry.commands:
+            for command in self._codec.decode(entry.commands):
                 self._applied += 1
                 outcomes.append(self._group.machine.apply(self._applied, command))
             if entry == self._entry:
@@ -306,7 +307,7 @@ class ProtocolLog:
         """Ask the class to append the batch or, without one, a claim. A further attempt repeats the same text."""
         assert self._driver is not None
         if self._entry is None:
-            commands = tuple(proposal.payload for proposal in self._batch)
+            commands = self._codec.encode([proposal.payload for proposal in self._batch]) if self._batch else b""
             self._entry = LogEntry(self._author, self._generation, self._delivered.prefix, commands)
             self._entries += 1
         self._refusal = ""

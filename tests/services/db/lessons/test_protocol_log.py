@@ -1,6 +1,8 @@
 """The store on a replicated log of the user: its guarantees, its limits, and what it does with a wrong class."""
 
 import asyncio
+import random
+from contextlib import suppress
 
 import pytest
 
@@ -125,7 +127,7 @@ def test_a_replica_notices_that_the_author_has_another_log(skips):
     if not skips:
         replica.add(LogEntry("n2/1", 0, replica.prefix).to_text())
     with pytest.raises(PolicyError, match="differ from those at n1"):
-        replica.add(LogEntry("n1/1", 1, author.prefix, (b"x",)).to_text())
+        replica.add(LogEntry("n1/1", 1, author.prefix, b"x").to_text())
 
 
 def test_nothing_is_served_or_collected_if_the_class_does_not_deliver_again(edited):
@@ -183,20 +185,24 @@ def test_a_full_log_refuses_writes_and_stays_readable(name, edited, tmp_path):
         with pytest.raises(TooLarge, match="at most 65,536 bytes"):
             store.db.set_sync("c", "large", bytes(70_000))
 
+        noise = random.Random(1).randbytes(30_000)
+
         async def fill():
-            writes = [store.db.set("c", str(number), bytes(30_000)) for number in range(40)]
+            writes = [store.db.set("c", str(number), noise) for number in range(40)]
             return await asyncio.gather(*writes, return_exceptions=True)
 
         outcomes = store.run(fill())
         errors = [outcome for outcome in outcomes if isinstance(outcome, Exception)]
         assert 0 < len(errors) < 35
         assert all(error.definite and "is full" in error.message for error in errors)
-        files = write_files(store, 1000)
-        assert files < 1000
+        with suppress(TooLarge):
+            for _ in range(300):
+                store.db.set_sync("c", "rest", noise[:3000])
+        assert write_files(store, 100) < 100
         restart_all(store)
         store.wait_settled_sync()
         for number, outcome in enumerate(outcomes):
-            assert store.db.get_sync("c", str(number), default=None) == (None if outcome in errors else bytes(30_000))
+            assert store.db.get_sync("c", str(number), default=None) == (None if outcome in errors else noise)
 
 
 @pytest.mark.slow
