@@ -327,7 +327,8 @@ class _Narrator:
     def _replication(self, attempt: _Attempt) -> Iterator[Hop]:
         """Describe the messages of a replication policy other than Raft."""
         leader = attempt.leader
-        sends = [event for event in attempt.at_leader("send") if event.data["function"] == "replicate"]
+        of_users_log = [event for event in attempt.at_leader("send") if event.data["service"] == "protocol"]
+        sends = of_users_log or [event for event in attempt.at_leader("send") if event.data["function"] == "replicate"]
         if not sends:
             return
         replicas = list(dict.fromkeys(event.data["to"] for event in sends))

@@ -116,7 +116,7 @@ def _note(about: Mapping[str, Any], groups: Sequence[Group]) -> str:
     if policy == "primary_backup":
         return "shards: primary_backup, which reads without checking a quorum"
     if policy in kinds:
-        return f"shards: {policy}, no consensus; its generations are shown as terms"
+        return f"shards: {policy}; the generations of its primaries are shown as terms"
     return f"shards: {policy}, which has no leaders and no terms"
 
 

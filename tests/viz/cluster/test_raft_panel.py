@@ -94,7 +94,7 @@ def test_many_groups_are_counted_and_the_first_are_shown(feed: ModuleType) -> No
     [
         ("raft", "raft", ""),
         ("primary_backup", "primary_backup", "shards: primary_backup, which reads without checking a quorum"),
-        ("Own", "Own", "shards: Own, no consensus; its generations are shown as terms"),
+        ("Own", "Own", "shards: Own; the generations of its primaries are shown as terms"),
         ("quorum", None, "shards: quorum, which has no leaders and no terms"),
     ],
 )

@@ -36,6 +36,7 @@ from gostore.cluster.member_state import node_of
 from gostore.cluster.view import View
 from gostore.comm import Reply
 from gostore.core.errors import ConfigError, GoStoreError, NotOwner, NotSupported, PolicyError, Timeout, Unavailable
+from gostore.core.events import EventId, current_cause
 from gostore.core.packing import pack
 from gostore.core.values import unpack
 from gostore.protocol.class_loading import Program
@@ -71,6 +72,7 @@ class Proposal(NamedTuple):
 
     payload: bytes
     outcome: asyncio.Future[Any]
+    cause: EventId | None
 
 
 class ProtocolLog:
@@ -316,6 +318,7 @@ class ProtocolLog:
     async def _write_forever(self) -> None:
         while not self._failure:
             await self._wait_until(lambda: self._queue, None)
+            current_cause.set(self._queue[0].cause)  # so that a followed write includes the class's messages
             room_bytes = BATCH_BYTES_MAX
             while self._queue and len(self._queue[0].payload) <= room_bytes:
                 room_bytes -= len(self._queue[0].payload)
@@ -347,7 +350,7 @@ class ProtocolLog:
         if not self._is_serving:
             raise self._not_serving()
         check_room(self._title, self._used_bytes(), payload)
-        proposal = Proposal(payload, self._loop.create_future())
+        proposal = Proposal(payload, self._loop.create_future(), current_cause.get())
         self._queue.append(proposal)
         self._changed.set()
         try:
@@ -385,7 +388,7 @@ class ProtocolLog:
         if self.role != "backup" or self.primary is not None:
             return ""
         if self._entry is None:
-            return "no primary is known"
+            return f"no primary is known: a majority must run, and {self.program.name} must deliver to all of them"
         answer = f"refuses it with {self._refusal}" if self._refusal else "has not delivered it"
         return f"the store has sent the request {self.request_kind!r}, but {self.program.name} {answer}"
 
@@ -414,10 +417,11 @@ class ProtocolLog:
         holders = tuple(node_of(founder) for founder in founders if founder in present)
         behind = []
         if self._is_serving:
-            applied = {name: report.applied for name, report in self._reports.items() if report}
+            applied = {name: report.applied for name, report in self._reports.items() if report and not report.failure}
             followers = [name for name in self._peers if name in holders and name in view.online]
             behind = [name for name in followers if applied.get(name, 0) < self._applied_lately[0]]
         details = {"leader": self.primary, "behind": behind, "log_bytes": self._used_bytes()}
+        details["write_quorum"] = len(self._members) // 2 + 1  # A lost disk does not make the quorum smaller.
         if obstacle := self._obstacle():
             details["obstacle"] = obstacle
         return ShardStatus(

@@ -148,6 +148,7 @@ def test_the_journal_has_the_messages_and_the_output_of_the_class(edited):
         for kind in ("send", "recv"):
             assert "AppendEntries" in {event.data["function"] for event in store.events.of_kind(kind)}
         assert store.events.of_kind("note")[0].data["text"].startswith("I lead")
+        assert "sends the change to the other replicas" in str(store.follow_write_sync("/followed"))
 
 
 def test_replicas_stay_where_they_are():
@@ -214,25 +215,24 @@ def test_the_reference_stores_200_files(edited):
 
 
 @pytest.mark.slow
-async def test_real_processes_keep_a_file_and_refuse_other_policies(edited, tmp_path):
+@pytest.mark.processes
+def test_real_processes_keep_a_file_and_refuse_other_policies(edited, tmp_path):
 
     class Builtin(RaftReplication):
         pass
 
     policies = {"replication": edited()}
-    async with await gs.launch(3, path=tmp_path / "log", policies=policies) as store:
-        await store.fs.write("/a", content(1))
-        for node in store.nodes:
-            await store.faults.kill(node)
-        await asyncio.gather(*map(store.faults.restart, store.nodes))
-        await store.wait_settled()
-        assert await store.fs.read("/a") == content(1)
-    async with await gs.launch(3, path=tmp_path / "raft") as store:
-        await store.fs.write("/a", content(1))
+    with gs.launch(3, path=tmp_path / "log", policies=policies) as store:
+        store.fs.write_sync("/a", content(1))
+        restart_all(store)
+        store.wait_settled_sync()
+        assert store.fs.read_sync("/a") == content(1)
+    with gs.launch(3, path=tmp_path / "raft") as store:
+        store.fs.write_sync("/a", content(1))
     for folder, other in [("log", gs.algorithms.Raft), ("log", Builtin), ("raft", edited())]:
         with pytest.raises(ConfigError, match="written by"):
-            await gs.launch(3, path=tmp_path / folder, policies={"replication": other})
+            gs.launch(3, path=tmp_path / folder, policies={"replication": other}).start_sync()
     for folder, given in [("log", {}), ("log", policies), ("raft", {})]:
-        async with await gs.launch(3, path=tmp_path / folder, policies=given) as store:
-            await store.wait_settled()
-            assert await store.fs.read("/a") == content(1)
+        with gs.launch(3, path=tmp_path / folder, policies=given) as store:
+            store.wait_settled_sync()
+            assert store.fs.read_sync("/a") == content(1)
