@@ -72,15 +72,22 @@ async def gather_bounded(jobs: Sequence[Callable[[], Awaitable[Any]]], limit: in
     """
     results: list[Any] = [None] * len(jobs)
     waiting = iter(enumerate(jobs))
+    errors: list[Exception] = []
+    workers: list[asyncio.Task[None]] = []
 
     async def work() -> None:
-        for number, job in waiting:  # all workers share this iterator
-            results[number] = await job()
+        try:
+            for number, job in waiting:  # all workers share this iterator
+                results[number] = await job()
+        except Exception as error:
+            # The group must not see the error. In Python 3.11, it would leave the caller marked as cancelled, and the
+            # caller's next timeout could then end its task.
+            errors.append(error)
+            for worker in workers:
+                worker.cancel()
 
-    try:
-        async with asyncio.TaskGroup() as group:
-            for _ in range(min(limit, len(jobs))):
-                group.create_task(work())
-    except BaseExceptionGroup as errors:
-        raise errors.exceptions[0] from None
+    async with asyncio.TaskGroup() as group:
+        workers += [group.create_task(work()) for _ in range(min(limit, len(jobs)))]
+    if errors:
+        raise errors[0]
     return results
