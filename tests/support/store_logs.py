@@ -1,6 +1,6 @@
 """Runs the store on the solutions and the planted bugs of lab 13.
 
-``python -m tests.support.store_logs cost`` prints a log's capacity and CPU time, and ``bugs`` the exposed bugs.
+``python -m tests.support.store_logs cost`` prints the capacity and CPU time, and ``bugs [SEEDS]`` the exposed bugs.
 """
 
 import importlib.util
@@ -73,14 +73,14 @@ def print_cost(folder):
         print("the log is full after", write_files(store, 10_000), "files")
 
 
-def print_exposed_bugs(folder):
+def print_exposed_bugs(folder, seeds="20"):
     for mistake in runpy.run_path(str(LAB / "wrong.py"))["MISTAKES"]:
         log = class_in(mistake.applied_to(REFERENCE), folder)
-        runs = (run_with_faults(log, seed) for seed in SEEDS)
+        runs = (run_with_faults(log, seed) for seed in SEEDS[: int(seeds)])
         failures = (f"seed {run.seed}: {run.violations[0]!r:.200}" for run in runs if run.violations)
         print(f"{mistake.name}: {next(failures, 'not exposed')}", flush=True)
 
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as scratch:
-        {"cost": print_cost, "bugs": print_exposed_bugs}[sys.argv[1]](scratch)
+        {"cost": print_cost, "bugs": print_exposed_bugs}[sys.argv[1]](scratch, *sys.argv[2:])
