@@ -143,7 +143,8 @@ class Node(StoppableNode):
         tunables = _raft_tunables(config).within(
             config.comm.message_size_bytes_max, config.storage.record_size_bytes_max
         )
-        self.groups = Groups(env, self.endpoint, self.wal, AdaptiveTunables(tunables, self.endpoint.pace))
+        adaptive = AdaptiveTunables(tunables, self.endpoint.pace, self.endpoint.is_transferring)
+        self.groups = Groups(env, self.endpoint, self.wal, adaptive)
         policy = config.policies.get("placement")
         self.cls = MembershipService(
             env, self.endpoint, self.wal, self.groups, config, PolicySource.from_wire(policy) if policy else None

@@ -217,6 +217,11 @@ class Stream(asyncio.BufferedProtocol):
         """Whether some packets queued on this TCP connection have not been handed to the kernel yet."""
         return self._full or bool(self._queue or self._rest)
 
+    @property
+    def is_paced(self) -> bool:
+        """Whether a packet waits for the pacer, although the peer is accepting data."""
+        return bool(self._rest) and not self._full
+
     async def writable(self) -> None:
         """Wait until this TCP connection's send queue is no longer congested, or the connection is closed."""
         while self.congested and not self.closed:

@@ -81,6 +81,8 @@ CONTACTS_CACHED_MAX: Final = 4096
 PROBED_NODES: Final = 2
 # A transfer counts as progressing for this many seconds after the latest sign of it.
 PROGRESSING_S: Final = 1.0
+# A report of progress travels this far: from a follower to its leader, to the node that asked it, and to the client.
+PROGRESS_HOPS_MAX: Final = 3
 
 
 class Endpoint:
@@ -571,15 +573,23 @@ class Endpoint:
     def is_transferring(self, name: str) -> bool:
         """Return whether a slow transfer to or from the peer ``name`` is progressing."""
         peer = self._directory.get(name)
+        if peer is not None and peer.stream is not None and peer.stream.is_paced:
+            return True
         return peer is not None and self._loop.time() - peer.conversation.arriving_s < PROGRESSING_S
 
-    def _on_progress(self, sender: str) -> None:
-        """Report a slowly arriving packet to its sender, and to the callers whose requests may be waiting for it."""
+    def _on_progress(self, source: str, hops: int = 0) -> None:
+        """Note that a slow transfer with ``source`` progresses, and tell the callers whose requests may wait for it.
+
+        ``hops`` is 0 if the packet is arriving here, so that its sender must be told too.
+        """
+        may_report = self.online is not None and hops < PROGRESS_HOPS_MAX
         for peer in self._directory:
-            if peer.name == sender:
+            is_waiting = peer.session is not None and bool(peer.session.running)
+            if peer.name == source:
                 peer.conversation.arriving_s = self._loop.time()
-            if peer.name == sender or (peer.session is not None and peer.session.running):
-                self._outbox.send(peer, Frame(WORKING, PROGRESS_ID))
+                is_waiting = not hops
+            if may_report and is_waiting and peer.name != self.name:
+                self._outbox.send(peer, Frame(WORKING, PROGRESS_ID, acknowledged=hops))
 
     def _probe(self) -> int:
         """Send the pacer's probe to the nodes that were heard last. Return its id, or 0 if all are silent."""
@@ -716,7 +726,7 @@ class Endpoint:
             if self._outbox.pacer is not None:
                 self._outbox.pacer.answered(frame.id)
         elif kind == WORKING and frame.id == PROGRESS_ID:
-            peer.conversation.arriving_s = self._loop.time()
+            self._on_progress(peer.name, frame.acknowledged + 1)
         elif kind == WORKING:
             self._requests.on_working(frame)
         elif kind == UNSEEN:

@@ -24,10 +24,9 @@ QUEUE_S: Final = 0.06
 """The target for the queueing delay. It must stay well below the failure detector's period and the election timeout."""
 WINDOW_BYTES_MIN: Final = 32 * 1024
 WINDOW_BYTES_MAX: Final = 64 * 1024 * 1024
-GROWTH: Final = 4
-"""The factor by which the window grows in one round trip while there is hardly any queue."""
 SLICES: Final = 3
 """The number of slices in a window. More use a long link better, and cost more probes."""
+CLOCK_STEP_S: Final = 0.001
 ROUND_S: Final = 2.0
 IDLE_S: Final = 5.0
 """After this pause, the window starts small again, because the bandwidth may have changed."""
@@ -41,6 +40,7 @@ class _Probe(NamedTuple):
     sent_s: float
     sent_bytes: int
     in_flight_bytes: int
+    confirmed_s: float
 
 
 class Pacer:
@@ -53,6 +53,7 @@ class Pacer:
         self._sent_bytes = 0
         self._probed_bytes = 0
         self._confirmed_bytes = 0
+        self._confirmed_s = 0.0
         self._probes: list[_Probe] = []
         self._base_s: float | None = None
         self._shortest_s = math.inf
@@ -64,12 +65,16 @@ class Pacer:
     def allowance(self, resume: Callable[[], None]) -> int:
         """Return how many bytes may be written now. If that is 0, ``resume`` is called later, in turn with others."""
         now_s = self._loop.time()
+        if self._confirmed_bytes == self._sent_bytes:
+            self._confirmed_s = now_s  # Idle time says nothing about the link's rate.
         if now_s >= self._round_ends_s and not self._probes:
             if now_s >= self._round_ends_s + IDLE_S:
                 self._window_bytes = WINDOW_BYTES_MIN
                 self._shortest_s = math.inf
             self._round_ends_s = now_s + ROUND_S
             self._base_s = None
+            if self._window_bytes == WINDOW_BYTES_MIN:
+                self._shortest_s += QUEUE_S  # The latency may have risen.
             self._probe()
         if self._is_open():
             return self._window_bytes // SLICES + 1
@@ -91,7 +96,9 @@ class Pacer:
         self._probed_bytes = self._sent_bytes
         if probe_id := self._send_probe():
             in_flight_bytes = self._sent_bytes - self._confirmed_bytes
-            self._probes.append(_Probe(probe_id, self._loop.time(), self._sent_bytes, in_flight_bytes))
+            self._probes.append(
+                _Probe(probe_id, self._loop.time(), self._sent_bytes, in_flight_bytes, self._confirmed_s)
+            )
         else:  # Without other nodes, there are no heartbeats to protect.
             self._window_bytes = WINDOW_BYTES_MAX
             self._forget_probes()
@@ -106,22 +113,27 @@ class Pacer:
             if probe.id == probe_id:
                 del self._probes[: position + 1]
                 self._confirmed_bytes = probe.sent_bytes
-                self._adapt(self._loop.time() - probe.sent_s, probe.in_flight_bytes)
+                self._confirmed_s = self._loop.time()
+                self._adapt(probe, self._confirmed_s)
                 self._resume()
                 return
 
-    def _adapt(self, delay_s: float, in_flight_bytes: int) -> None:
+    def _adapt(self, probe: _Probe, now_s: float) -> None:
+        """Set the window to what the link delivers in a round trip plus ``QUEUE_S``, with room to try for more."""
+        delay_s = now_s - probe.sent_s
         self._shortest_s = min(self._shortest_s, delay_s)
         if self._base_s is None:
             self._base_s = delay_s
             return
         self._delays_s.append(delay_s)
-        target_s = self._base_s + QUEUE_S
-        has_queue = delay_s > self._shortest_s + QUEUE_S / GROWTH  # The base may include another node's queue.
-        fitting_bytes = int(in_flight_bytes * (target_s / delay_s if has_queue else GROWTH))
+        # The base includes the queue of the node that answered. Without a limit, two senders would outbid each other.
+        target_s = min(self._base_s, self._shortest_s + QUEUE_S) + QUEUE_S
+        bytes_per_s = probe.in_flight_bytes / max(now_s - probe.confirmed_s, CLOCK_STEP_S)
         if delay_s <= target_s:
+            fitting_bytes = int(bytes_per_s * (2 * self._shortest_s + QUEUE_S))
             self._window_bytes = min(max(self._window_bytes, fitting_bytes), WINDOW_BYTES_MAX)
         elif min(self._delays_s) > target_s:  # A single late answer may be jitter.
+            fitting_bytes = int(probe.in_flight_bytes * target_s / delay_s)
             self._window_bytes = max(min(self._window_bytes, fitting_bytes), WINDOW_BYTES_MIN)
 
     def _resume(self) -> None:

@@ -12,6 +12,7 @@ from typing import Any
 
 from gostore.comm import calls, wire
 from gostore.comm.calls import Caller, CallLimits, OutCall
+from gostore.comm.pacing import PACED_SIZE_BYTES
 from gostore.comm.peers import Peer
 from gostore.comm.send_path import Outbox
 from gostore.comm.service_decorators import Reply
@@ -233,8 +234,9 @@ class RpcClient:
         frame = pending.frame
         peer = pending.peer
         frame.acknowledged = self.caller.acknowledged_below(call.conversation)
-        # If the call will be retried at another node, this callee should stop working on it by then.
-        ends_s = call.ends_s() if call.repeatable else call.deadline_s
+        # If the call will be retried at another node, this callee should stop working on it by then. Large arguments
+        # may have to cross further slow links, whose progress postpones that retry.
+        ends_s = call.ends_s() if call.repeatable and len(frame.body) < PACED_SIZE_BYTES else call.deadline_s
         frame.remaining_ms = max(1, int(min((ends_s - self._loop.time()) * 1000, 0xFFFFFFFF)))
         frame.epoch = self._epoch()
         if call.sends:

@@ -280,7 +280,7 @@ class Leadership:
             if known is None or known.leaving:
                 # A replica that rejoins may have lost its log, so assume nothing about it. Probe with the latest entry,
                 # which always exists.
-                self.progress[name] = Progress(self._log.last.index, now_s)
+                self.progress[name] = Progress(self._log.last.index, now_s, name)
         for name, progress in self.progress.items():
             if name not in members:
                 progress.leaving = True
@@ -373,7 +373,8 @@ class Leadership:
     def on_heartbeat_reply(self, progress: Progress, message: HeartbeatReply) -> None:
         """Record a follower's reply to a heartbeat round, which may confirm reads or make the group quiescent."""
         progress.round = max(progress.round, message.round)
-        if progress.probe_lost(message.round):  # It answered a later heartbeat, but not the append.
+        # It answered a later heartbeat, but not the append.
+        if progress.probe_lost(message.round) and not progress.is_delayed(self._tunables):
             progress.probe_again()
         if self._reads:
             self._confirm_reads()
@@ -640,7 +641,8 @@ class Leadership:
                 progress.heard_s = now_s + self._tunables.heartbeat_s / 2  # count it as if it had replied
                 self._send_heartbeat(name, progress, 0)
             else:
-                self._retry(progress, now_s)
+                if not progress.is_delayed(self._tunables):
+                    self._retry(progress, now_s)
                 self._send_heartbeat(name, progress, self._round, quiet=idle)
         if self._reads:
             self._confirm_reads()  # a leader without followers gets no replies
@@ -684,7 +686,7 @@ class Leadership:
         self.touch(now_s)
         # Probe from the end of its log, but no later than the entry that removes it.
         next_index = min(last.index + 1, log.configuration_index)
-        progress = self.progress[name] = Progress(next_index, now_s)
+        progress = self.progress[name] = Progress(next_index, now_s, name)
         progress.leaving = True
         progress.leave_s = now_s + self._tunables.election_timeout_s
 

@@ -16,6 +16,9 @@ from typing import Any, Final
 from gostore.consensus.ready import Snapshot
 from gostore.consensus.tunables import RaftTunables
 
+LARGE_SIZE_BYTES: Final = 2048
+"""The size from which an append to another host certainly travels by TCP, which resends it by itself."""
+
 PROBE: Final = "probe"
 REPLICATE: Final = "replicate"
 SNAPSHOT: Final = "snapshot"
@@ -57,10 +60,11 @@ class Progress:
 
     __slots__ = (
         "_inflight", "_inflight_size", "_sent_round", "heard_s", "leave_s", "leaving", "match", "next", "owed", "quiet",
-        "round", "sent_s", "snapshot_s", "state", "told", "transfer",
+        "replica", "round", "sent_s", "snapshot_s", "state", "told", "transfer",
     )  # fmt: skip
 
-    def __init__(self, next_index: int, now_s: float) -> None:
+    def __init__(self, next_index: int, now_s: float, replica: str = "") -> None:
+        self.replica = replica
         self.state = PROBE
         self.match = 0
         self.next = next_index
@@ -99,6 +103,8 @@ class Progress:
             self.state == REPLICATE
             and len(self._inflight) < tunables.inflight_messages_max
             and self._inflight_size < tunables.inflight_size_bytes_max
+            # A small append would overtake the delayed ones, and its rejection would make the leader resend them all.
+            and (self._inflight_size < LARGE_SIZE_BYTES or not self.is_delayed(tunables))
         )
 
     def sent(self, last: int, size: int, number: int, now_s: float) -> None:
@@ -143,6 +149,11 @@ class Progress:
     def overdue(self, now_s: float, tunables: RaftTunables) -> bool:
         """Return whether the oldest unacknowledged AppendEntries message to this follower is due for a resend."""
         return bool(self._inflight) and now_s >= self.sent_s + tunables.retry_s
+
+    def is_delayed(self, tunables: RaftTunables) -> bool:
+        """Return whether the messages in flight are still crossing a slow link, so that a resend would only follow."""
+        is_large = self.transfer is not None or self._inflight_size >= LARGE_SIZE_BYTES
+        return is_large and tunables.is_link_slow(self.replica)
 
     def probe_again(self) -> None:
         self._enter(PROBE, self.match + 1 if self.state == REPLICATE else self.next)

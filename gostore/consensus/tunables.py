@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
 from typing import Final, Self
 
+from gostore.cluster.member_state import node_of
 from gostore.core.adaptive_timeouts import Pace
 
 KIB: Final = 1024
@@ -104,6 +106,10 @@ class RaftTunables:
         if not 0 < self.append_entries_max <= APPEND_ENTRIES_MAX:
             raise ValueError(f"append_entries_max is {self.append_entries_max}: it must be 1 to {APPEND_ENTRIES_MAX}")
 
+    def is_link_slow(self, replica: str) -> bool:
+        """Return whether a slow transfer to a replica is progressing, so that a large message is late but not lost."""
+        return False
+
     def within(self, message_size_bytes_max: int, record_size_bytes_max: int) -> Self:
         """Return a copy of the Raft parameters whose size limits fit these maximum sizes of a message and log record.
 
@@ -135,16 +141,23 @@ RETRY_DELAYS: Final = 3.0
 class AdaptiveTunables(RaftTunables):
     """Raft parameters whose ``election_timeout_s`` and ``retry_s`` grow when the machine is overloaded."""
 
-    __slots__ = ("_base", "_pace")
+    __slots__ = ("_base", "_is_transferring", "_pace")
     _base: RaftTunables
     _pace: Pace
+    _is_transferring: Callable[[str], bool]
 
-    def __init__(self, base: RaftTunables, pace: Pace) -> None:
+    def __init__(
+        self, base: RaftTunables, pace: Pace, is_transferring: Callable[[str], bool] = lambda node: False
+    ) -> None:
         for field in fields(base):
             if field.name not in ("election_timeout_s", "retry_s"):
                 object.__setattr__(self, field.name, getattr(base, field.name))
         object.__setattr__(self, "_base", base)
         object.__setattr__(self, "_pace", pace)
+        object.__setattr__(self, "_is_transferring", is_transferring)
+
+    def is_link_slow(self, replica: str) -> bool:
+        return self._is_transferring(node_of(replica))
 
     @property
     def election_timeout_s(self) -> float:

@@ -249,11 +249,11 @@ class Router:
     async def _ask(
         self, name: str, shard: int, function: str, args: list[Any], deadline_s: float, attempt_s: float
     ) -> Any:
-        """Make one attempt at the node ``name``, lasting at most ``attempt_s`` seconds, and return its reply.
+        """Make one attempt at the node ``name`` and return its reply. It ends after ``attempt_s`` without progress.
 
         :meth:`on_leader` ends the attempt early, with ``Timeout``, if another node becomes the shard's leader.
         """
-        timeout_s = min(deadline_s - self._loop.time(), attempt_s)
+        timeout_s = deadline_s - self._loop.time()
         confirmation = self._read_confirmation(shard) if function in WITNESSED else b""
         in_flight = self._asked.setdefault(shard, {})
         interruption = asyncio.timeout(None)  # It has no deadline until on_leader sets one.
@@ -261,8 +261,9 @@ class Router:
             async with interruption:
                 in_flight[interruption] = name
                 reply = await self._endpoint.call(
-                    name, "db", "shard", shard, function, args, data=confirmation, timeout_s=timeout_s
-                )
+                    name, "db", "shard", shard, function, args,
+                    data=confirmation, timeout_s=timeout_s, patience_s=attempt_s, repeatable=True,
+                )  # fmt: skip
         except TimeoutError:
             # This is the interruption. The call's own timeout raises GoStore's ``Timeout``, which passes through.
             raise Timeout(f"{name} leads shard {shard} no longer, and has not answered") from None

@@ -65,3 +65,19 @@ def test_progress_does_not_extend_the_deadline_of_a_call():
         cluster.sleep_sync(20)
         assert not cluster.fs.exists_sync("/file")
         assert cluster.fs.check_sync()["orphans"] == 0
+
+
+@pytest.mark.parametrize("count", [2, 50])
+def test_each_replica_of_a_shard_receives_its_log_once(sent, count):
+    with simulate() as cluster:
+        cluster.db.create_container_sync("values", separator="/")
+        for number in range(count):
+            cluster.db.set_sync("values", f"a/{number}", bytes(2_000_000 // count))
+        cluster.wait_settled_sync()
+        assert sum(sent) <= 1.3 * 3 * 2_000_000  # to the leader, and to two followers
+        victim = max(cluster.db.shards_sync(), key=lambda shard: shard["size_bytes"])["replicas"][-1]
+        sent.clear()
+        cluster.faults.kill_sync(victim)
+        cluster.wait_settled_sync()
+        assert 2_000_000 < sum(sent) <= 1.3 * 2_000_000
+        assert offline(cluster) == {victim}
