@@ -43,6 +43,7 @@ from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.protocol_control import ProtocolControl
 from gostore.sim.quiescence import is_quiet
 from gostore.sim.rerun import discard
+from gostore.system.files.local_paths import expand_home
 from gostore.system.gc_tuning import fewer_collections
 from gostore.viz.film.captions import CHARACTERS_MAX
 from gostore.viz.film.frames import Film
@@ -172,7 +173,7 @@ class Demonstration(FilmPlayer):
             ValueError: The file has another type.
             OSError: The file cannot be written.
         """
-        path = Path(path)
+        path = Path(expand_home(path))
         if path.suffix.lower() != ".html":
             return super().save(path)
         for name in self._other_films:

@@ -48,6 +48,7 @@ from gostore.experiments.sweeps.settings import (
 )
 from gostore.experiments.sweeps.worker import Job, Outcome, finish, load_job_runner, seed_everything
 from gostore.system.extras import how_to_install
+from gostore.system.files.local_paths import expand_home
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import processors
 from gostore.system.progress_line import is_notebook
@@ -142,6 +143,7 @@ def sweep(
     if jobs is not None and (not isinstance(jobs, int) or jobs < 1):
         raise ConfigError(f"jobs = {jobs!r}: expected a number of processes, 1 or more")
     read_states = states_of if client is None else partial(states_on_dask, client)
+    file = None if file is None else expand_home(file)
     named = NamedFiles(plan, declared, file, read_states)
     with Records(file) as records:
         reuse = Reuse(plan, records.rows.values(), read_states, named)
