@@ -292,12 +292,14 @@ class BaseLoadGenerator(ABC):
 
     async def _send_in_pool(self, drawn: dict[str, Any], due_s: float) -> None:
         """Send an arrival's requests once its client is free. It times out unsent if that takes ``timeout_s``."""
-        async with self._pool[drawn["client"]]:
-            if self._now() - due_s < self._options.timeout_s:
-                await self._send_all(drawn, due_s)
-            else:
-                self._complete(self._add_row(drawn, drawn["requests"][0], due_s), "timeout", None)
-                _close_coroutines(request[-1] for request in drawn["requests"])
+        try:
+            async with self._pool[drawn["client"]]:
+                if self._now() - due_s < self._options.timeout_s:
+                    await self._send_all(drawn, due_s)
+                else:
+                    self._complete(self._add_row(drawn, drawn["requests"][0], due_s), "timeout", None)
+        finally:
+            _close_coroutines(request[-1] for request in drawn["requests"])
 
     async def _run_closed_client(self, index: int) -> None:
         """Run one client of the closed loop: send, wait for the reply, think, and repeat."""
