@@ -179,8 +179,17 @@ def _last_cells(entries: Sequence[Any]) -> tuple[tuple[int, str, str], ...]:
 
 def _attributes(holder: Any) -> dict[str, Any]:
     """Return an object's attributes, including the defaults in its class but not the constants there."""
-    defaults = {name: value for name, value in class_attributes(type(holder)).items() if name[0].islower()}
+    cls = type(holder)
+    defaults = {name: value for name, value in class_attributes(cls).items() if not _is_constant(cls, name, value)}
     return defaults | (_fields_of(holder) or {})
+
+
+def _is_constant(cls: type, name: str, value: object) -> bool:
+    """Return whether a class attribute is no default for the nodes' state, as a number declared ``ClassVar`` is not."""
+    if not name[0].islower():
+        return True
+    annotations = (vars(base).get("__annotations__", {}).get(name, "") for base in cls.__mro__)
+    return isinstance(value, int) and any("ClassVar" in str(annotation) for annotation in annotations)
 
 
 def _flatten(

@@ -87,3 +87,16 @@ def test_the_table_stays_closed_although_labels_do_not_fit(tools, chromium, tmp_
 def test_jupyterlab_does_not_ask_about_news(lab):
     plugin = lab.api("settings/@jupyterlab/apputils-extension:notification", application="lab/")
     assert plugin["schema"]["properties"]["fetchNews"]["default"] == "false"
+
+
+@pytest.mark.slow
+def test_a_selected_node_leaves_the_logs_in_sight_and_lists_no_settings(tools, chromium, tmp_path):
+    with gs.simulate(gs.algorithms.Raft, 5, seed=1) as cluster, contextlib.closing(cluster.view()) as view:
+        cluster.ask_sync("n1", "put", "x", 1)
+        view.step(0.5)
+        page = ServedView(tools, chromium, view, tmp_path)
+        page.click("[data-node=n2] .gs-name")
+        page.expect(".gs-detail", "term")
+        (logs,) = page.find(".gs-logs")
+        assert 0 < logs.get_property("scrollHeight") <= logs.get_property("clientHeight") + 1
+        assert "request_characters_max" not in page.text(".gs-detail")
