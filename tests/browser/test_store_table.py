@@ -54,6 +54,7 @@ def scenes(store, nodes):
     store.set_theme(True)
     assert store.find(".gs-events-list")[0].is_displayed()
     yield "more"
+    store.set_theme(False)
 
 
 @pytest.mark.processes
@@ -90,7 +91,7 @@ def test_a_click_gives_the_view_the_keys_except_the_one_that_saves(tools, lab, c
 
 
 def test_a_skipped_question_no_longer_hides_the_explanation(tools, lab, chromium):
-    start = "import gostore as gs\n(await gs.simulate(3)).view(dock=True)"
+    start = "import gostore as gs\nstore = await gs.simulate(3)\nawait store.wait_settled()\nstore.view(dock=True)"
     lab.write("skipped.ipynb", [start, "gs.predict('Who leads?', ['n1', 'n2'])", "pass"])
     page = tools.Page(chromium, lab, "skipped.ipynb")
     for cell, is_told in enumerate([True, False, True]):

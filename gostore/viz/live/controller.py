@@ -474,15 +474,16 @@ class LiveViewController(StoreFollowing, Filming):
         watch = self._protocol
         self._asked_s = asked_s = time.monotonic()
         try:
-            snapshot = self._with_inventory(self._take_snapshot())
+            snapshot = self._take_snapshot()
+            if self._clock is not None and self._protocol is None and self._sampler.has_states:
+                self._send_tick(at_once=True)  # the changes that have led to this snapshot precede it in the film
+            snapshot = self._with_inventory(snapshot)
             note = ""
         except Exception as error:  # show any error in the view, and retry at the next refresh
             with self._drawing:
                 snapshot = self._snapshot
                 note = f"no answer: {str(error) or type(error).__name__}"
         self._asked_s = None
-        if self._clock is not None and self._protocol is None and self._sampler.has_states:
-            self._send_tick(at_once=True)  # the changes that have led to this snapshot precede it in the film
         locate = self._locator
         if locate is not None and _data_placement(snapshot) != _data_placement(self._snapshot):
             with contextlib.suppress(*FAILS):

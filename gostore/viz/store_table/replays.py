@@ -124,7 +124,7 @@ def _describe_phase(transaction: Transaction, now: int) -> tuple[str, str]:
         return "The transaction has aborted.", f"{why} Nothing was written."
     if step.phase == "write":
         return "The transaction has committed.", f"It touches only shard {step.shard}, so it needs no locks."
-    return "The transaction has committed.", f"All {len(latest)} shards have applied it, and released their locks."
+    return "The transaction has committed.", "Each of its shards has applied it, and released its locks."
 
 
 def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str) -> Replay:

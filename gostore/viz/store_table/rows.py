@@ -73,7 +73,7 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
     if not index.is_complete:
         lines.append(heading("The list of files is incomplete"))
     elif totals.unread_shards:
-        lines.append(heading(f"{plural(len(totals.unread_shards), 'shard')} cannot list files", is_troubled=True))
+        lines.append(heading(f"The files in {plural(len(totals.unread_shards), 'shard')} are not known yet"))
     listed = [] if first is None else [first]
     others = [file for file in files if first is None or file.path != first.path]
     while others and others[0].health in (UNREACHABLE, LOST) and len(listed) < UNREADABLE_MAX:
@@ -182,7 +182,7 @@ def database_row(
     """Return the shards, with those of the followed keys (``places``) or of the latest transaction marked."""
     shards = index.shards()
     lines = []
-    words = "Each key, and each file's header, belongs to one shard."
+    words = "The shards hold your keys, the files' headers and a few internal keys."
     chosen = [place.shard for found in places.values() for place in found]
     for key, found in places.items():
         lines += [_key_heading(key, place) for place in found] or [heading(key, "no container yet", is_troubled=True)]

@@ -55,6 +55,7 @@ export class StoreTable {
     this.columnPx = 0;
     this.linePx = 0;
     this.hiddenLines = 0;
+    this.revealed = "";
     this.fontFamily = "sans-serif";
     this.pen = /** @type {CanvasRenderingContext2D} */ (html("canvas").getContext("2d"));
     const about = { title: "The master, the placement and the totals" };
@@ -108,6 +109,7 @@ export class StoreTable {
     const elements = keepChildren(this.lines, lines.length, () => this.addLine());
     lines.forEach((line, index) => this.drawLine(elements[index], line, columns));
     this.fitLines(lines);
+    this.reveal(lines.findIndex(({ kind, is_chosen }) => is_chosen && kind !== "shard"), elements);
     this.drawKey(lines);
     this.replay.hidden = !replay;
     say(this.replay, "Replay");
@@ -249,6 +251,15 @@ export class StoreTable {
     this.linePx = linePx;
     put(this.lines, { style: `--line: ${linePx}px` });
     if (count > lines.length) this.draw(); // the arrows between steps depend on the height
+  }
+
+  /** Scroll to the followed node or the current step, once. @param {number} index @param {HTMLElement[]} lines */
+  reveal(index, lines) {
+    const place = `${index} ${this.linePx}`;
+    if (index >= 0 && place !== this.revealed) {
+      this.lines.scrollTop += lines[index].getBoundingClientRect().bottom - this.lines.getBoundingClientRect().bottom;
+    }
+    this.revealed = place;
   }
 
   get linesBelow() {

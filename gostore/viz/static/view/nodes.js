@@ -79,7 +79,7 @@ extend(
       // A holder keeps its place in the preference list when a node before it is down or lacks its copy.
       const rank = asked ? (this.asked === this.tokens?.owners ? this.tokens.ranks : this.asked).indexOf(id) : -1;
       parts.group.classList.toggle("gs-asked", asked);
-      put(parts.rank, { transform: `translate(${px(r * 0.8)} ${px(-r * 0.8)})`, visibility: rank >= 0 ? "inherit" : "hidden" });
+      put(parts.rank, { transform: `translate(${px(Math.max(r * 0.8, 15))} ${px(-Math.max(r * 0.8, 15))})`, visibility: rank >= 0 ? "inherit" : "hidden" });
       say(parts.rank.lastChild, String(rank + 1));
     }
 
@@ -175,7 +175,7 @@ extend(
         const between = run.length % 2 ? 0 : 0.5 / nodes.length;
         const [ux, uy] = at(0, 0, 1, turnOf(node) - between);
         let far = Math.hypot(node.data.x, node.data.y) * this.reach - node.r - 8 * k - (Math.abs(ux) * width + Math.abs(uy) * height) / 2;
-        if (node.data.look === "cut" && this.walls.length) far = this.behind; // on the partition's boundary
+        if (node.data.look === "cut" && this.walls.length) far = this.data ? Math.max(far - 3 * k, 1) : this.behind; // beside or on the partition's boundary
         const box = () => [this.cx + ux * far, this.cy + uy * far];
         const meets = ([x, y]) => taken.some(([a, b, w]) => Math.abs(x - a) < (width + w) / 2 && Math.abs(y - b) < height);
         while (far > 0 && meets(box())) far -= height / 2;

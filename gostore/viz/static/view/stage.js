@@ -32,7 +32,7 @@ class Stage {
     this.svg.append(textures(this.id));
     // The canvas lies between two SVG layers, so that pulses never cover text.
     this.front = svg("svg", { class: "gs-svg gs-front", role: "presentation" });
-    for (const name of ["ring", "moved", "held", "tokens", "chunks", "links", "faults", "walls", "mark", "client", "arrows", "clockwise", "nodes", "data", "roles"]) {
+    for (const name of ["ring", "moved", "held", "tokens", "chunks", "links", "faults", "walls", "mark", "client", "arrows", "clockwise", "data", "nodes", "roles"]) {
       this.layers[name] = svg("g", { class: `gs-${name}` });
       (["client", "arrows", "clockwise", "nodes", "data", "roles"].includes(name) ? this.front : this.svg).append(this.layers[name]);
     }
