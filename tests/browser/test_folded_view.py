@@ -92,7 +92,7 @@ def test_jupyterlab_does_not_ask_about_news(lab):
 @pytest.mark.slow
 def test_a_selected_node_leaves_the_logs_in_sight_and_lists_no_settings(tools, chromium, tmp_path):
     with gs.simulate(gs.algorithms.Raft, 5, seed=1) as cluster, contextlib.closing(cluster.view()) as view:
-        cluster.ask_sync("n1", "put", "x", 1)
+        cluster.ask_sync("n1", "write", "x", 1)
         view.step(0.5)
         page = ServedView(tools, chromium, view, tmp_path)
         page.click("[data-node=n2] .gs-name")

@@ -67,6 +67,8 @@ def test_the_page_shows_a_living_cluster(tools: ModuleType, chromium: Any, serve
 
     chromium.find_element("css selector", ".gs-more").click()
     chromium.find_element("css selector", ".gs-ask input").send_keys("user:7", tools.Keys.ENTER)
+    tools.wait_for("the table", lambda: "user:7" in text(".gs-lines"))
+    chromium.find_element("css selector", ".gs-where").click()
     tools.wait_for("the answer", lambda: text(".gs-answer").startswith("The ring maps user:7 to "))
     tools.wait_for("three replicas", lambda: len(chromium.find_elements("css selector", ".gs-asked")) == 3)
 

@@ -265,7 +265,7 @@ def test_the_keyboard_alone_reaches_everything_and_all_of_it_has_a_name(
     assert [element.get_attribute("outerHTML")[:200] for element in missed] == []
 
     node = next(element for element in reached if element.get_attribute("data-node"))
-    assert node.accessible_name == "n1 online"  # its visible text, by which speech input finds it
+    assert node.accessible_name == " ".join(node.text.split()) != ""  # speech input finds it by its visible text
     assert node.get_attribute("aria-description") == "n1, online, master"
     page.execute_script("arguments[0].focus()", node)
     keys.send_keys(tools.Keys.ARROW_RIGHT, tools.Keys.ENTER).perform()

@@ -73,11 +73,12 @@ def _participant_line(transaction: Transaction, shard: int, now: int) -> Line:
 def _phase_line(transaction: Transaction, number: int, now: int) -> Line:
     step = transaction.steps[number]
     is_done = number <= now
+    delay = f" +{format_duration(step.offset_s)}" if is_done and number else ""
     effect = _EFFECTS[step.outcome]
     keys = key_names(transaction.keys.get(step.shard, ()))
     line: Line = {
         "kind": "step",
-        "label": f"{number + 1} {step.phase.capitalize()} {format_duration(step.offset_s) if is_done else ''}".strip(),
+        "label": f"{number + 1} {step.phase.capitalize()}{delay}",
         "note": f"{effect}s {keys}" if is_done else f"will {effect} {keys}",
         "is_chosen": number == now,
         "cells": {step.node: step.outcome if is_done else "next"},

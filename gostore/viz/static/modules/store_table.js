@@ -286,7 +286,7 @@ export class StoreTable {
         if (kind === "belief" && this.isNarrow) entries.set(`${this.shorten(state) || "grey:"} ${state}`, []);
         if (kind !== "chunk" && kind !== "shard") continue;
         entries.set(KEY_WORDS[`${kind} ${state}`] ?? state, [kind, state]);
-        if (notes[node]?.startsWith("−")) entries.set(this.isNarrow ? "□ lags" : "−n: entries behind", []);
+        if (notes[node]?.startsWith("−")) entries.set(this.isNarrow ? "□ lags" : "□ −n: log entries behind", []);
       }
     }
     const sorted = [...entries].sort();
