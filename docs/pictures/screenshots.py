@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import io
 import json
+import random
 import shutil
 import tempfile
 import time
@@ -74,7 +75,8 @@ class WidgetPage:
 
     def advance(self, time_s: float, updates: list[Any]) -> None:
         """Set the page's clock, deliver updates from the kernel, and wait until the page has drawn them."""
-        self.driver.execute_script("return advance(...arguments)", time_s * 1000, updates)
+        text = json.dumps(updates)  # WebDriver would sort the keys of a dictionary
+        self.driver.execute_script("return advance(arguments[0], JSON.parse(arguments[1]))", time_s * 1000, text)
 
     def click(self, selector: str) -> None:
         """Click an element as soon as it exists."""
@@ -91,6 +93,7 @@ class WidgetPage:
             return image
         bottom = "(document.querySelector(arguments[0]).getBoundingClientRect().bottom + arguments[1])"
         height = self.driver.execute_script(f"return Math.round({bottom} * devicePixelRatio)", last, margin_px)
+        assert height > 2 * margin_px, f"{last} is hidden"
         return image.crop((0, 0, image.width, min(height, image.height)))
 
     def save(self, target: Path) -> None:
@@ -98,8 +101,11 @@ class WidgetPage:
         self.driver.execute_script("return advance(performance.now(), [])")
         save_screenshot(self.image("body", margin_px=12), target)
 
-    def film(self, frames: list[tuple[float, list[Any]]], target: Path) -> None:
-        """Write an animation of the live view, given each frame's time and updates. A PNG file gets the last frame."""
+    def film(self, frames: list[tuple[float, list[Any]]], target: Path, last: str = ".gs-legend") -> None:
+        """Write an animation of the live view, given each frame's time and updates. A PNG file gets the last frame.
+
+        The animation ends below the element with the selector ``last``.
+        """
         if target.suffix == ".png":
             self.advance(frames[-1][0], [update for _, updates in frames for update in updates])
             self.save(target)
@@ -107,7 +113,7 @@ class WidgetPage:
         images = []
         for time_s, updates in frames:
             self.advance(time_s, updates)
-            images.append(self.image(".gs-legend", margin_px=4))
+            images.append(self.image(last, margin_px=4))
         save_animation(images, target)
 
 
@@ -130,7 +136,7 @@ def open_page(
         driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
         driver.execute_cdp_cmd("Emulation.setScrollbarsHidden", {"hidden": True})
         driver.get(page.as_uri())
-        driver.execute_script("return mount(...arguments)", code, traits)
+        driver.execute_script("return mount(arguments[0], JSON.parse(arguments[1]))", code, json.dumps(traits))
         yield WidgetPage(driver)
 
 
@@ -243,9 +249,10 @@ def _has_copies(updates: list[Any]) -> bool:
 def photograph_live_view(target: Path) -> None:
     """Show five processes under load, after one has been killed and its replicas have been restored."""
     with gs.launch(5, db={"shards": 4}) as cluster, closing(ViewRecording(cluster)) as recording:
+        cluster.fs.write_sync("/video/talk.mp4", random.Random(0).randbytes(2_900_000))
+        recording.view.follow("/video/talk.mp4")
         recording.lose_node(lambda: cluster.faults.kill_sync("n2"))
     with recording.open_page(1100, 900, 1.5) as page:
-        page.click(".gs-more")
         recording.play_to_the_end(page)
         page.save(target)
 
@@ -293,8 +300,8 @@ def film_live_view(target: Path) -> None:
             cluster.faults.restart_sync(victim)
             cluster.wait_settled_sync()
             recording.write_files(1.5, after="all healthy")
-    with recording.open_page(900, 740, 1) as page:
-        page.film(list(recording.frames(FRAME_S * SPEED)), target)
+    with recording.open_page(1000, 740, 1) as page:
+        page.film(list(recording.frames(FRAME_S * SPEED)), target, last="body")
 
 
 def reference_of(lab: str, name: str) -> PolicySource:
