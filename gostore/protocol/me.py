@@ -508,7 +508,7 @@ class Me(Handle):
             is_valid = 0 <= seconds < _FOREVER if type(seconds) is int else is_duration(seconds)
             if not is_valid:
                 swapped = f"; the name comes first, as in timer({seconds!r}, {name!r})"
-                hint = swapped if is_duration(name) and isinstance(seconds, str | tuple) else ""
+                hint = swapped if is_duration(name) and not hasattr(seconds, "__float__") else ""
                 raise ValueError(f"timer({name!r}, {seconds!r}): {EXPECTED_SECONDS}{hint}")
             seconds = float(seconds)
         if type(name) is not str:
