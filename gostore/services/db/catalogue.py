@@ -39,6 +39,9 @@ T = TypeVar("T")
 SYSTEM: Final = ".containers"
 """The container that holds the catalogue. Names that begin with a dot belong to the system."""
 
+FILES: Final = ("fs", "fs.intents")
+"""The containers of the file service. Clients may only read them, as writing or dropping them would lose all files."""
+
 CONTAINERS_MAX: Final = 1024
 """The maximum containers in a cluster, and in a node's cache. As many again may be staged during a restore."""
 
@@ -131,7 +134,10 @@ class Catalogue:
                 "db.replication chooses it for the whole cluster"
             )
         self._sequence += 1
-        wanted = Container(name, f"{shown or name}@{self._client}.{self._sequence}", separator, cluster_mode)
+        # Substitute replicas may hide the record, so that the file system creates its containers again. These are never
+        # dropped, and a fixed physical name makes the second creation lead to the same files.
+        suffix = "cluster" if name in FILES and cluster_mode != "raft" else f"{self._client}.{self._sequence}"
+        wanted = Container(name, f"{shown or name}@{suffix}", separator, cluster_mode)
         for _ in range(ATTEMPTS_MAX):
             existing = await self._lookup(name)
             if existing is not None:

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Any
 
 from gostore.comm import wire
 from gostore.comm.wire import ProtocolError
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import RequestId, Write, read_from_wire
-from gostore.services.db.catalogue import NAME
+from gostore.services.db.catalogue import FILES, NAME
 from gostore.services.db.database import Wanted
-
-FILES: Final = ("fs", "fs.intents")
-"""The containers of the file service. Clients may only read them, as writing or dropping them would lose all files."""
 
 
 def parse_snapshot(pairs: list[Any] | None) -> dict[int, int] | None:

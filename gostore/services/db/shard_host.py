@@ -17,8 +17,7 @@ from gostore.core.keyvalue import VersionedValue
 from gostore.core.ring_tokens import shard_key
 from gostore.core.values import unpack
 from gostore.env import Env
-from gostore.services.db.catalogue import SYSTEM
-from gostore.services.db.client_arguments import FILES
+from gostore.services.db.catalogue import FILES, SYSTEM
 from gostore.services.db.consistent_cut import Pins
 from gostore.services.db.database import Database, describe_shard_mismatch
 from gostore.services.db.lease_requests import LeaseSupport

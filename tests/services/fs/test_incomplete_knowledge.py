@@ -3,7 +3,7 @@
 import pytest
 
 import gostore as gs
-from gostore.core.errors import Unavailable
+from gostore.core.errors import NotFound, Unavailable
 from gostore.services.db.raft import RaftReplication
 
 FILES = {f"/folder{number}/data": f"content {number} ".encode() * 1000 for number in range(12)}
@@ -92,3 +92,22 @@ def test_a_mirror_is_not_emptied_while_substitutes_serve_a_shard(tmp_path):
         with pytest.raises(Unavailable, match="nothing was copied or deleted"):
             cluster.fs.sync_down_sync("/", tmp_path, delete=True)
     assert (tmp_path / "folder0").exists()
+
+
+def test_a_first_use_during_an_outage_creates_no_second_file_system():
+    with simulate(9, "quorum", shards=1) as cluster:
+        cluster.wait_settled_sync()
+        cluster.fs.write_sync("/before", b"1", via="n1")
+        cluster.wait_settled_sync()
+        away = cluster.db.shards_sync()[0]["replicas"]
+        for node in away:
+            cluster.faults.kill_sync(node)
+        cluster.sleep_sync(15)
+        with pytest.raises(NotFound):
+            cluster.fs.read_sync("/before", via="n2")
+        for node in away:
+            cluster.faults.restart_sync(node)
+        cluster.wait_settled_sync()
+        assert cluster.fs.read_sync("/before", via="n2") == b"1"
+        cluster.fs.write_sync("/after", b"2", via="n2")
+        assert cluster.fs.read_sync("/after", via="n1") == b"2"
