@@ -596,6 +596,25 @@ def test_whoever_stopped_waiting_for_a_put_collects_again_when_no_older_request_
     kit.run(main)
 
 
+def test_a_slow_transfer_restarts_the_wait_for_a_put_that_was_abandoned_meanwhile(kit: SimpleNamespace) -> None:
+    async def main() -> None:
+        async with kit.Cluster() as cluster:
+            delays_s = {"verify": 3 * ABANDONED_S, "put": 1000}
+            cluster.before_call = lambda source, to, service, function, args: asyncio.sleep(delays_s.get(function, 0))
+            fs = cluster.nodes["n1"].fs
+            slow = asyncio.ensure_future(fs.replicas.transfer("n2", "verify", [], patience_s=1))
+            await asyncio.sleep(1)
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(fs.replicas.put_on("n2", "0" * 64, b"late", timeout_s=1), 1)
+            await slow
+            await asyncio.sleep(ABANDONED_S - 1)
+            before = fs.collector.collections
+            await asyncio.sleep(ABANDONED_S)
+            assert fs.collector.collections == before + 1
+
+    kit.run(main)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("deleted", [1, 5])
 def test_what_was_deleted_before_a_long_outage_is_collected_after_it(deleted: int) -> None:

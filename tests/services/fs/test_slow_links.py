@@ -1,11 +1,13 @@
 """At 4 Mbit/s, transfers finish without being repeated, and the failure detector is not disturbed."""
 
+import hashlib
 import random
 
 import pytest
 
 import gostore as gs
 from gostore.core.errors import Timeout
+from gostore.services.fs.content.replicas import PUT_TIMEOUT_S, Replicas
 from gostore.sim.net import CLIENT, Network
 
 MIB = 1 << 20
@@ -81,3 +83,45 @@ def test_each_replica_of_a_shard_receives_its_log_once(sent, count):
         cluster.wait_settled_sync()
         assert 2_000_000 < sum(sent) <= 1.3 * 2_000_000
         assert offline(cluster) == {victim}
+
+
+def seconds_to_detect(cluster, victim):
+    cluster.faults.isolate_sync(victim)
+    started_s = cluster.time_s
+    while victim not in offline(cluster):
+        assert cluster.time_s < started_s + 60
+        cluster.sleep_sync(0.05)
+    return cluster.time_s - started_s
+
+
+def test_a_receiver_that_falls_silent_is_detected_as_fast_as_without_a_transfer():
+    with simulate() as cluster:
+        cluster.wait_settled_sync()
+        idle_s = seconds_to_detect(cluster, "n5")
+    with simulate() as cluster:
+        cluster.wait_settled_sync()
+        data = bytes(4 * MIB)
+        node = cluster.running()["n1"]
+        put = node.fs.replicas.put_on("n5", hashlib.sha256(data).hexdigest(), data, timeout_s=PUT_TIMEOUT_S)
+        transfer = node.endpoint._loop.create_task(put)
+        cluster.sleep_sync(PUT_TIMEOUT_S + 1)
+        assert not transfer.done()
+        sending_s = seconds_to_detect(cluster, "n5")
+        assert sending_s <= idle_s + 1  # The failure detector probes its peers in a random order.
+        cluster.sleep_sync(PUT_TIMEOUT_S + 0.5 - sending_s)
+        assert isinstance(transfer.exception(), Timeout)
+        assert offline(cluster) == {"n5"}
+
+
+def test_a_long_link_is_not_mistaken_for_a_slow_one(monkeypatch):
+    batches = []
+    store = Replicas.store
+
+    def count(self, pieces, **options):
+        batches.append(len(pieces))
+        return store(self, pieces, **options)
+
+    monkeypatch.setattr(Replicas, "store", count)
+    with gs.simulate(3, seed=1, latency=0.1, db={"shards": 1}) as cluster:
+        cluster.fs.write_sync("/file", random.Random(1).randbytes(8 * MIB))
+    assert len(batches) == 3  # Each batch costs a commit.

@@ -49,7 +49,8 @@ BATCH_CHUNKS: Final = 4
 A higher value needs fewer commits of the intent, but more memory.
 """
 SLOW_BATCH_BYTES: Final = 1024 * 1024
-"""The size of a batch until a write has stored at least this much per second.
+BATCH_S: Final = 6.0
+"""The size of a write's first batch, and the seconds that each later one may take at the rate of its predecessor.
 
 A client's request waits for up to two batches, which must fit into its deadline on a slow link too.
 """
@@ -148,7 +149,7 @@ class Writer:
         """For a partial write, the charset detector for the file's entire new content, if that was available."""
         self._buffer = ChunkBuffer(self.chunk_size_bytes)
         self._is_bulk = False
-        self._may_be_slow = True
+        self._batch_size_bytes: float = SLOW_BATCH_BYTES
         self._chunks: list[Chunk] = []  # the chunks that are stored, in the order of the file
         self._intent: Intent | None = None  # None before the first chunk, and after the write has ended
         # The background task that stores the previous batch, until its result is collected.
@@ -191,20 +192,18 @@ class Writer:
                 await self._take_in_bulk(data)
             else:
                 self.take(data)
-            if len(self._buffer) >= self._batch_chunks() * self.chunk_size_bytes:
+            if self._has_full_batch():
                 # Only one batch is stored at a time, which bounds the memory and keeps the chunks in order.
                 await self._wait_until_stored()
-                self._store_full_chunks()
+                if self._is_bulk or self._has_full_batch():  # The batch size may have grown meanwhile.
+                    self._store_full_chunks()
         except BaseException:  # including cancellation: discard the partial write
             self.abort()
             raise
 
-    def _batch_chunks(self) -> int:
-        if self._is_bulk:
-            return BULK_BATCH_CHUNKS
-        if self._may_be_slow:
-            return min(max(SLOW_BATCH_BYTES // self.chunk_size_bytes, 1), BATCH_CHUNKS)
-        return BATCH_CHUNKS
+    def _has_full_batch(self) -> bool:
+        chunks = min(max(self._batch_size_bytes // self.chunk_size_bytes, 1), BATCH_CHUNKS)
+        return len(self._buffer) >= (BULK_BATCH_CHUNKS if self._is_bulk else chunks) * self.chunk_size_bytes
 
     async def ready(self) -> None:
         """Wait until the node's memory budget for file transfers allows more content.
@@ -446,8 +445,9 @@ class Writer:
         started_s = loop.time()
         window = BULK_WINDOW if self._is_bulk else 1
         await self._context.replicas.store(pieces, wanted=lambda: self.wanted, window=window)
-        self._may_be_slow = loop.time() - started_s > len(pieces) * self.chunk_size_bytes / SLOW_BATCH_BYTES
-        is_fast = loop.time() - started_s <= BULK_CHUNK_S_MAX * len(pieces)
+        took_s = max(loop.time() - started_s, 0.001)
+        self._batch_size_bytes = len(pieces) * self.chunk_size_bytes * BATCH_S / took_s
+        is_fast = took_s <= BULK_CHUNK_S_MAX * len(pieces)
         is_long = (len(self._chunks) + len(pieces)) * self.chunk_size_bytes >= BULK_FROM_BYTES
         self._is_bulk = is_fast and is_long and self._context.env.offload is not None
 
