@@ -28,7 +28,9 @@ def failed_writes(problem: Problem, spec: Specification, cluster: SimProtocolClu
     """Return the requests that are no reads to the model of ``spec``, if all of them have failed."""
     kinds = {**NAMES.get(spec.check_name, NAMES["register"]), **(spec.kinds or {})}
     writes = [one for one in cluster.history if kinds.get(one.kind, one.kind) not in ("read", "get", "contains", None)]
-    return writes if may_refuse(problem) and not any(one.known for one in writes) else []
+    # Without `may_refuse`, a goal reports a refusal. None reports the answer that an outcome is unknown.
+    is_allowed = may_refuse(problem) or (problem.check is not None and not are_refused(writes))
+    return writes if is_allowed and not any(one.known for one in writes) else []
 
 
 def are_refused(writes: list[Operation]) -> bool:

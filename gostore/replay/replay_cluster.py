@@ -637,14 +637,15 @@ class RecordedCluster(SimProtocolCluster):
         """Complete an operation in the client history with the node's reply, or with its recorded failure."""
         operation = self._operations[index]
         _, reply = self._answers.get(index, ("", None))
-        if asked.outcome == "ok":
+        if asked.outcome in ("ok", "fail") and reply is not None and is_indefinite(reply.ok, reply.data):
+            self.history.info(operation, unpack(reply.data)["text"])
+        elif asked.outcome == "ok":
             if index not in self._stepped:  # the request is older than the node's input log
                 self.history.ok(operation, unpack(asked.result, self.classes))
             elif reply is not None and reply.ok:
                 self.history.ok(operation, unpack(reply.data, self.classes))
             elif reply is not None:
-                end = self.history.info if is_indefinite(reply.ok, reply.data) else self.history.fail
-                end(operation, str(unpack(reply.data)))
+                self.history.fail(operation, str(unpack(reply.data)))
         elif asked.outcome == "fail":
             self.history.fail(operation, asked.error)
         else:

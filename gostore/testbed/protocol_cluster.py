@@ -693,7 +693,6 @@ def unwrap_reply(node: str, kind: str, ok: bool, value: Any) -> Any:
     if ok:
         return value
     if isinstance(value, dict):  # the error of an external program, or an unknown outcome
-        raise RequestFailed(
-            f"{node} refused {kind}: {value['text']}", node=node, reason=value, definite=value["definite"]
-        )
+        text = value["text"] if value["definite"] else f"{value['text']} (the request may still take effect)"
+        raise RequestFailed(f"{node} refused {kind}: {text}", node=node, reason=value, definite=value["definite"])
     raise RequestFailed(f"{node} refused {kind}: {value}", node=node, reason=value)

@@ -72,7 +72,9 @@ class Client:
         self.transfers.append(transfer)
         try:
             answer = await self.cluster.ask(node, "transfer", changes, timeout_s=patience_s)
-        except RequestFailed:
+        except RequestFailed as error:
+            if not error.definite:
+                return None
             answer = False
         except GoStoreError:
             return None

@@ -99,3 +99,32 @@ def test_a_client_learns_that_the_outcome_is_unknown(engine):
         assert not raised.value.definite
         assert cluster.ask_sync("n1", "read") == 1
         assert not gs.check(cluster, "register").violation
+
+
+@gs.solves("register")
+class NeverWrites(AlwaysUnsure):
+    def write(self, request):
+        request.fail("deposed", definite=False)
+
+
+def test_unknown_outcomes_do_not_satisfy_a_problem_that_forbids_refusals():
+    verdict = gs.run(NeverWrites, 3).verdict
+    assert verdict.outcome == "inconclusive"
+    assert "may still take effect" in verdict.reason
+
+
+class AlwaysTooSure(AlwaysUnsure):
+    definite = True
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("recorded", [AlwaysUnsure, AlwaysTooSure])
+def test_a_replay_knows_that_the_outcome_is_unknown(recorded):
+    with gs.launch(recorded, 1) as cluster:
+        with pytest.raises(RequestFailed):
+            cluster.ask_sync("n1", "write", 1)
+        cluster.ask_sync("n1", "read")
+    recording = cluster.recording_sync()
+    assert bool(gs.replay(recording, recorded, check="register").violation) == recorded.definite
+    again = gs.replay(recording, AlwaysUnsure, check="register")
+    assert [operation.outcome.value for operation in again.cluster.history] == ["info", "ok"]

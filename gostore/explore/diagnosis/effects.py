@@ -23,8 +23,8 @@ from gostore.protocol.values import unpack
 QUOTED_CHARACTERS_MAX: Final = 48
 """The sender's step only names a longer message, because the receiver's step quotes it."""
 RECEIVERS_MAX: Final = 8
-FLOW_CONTROL: Final = "_admission"
-"""The private attribute in which the library's logs pace their commands. No rule of an algorithm reads it."""
+FLOW_CONTROL: Final = ("_admission", "Admission")
+"""The attribute and the class with which the library's logs pace their commands. No algorithm's rule reads it."""
 
 
 class Rank(IntEnum):
@@ -72,7 +72,7 @@ def state_effects(before: Mapping[str, str], after: Mapping[str, str]) -> list[E
 
 
 def _without_flow_control(state: Mapping[str, str]) -> dict[str, str]:
-    return {name: text for name, text in state.items() if FLOW_CONTROL not in name.split(".")}
+    return {name: text for name, text in state.items() if (name.split(".")[-1], text.split("(")[0]) != FLOW_CONTROL}
 
 
 def variable_texts(variables: Iterable[LocalChange]) -> Iterator[str]:

@@ -96,31 +96,23 @@ def line_of(error: BaseException, source: PolicySource) -> tuple[int, str]:
     return (number, lines[number - 1].rstrip()) if 0 < number <= len(lines) else (0, "")
 
 
-def _line_in_module(error: BaseException) -> str:
-    """Return the place and the text of the innermost line of a node's modules in the traceback, or "" if there is none.
+def _line_in_module(error: BaseException, source: PolicySource) -> str:
+    """Return the place and the text of the innermost line of the user's modules, unless ``source`` has one further in.
 
-    A callback that an imported base or layer defines has no line in the source of the class.
+    A callback that a base or layer of the library defines has no line of the user's at all, so its own line counts.
     """
-    for frame, number in reversed(list(traceback.walk_tb(error.__traceback__))):
-        if "__step__" in frame.f_builtins:  # only the copy of a node counts steps
-            return _quote_line(frame.f_code.co_filename, number)
-    return ""
-
-
-def _inner_line(error: BaseException, source: PolicySource) -> str:
-    """Return the innermost line of the user's modules in the traceback, or "" if one of ``source`` is further in."""
+    in_library = ""
     for frame, number in reversed(list(traceback.walk_tb(error.__traceback__))):
         file = frame.f_code.co_filename
         if file == source.filename:
-            break
-        # Generated code, such as the methods of a dataclass, has no lines.
-        if is_own(frame.f_globals.get("__name__", "")) and linecache.getline(file, number):
-            return _quote_line(file, number)
-    return ""
-
-
-def _quote_line(file: str, number: int) -> str:
-    return f"{PurePath(file).name}, line {number}: {linecache.getline(file, number).strip()}"
+            return ""
+        line = linecache.getline(file, number).strip()  # Generated code, such as that of a dataclass, has none.
+        quoted = f"{PurePath(file).name}, line {number}: {line}"
+        if line and is_own(frame.f_globals.get("__name__", "")):
+            return quoted
+        if not in_library and "__step__" in frame.f_builtins:  # only the copy of a node counts steps
+            in_library = quoted
+    return in_library
 
 
 UNREAD: Final = "# Not read: {}, {}\n"
@@ -167,9 +159,10 @@ def _me_of(owner: object) -> object:
 def describe_failure(error: BaseException, source: PolicySource) -> str:
     """Return a message, with the offending line, for an exception raised while loading or calling a user's class."""
     number, text = line_of(error, source)
+    inner = line_below("", _line_in_module(error, source))
     if not number:
-        return f"{source.name}: {describe_user_error(error, source.source)}{line_below('', _line_in_module(error))}"
-    text += line_below("", _inner_line(error, source))
+        return f"{source.name}: {describe_user_error(error, source.source)}{inner}"
+    text += inner
     location = source.place(number)
     if not location:
         return f"{source.name}, in code that it uses: {describe_user_error(error, source.source)}\n    | {text}"
@@ -184,8 +177,8 @@ def failure_facts(source: PolicySource, callback: str, error: BaseException) -> 
     """
     number, text = line_of(error, source)
     _, line = source.place_of(number)
-    inner = _inner_line(error, source)
-    text = text + line_below("", inner) if number else inner or _line_in_module(error)
+    inner = _line_in_module(error, source)
+    text = text + line_below("", inner) if number else inner
     message = describe_user_error(error, source.source)[:ERROR_CHARACTERS]
     return {"callback": callback, "error": message, "line": line, "text": text.strip()}
 

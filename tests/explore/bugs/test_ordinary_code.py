@@ -322,3 +322,17 @@ def test_a_class_with_leases_gets_final_readers():
     found = search(NeverRevokes, 200)
     assert found.kind == "check"
     assert "final reader 1" in found.spec.ask
+
+
+class Gate:
+    def on_request(self, request):
+        self._admission = "granted"
+        request.reply()
+
+
+@pytest.mark.parametrize(("cls", "is_shown"), [(Gate, True), (gs.algorithms.PBFT, False)])
+def test_steps_omit_only_the_flow_control_of_the_library(cls, is_shown):
+    is_unasked = gs.check.observed(lambda view: not view.requests)
+    result = gs.explore(cls, 4, ask={"n1": [("write", 1)]}, always=is_unasked)
+    assert result.violation
+    assert ("_admission" in str(result)) == is_shown

@@ -109,3 +109,41 @@ def test_a_submission_has_its_role_and_parameters_in_real_processes() -> None:
         assert [operation.result for operation in replayed.history] == [(("scaler1",), 21)]
     finally:
         subject.close()
+
+
+UNSURE = """
+class Unsure:
+    value = None
+
+    def on_message(self, sender, message):
+        pass
+
+    def on_request(self, request):
+        if request.kind == "read":
+            return request.reply(self.value)
+        self.value = request.args[0]
+        self.me.send("n2", "written")
+        request.fail("deposed", definite=self.value == "refused")
+"""
+
+
+@pytest.mark.slow
+def test_a_submission_may_answer_that_an_outcome_is_unknown() -> None:
+    subject: Any = subject_of(extract_class_source(UNSURE, "Unsure"), protocol=True)
+    outcomes = []
+
+    async def script(cluster: Any) -> None:
+        with pytest.raises(RequestFailed, match="deposed") as raised:
+            await cluster.ask("n1", "write", 1, timeout_s=60.0)
+        assert not raised.value.definite
+        assert await cluster.ask("n1", "read", timeout_s=60.0) == 1
+        outcomes.append([operation.outcome.value for operation in cluster.history])
+
+    try:
+        subject.run_simulated_and_real(2, script)
+        assert outcomes == [["info", "ok"]] * 2
+        subject.explore(2, max_states=100, ask={"n1": [("write", 1), "read"]}, check="register")
+        with pytest.raises(Wrong, match="was refused"):
+            subject.explore(2, max_states=100, ask={"n1": [("write", "refused"), "read"]}, check="register")
+    finally:
+        subject.close()
