@@ -69,6 +69,14 @@ def test_moodle_gets_points_if_the_maximum_is_known(tmp_path, exported, options,
     assert said in result.stderr
 
 
+def test_feedback_in_an_export_of_moodle_is_not_taken_for_a_grade(tmp_path):
+    rows = "a@x.org;-;\nb@x.org;-;Please submit\n"
+    write(tmp_path, "roster.csv", text=f"Email address;Quiz: Lab (Real);Quiz: Lab (Feedback)\n{rows}")
+    write(tmp_path, "lab.csv", text=f"{HEAD}a,7,20\n")
+    total("lab.csv", "--roster", "roster.csv", "--moodle", "m.csv", "--column", "Lab")
+    assert [row[2] for row in rows_of(tmp_path / "m.csv")[1:]] == ["35", "0"]
+
+
 def test_unposted_anonymous_grades_in_canvas_are_refused(tmp_path):
     write(tmp_path, "roster.csv", text=EXPORT.replace("7.00", "N/A").replace("EX", "N/A").replace("18.00", "N/A"))
     result = total("lab.csv", "--roster", "roster.csv", "--canvas", "c.csv", "--column", "Lab 1")

@@ -68,7 +68,7 @@ def _exported_grades(roster: Roster, column: str) -> dict[str, list[str]]:
     grades = {}
     for row in roster.table.rows.values():
         for email in emails.intersection(row):
-            grades[email] = [row[position] for position in positions if row[position] not in ("", "-")]
+            grades[email] = ["" if row[position] == "-" else row[position] for position in positions]
     return grades
 
 
