@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.transfer.batch_read import Known, read_each
 from gostore.client.transfer.batch_write import SMALL_SIZE_BYTES
+from gostore.client.transfer.bounded_tasks import check_in_flight
 from gostore.client.transfer.local_files import (
     Entry,
     Local,
@@ -43,7 +44,7 @@ from gostore.client.tree.name_collisions import (
 )
 from gostore.client.tree.saved_attributes import FILE_NAME, OPTION
 from gostore.core import file_name_encoding
-from gostore.core.errors import BadRequest, NotFound, Unavailable, UnknownFunction
+from gostore.core.errors import BadRequest, GoStoreError, NotFound, Unavailable, UnknownFunction
 from gostore.system.files.local_metadata import has_permissions, latest_change_s, read_link
 from gostore.system.files.local_paths import extended_path
 
@@ -278,6 +279,7 @@ async def upload(
 
     counts = todo.to_figures()
     if not dry_run:
+        check_in_flight(in_flight)  # before anything is deleted
         await fs.mkdir(path)
         for relative in todo.drop:
             with suppress(*GONE):
@@ -342,12 +344,10 @@ async def download(
                     await get_file(
                         fs, f"{base}/{relative}", local(relative), progress=progress, follow=False, known=known
                     )
-        except (BadRequest, *CHANGED) as error:
+        except (BadRequest, *CHANGED, OSError) as error:
             counts["copied"] -= 1
-            skipped.add(local(relative), error.message)
-        except OSError as error:
-            counts["copied"] -= 1
-            skipped.add(local(relative), f"it cannot be written: {error.strerror}")
+            why = error.message if isinstance(error, GoStoreError) else f"it cannot be written: {error.strerror}"
+            skipped.add(local(relative), why)
 
     async def change() -> None:
         for relative in todo.drop:
@@ -367,6 +367,7 @@ async def download(
         await read_each(fs._connection, todo.copy, file, fetch, in_flight)
 
     if not dry_run:
+        check_in_flight(in_flight)  # before anything is deleted
         may_write_cluster_data(root)
         make_folder(root, skipped, top=True, whole=True)
         with temporarily_writable() as unlock:

@@ -55,3 +55,15 @@ def test_a_restore_without_readable_attributes_changes_nothing(fs, tmp_path, tex
     with pytest.raises((BadRequest, NotSupported), match=FILE_NAME):
         fs.sync_up_sync(tmp_path, "/to", attributes=True)
     assert not fs.exists_sync("/to")
+
+
+def test_a_refused_sync_deletes_nothing(tmp_path):
+    (tmp_path / "local").write_text("1")
+    with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
+        cluster.fs.write_sync("/tree/stored", b"2")
+        with pytest.raises(BadRequest, match="in_flight"):
+            cluster.fs.sync_up_sync(tmp_path, "/tree", delete=True, in_flight=0)
+        with pytest.raises(BadRequest, match="in_flight"):
+            cluster.fs.sync_down_sync("/tree", tmp_path, delete=True, in_flight=0)
+        assert cluster.fs.exists_sync("/tree/stored")
+    assert (tmp_path / "local").exists()
