@@ -968,13 +968,22 @@ class FileOperations(SyncTwins):
 
     lost_sync = sync_twin(lost)
 
-    async def check(self) -> Mapping[str, int]:
+    async def check(self, *, partial: bool = False) -> Mapping[str, int]:
         """Check the consistency of the file system, and return counts of its files, chunks and defects.
 
         The defects include ``orphans`` (stored chunks that nothing references) and ``under_replicated`` (chunks that
         are missing on a node that should hold them).
+
+        Args:
+            partial: Skip the shards that are down, and list them in ``skipped_shards``. If there are any, the counts
+                cover only the files of the other shards, and ``orphans`` and ``dangling`` are omitted.
+
+        Raises:
+            Unavailable: A shard is down. With ``partial``, this happens only if the node needs that shard to look up
+                the file system's containers.
         """
-        return dict(await self._ask("check", via=None))
+        arguments = [True] if partial else []  # A node of an earlier release accepts none.
+        return dict(await self._ask("check", *arguments, via=None))
 
     check_sync = sync_twin(check)
 

@@ -392,11 +392,12 @@ class LocalKeyValue(KeyValue, Protocol):
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
         read_ahead: ReadAhead | None = None,
+        skipped_shards: Sequence[int] = (),
     ) -> Page:
         """Scan like :meth:`KeyValue.scan`. Pass one ``read_ahead``, at first empty, for all pages of a long scan.
 
         Each shard returns up to a page, of which the merged page may use nothing. ``read_ahead`` keeps the unused rows,
-        so that each row is sent once. A row may then be as old as the first page.
+        so that each row is sent once. A row may then be as old as the first page. ``skipped_shards`` are not read.
         """
         ...
 

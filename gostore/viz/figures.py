@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any, Final
 from xml.etree import ElementTree
 
 from gostore.core.errors import BadRequest
+from gostore.core.health import LOST, UNREACHABLE
+from gostore.core.plural import plural
 from gostore.system.browser_stubs import refuse_without
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, graph_of
@@ -43,7 +45,7 @@ def plot(what: Mapping[str, object] | nx.Graph, ax: Axes | None = None, *, layou
     graph = graph_of(what) if isinstance(what, Mapping) else what
     is_cluster = "arcs" in graph.graph or isinstance(what, Mapping)
     picture = cluster_picture(graph) if is_cluster else graph_picture(graph, layout=layout)
-    return _draw_picture(picture, ring_of(graph), ax)
+    return _draw_picture(picture, ring_of(graph), ax, graph.graph.get("health") if is_cluster else None)
 
 
 def plot_cluster(
@@ -71,7 +73,7 @@ def plot_cluster(
             picture["mark"] = shown_mark(key_mark(key, cluster.locate_sync(key, container=container)), picture, ring)
         if file is not None:
             picture["mark"] = shown_mark(file_mark(file, cluster.locate_file_sync(file)), picture, ring)
-        return _draw_picture(picture, ring, ax)
+        return _draw_picture(picture, ring, ax, graph.graph.get("health"))
     if key is not None or file is not None:
         raise BadRequest("key= and file= mark replicas in the store; for your own class, use color=")
     if encodings.get("chart"):
@@ -90,7 +92,21 @@ def plot_cluster(
     return _draw_picture(picture, watch.links(), ax)
 
 
-def _draw_picture(picture: Picture, ring: Mapping[str, Any], ax: Axes | None) -> Axes:
+def _title(picture: Picture, health: Mapping[str, Any] | None) -> str:
+    """Return a figure's title. A second line reports lost or unreachable data, which the ring does not show."""
+    title = " · ".join([picture["title"], *picture["facts"]])
+    if health is None:
+        return title
+    damage = []
+    for state in (LOST, UNREACHABLE):
+        counts = {"shard": sum(shard["state"] == state for shard in health["shards"]), "chunk": health["chunks"][state]}
+        damage += [f"{plural(count, noun)} {state}" for noun, count in counts.items() if count]
+    return f"{title}\n{' · '.join(damage)}".rstrip()
+
+
+def _draw_picture(
+    picture: Picture, ring: Mapping[str, Any], ax: Axes | None, health: Mapping[str, Any] | None = None
+) -> Axes:
     refuse_without("matplotlib", "plot()", "use cluster.view() or gs.GraphView(graph) here")
     from matplotlib.transforms import Affine2D
 
@@ -117,7 +133,7 @@ def _draw_picture(picture: Picture, ring: Mapping[str, Any], ax: Axes | None) ->
     ax.set_axis_off()
     ax.set_xlim(-1.14, 1.14)
     ax.set_ylim(-1.14 - extra, 1.14)
-    ax.set_title(" · ".join([picture["title"], *picture["facts"]]), fontsize=10, color=INK, loc="left")
+    ax.set_title(_title(picture, health), fontsize=10, color=INK, loc="left")
     # run the layout first: the font size depends on the size of the axes
     ax.figure.canvas.figure.draw_without_rendering()
     # The ring is the unit circle.

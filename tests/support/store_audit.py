@@ -37,6 +37,11 @@ class _StatusClient:
         return ""
 
 
+def _nodes_in_caption(axes: Any, subject: str) -> set[str]:
+    (caption,) = {text.get_text() for text in axes.texts if subject in text.get_text()}
+    return set(re.findall(r"\bn\d+", caption))
+
+
 class Audit:
     """One examination of a quiet cluster. ``false`` maps each false statement to what was said."""
 
@@ -60,7 +65,7 @@ class Audit:
         self.is_sound = not oracle.missing(self.up) and all(self.copies(shard) >= COPIES for shard in self.commits)
 
     def run(self, *parts: str) -> dict[str, Any]:
-        for part in parts or ("nodes", "shards", "chunks", "places", "view", "status", "writes"):
+        for part in parts or ("nodes", "shards", "chunks", "places", "view", "plot", "status", "writes"):
             getattr(self, f"check_{part}")()
         return self.false
 
@@ -157,6 +162,11 @@ class Audit:
             self.equal("fs.lost(away)", [file["path"] for file in files], absent)
         if (check := self.call("fs", "check")) is not None:
             self.equal("fs.check", (check["chunks"], check["lost"]), (len(oracle.contents), len(absent)))
+        if (check := self.call("fs", "check", True)) is not None:
+            skipped = set(check["skipped_shards"])
+            checked = {path for path, shard in oracle.shard_of.items() if shard not in skipped}
+            self.expect("partial fs.check", self.stuck <= skipped and not (skipped and self.is_readable), check)
+            self.equal("partial fs.check", (check["chunks"], check["lost"]), (len(checked), len(checked & set(absent))))
 
     def worst_file(self) -> tuple[str, set[str]]:
         return min(self.oracle.holders(self.side).items(), key=lambda item: len(item[1]))
@@ -204,6 +214,22 @@ class Audit:
         finally:
             view.close()
 
+    def check_plot(self) -> None:
+        path, holders = self.worst_file()
+        axes = self.cluster.plot(file=path if self.is_readable else None)
+        title = axes.get_title("left")
+        for noun, truth in (("shard", self.stuck), ("chunk", self.oracle.absent(self.side))):
+            if noun == "shard" or self.is_readable:
+                counts = re.findall(rf"(\d+) {noun}s? (?:lost|unreachable)", title)
+                self.equal("plot", sum(map(int, counts)), len(truth))
+        if self.is_whole or not (self.lost or self.stuck):
+            self.equal("plot", "lost" in title, bool(self.lost or self.stuck))
+        if self.is_readable:
+            self.equal("plot of a file", _nodes_in_caption(axes, path), holders)
+            shard, key = max(self.oracle.key_of.items())
+            axes = self.cluster.plot(key=key, container=TABLE)
+            self.expect_holders("plot of a key", [*_nodes_in_caption(axes, f"{key} belongs to shard {shard}")], shard)
+
     def check_words(self, picture: dict[str, Any]) -> None:
         story = " ".join(picture["story"].values())
         is_praised = bool(re.search("all healthy|fully replicated", story))
@@ -215,6 +241,10 @@ class Audit:
         if counted := re.search(r"can write to (\d+) of", story):
             truths = [sum(bool(side & set(accepted)) for accepted in self.commits.values()) for side in self.sides]
             self.expect("headline", int(counted[1]) in truths, story)
+        copies = re.match(r"[\d,]+", dict(picture["summary"])["chunks"])
+        alive = self.cluster.running()  # A paused node keeps its last known count.
+        if len(alive) == len(self.up):
+            self.equal("total copies", copies and copies[0], f"{sum(len(self.oracle.disk(name)) for name in alive):,}")
         answers = picture["answers"]
         denies = answers["gauge:missing"][1].startswith("No")
         self.expect("why", not (denies and self.oracle.missing(self.up)), answers["gauge:missing"])

@@ -183,6 +183,7 @@ class Database:
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
         read_ahead: ReadAhead | None = None,
+        skipped_shards: Sequence[int] = (),
     ) -> Page:
         """Return one page of the objects whose keys begin with ``prefix`` and lie in [start, end); see ``KeyValue``.
 
@@ -222,6 +223,7 @@ class Database:
                     read_ahead[record.physical, shard] = answer
                 return answer
 
+            shards = [shard for shard in shards if shard not in skipped_shards]
             answers = await self._router.each(shards, scan_shard)
             return merge_pages(container, start, stop, limit, dict(zip(shards, answers, strict=True)))
 

@@ -443,10 +443,17 @@ class FsService(FileSystem):
         return self.listing_doubt()
 
     @remote
-    async def check(self, call: Call) -> dict[str, Any]:
+    async def check(self, call: Call, partial: bool = False) -> dict[str, Any]:
         """Check the consistency of the file system; see :meth:`gostore.services.fs.maintenance.gc.Collector.check`."""
-        await self.require_headers()
-        return await self.collector.check()
+        if not partial or self._shards is None:
+            await self.require_headers()
+            return await self.collector.check()
+        shards = await self._shards.all_shards()
+        skipped = [shard["shard"] for shard in shards if shard["primary"] is None]
+        try:
+            return {**await self.collector.check(skipped), "skipped_shards": skipped}
+        except NotFound:
+            raise Unavailable(f"no files are known while the shards {skipped} are down; see `gostore status`") from None
 
 
 def _is_text(value: Any) -> bool:

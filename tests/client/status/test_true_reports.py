@@ -74,6 +74,8 @@ PLANTED = {
     "fs.lost": ("lost_file", "chunks", f"{CENSUS}.lost_files", lambda said: said[1:]),
     "status": ("lost_file", "status", "client.status.health.losses", lambda said: []),
     "headline": ("lost_file", "view", "viz.cluster.headline._damage", lambda said: []),
+    "plot": ("lost_file", "plot", "viz.figures._title", lambda said: said.splitlines()[0]),
+    "plot of a key": ("lost_file", "plot", "viz.figures.key_mark", lambda said: {**said, "owners": ["n1"]}),
     "locate_file": ("lost_file", "places", f"{SHARDS}.locate", lambda said: {**said, "owners": said["owners"][1:]}),
     "db.shards": ("dead_shard", "shards", f"{SHARDS}.all_shards", lambda said: [{**said[0], "primary": "n1"}]),
     "groups": ("dead_shard", "shards", "client.status.snapshot.with_health", lambda said: said[:1]),
@@ -151,6 +153,20 @@ def test_files_that_are_being_written_and_replaced_are_never_lost(policy: str) -
     with gs.simulate(7, seed=1, db={"shards": 2, "replication": policy}) as cluster:
         cluster.fs.write_sync("/first", b"")
         cluster.run(race())
+
+
+@pytest.mark.slow_except("raft")
+@pytest.mark.parametrize("policy", POLICIES)
+def test_a_partial_check_covers_the_shards_that_are_up(policy: str) -> None:
+    for shard in range(2):
+        with filled_store(9, policy=policy, shards=4) as oracle:
+            oracle.inject("kill", oracle.keepers(shard))
+            oracle.cluster.sleep_sync(QUIET_S)
+            stuck = [number for number, accepted in oracle.trial_commits().items() if not accepted]
+            check = oracle.cluster.fs.check_sync(partial=True)
+            assert check["skipped_shards"] == sorted(stuck)
+            assert check["files"] == sum(number not in stuck for number in oracle.shard_of.values())
+            assert "orphans" not in check
 
 
 def test_copies_that_a_write_could_not_make_are_counted() -> None:

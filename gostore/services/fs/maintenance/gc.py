@@ -461,7 +461,7 @@ class Collector:
         answer: list[bool] = reply.value
         return answer
 
-    async def scan(self, container: str, work: WorkTimer) -> AsyncIterator[Entry]:
+    async def scan(self, container: str, work: WorkTimer, skipped_shards: Sequence[int] = ()) -> AsyncIterator[Entry]:
         """Yield all entries of a db container (key-value collection) page by page, adding the time taken to the timer
         ``work``.
         """
@@ -471,9 +471,11 @@ class Collector:
         while start is not None:
             try:
                 with work.question():
-                    page = await self._kv.scan(container, start=start, limit=limit, read_ahead=read_ahead)
+                    page = await self._kv.scan(
+                        container, start=start, limit=limit, read_ahead=read_ahead, skipped_shards=skipped_shards
+                    )
             except NotFound:
-                if self.survey is None:
+                if self.survey is None or skipped_shards:
                     raise
                 return  # No file was written yet, or the catalogue's replicas are away. The survey tells these apart.
             except TooLarge:
@@ -530,7 +532,7 @@ class Collector:
                     break
         return absent
 
-    async def check(self) -> dict[str, Any]:
+    async def check(self, skipped_shards: Sequence[int] = ()) -> dict[str, Any]:
         """Check the consistency of the file system, like fsck, and return counts of files, chunks and problems.
 
         The counts are exact if there are no concurrent writes. The problems are:
@@ -541,8 +543,11 @@ class Collector:
         - ``dangling``: entries without their directory, and directories without an entry in their parent;
         - ``corrupt``: entries that cannot be parsed;
         - ``unreached``: nodes that did not reply.
+
+        The headers in ``skipped_shards`` are not read. Orphans and dangling entries are then unknown, and omitted.
         """
-        await self._tree.ready()
+        if not skipped_shards:
+            await self._tree.ready()
         view = self._cls.view
         work = WorkTimer()
         holders: dict[str, list[str]] = {}
@@ -551,10 +556,10 @@ class Collector:
             for key in keys:
                 holders.setdefault(key, []).append(node)
         unreached = sorted(asked.unreached)
-        intents = await self._intents(work)
+        intents = [entry async for entry in self.scan(INTENTS, work, skipped_shards)]
         announced = frozenset(chunk.key for entry in intents for chunk in _intent_chunks(entry))
         census = EntryCounter()
-        async for entry in self.scan(ENTRIES, work):
+        async for entry in self.scan(ENTRIES, work, skipped_shards):
             census.add(entry)
         lost = [key for key in census.chunks if key not in holders]
         if lost:  # Their files may have been written after the nodes were listed.
@@ -566,7 +571,7 @@ class Collector:
             if key in holders and any(owner not in holders[key] for owner in owners_of(view, key))
         ]
         orphans = [key for key in sorted(holders) if key not in census.chunks and key not in announced]
-        return {
+        counts = {
             "epoch": view.epoch,
             **census.figures(),
             "intents": len(intents),
@@ -577,6 +582,9 @@ class Collector:
             "orphan_chunks": orphans[:NAMED_MAX],
             "unreached": unreached,
         }
+        if skipped_shards:
+            del counts["orphans"], counts["orphan_chunks"], counts["dangling"]
+        return counts
 
 
 def _pause_s(attempt: int) -> float:
