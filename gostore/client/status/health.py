@@ -158,6 +158,8 @@ def shard_problems(shards: Sequence[Mapping[str, Any]], down: list[str]) -> list
             lack += " among the nodes that answer"
         elif not shard["holders"]:
             lack = f"no replica among the nodes that answer, and so {lack}"
+        elif shard["leaderless"]:  # Its quorum need not be a majority.
+            lack += f", which needs {shard['needed']} replicas"
         elif down and len(shard["holders"]) < shard["needed"]:
             lack += ", because a majority of the replicas is down"
         by_cause.setdefault((lack, action), []).append(shard["shard"])

@@ -169,6 +169,13 @@ def test_a_partial_check_covers_the_shards_that_are_up(policy: str) -> None:
             assert "orphans" not in check
 
 
+def test_a_write_quorum_of_all_replicas_is_not_called_a_majority() -> None:
+    with gs.simulate(3, seed=1, db={"shards": 1, "replication": "quorum", "write_quorum": 3}) as cluster:
+        cluster.faults.kill_sync("n3")
+        with pytest.raises(gs.GoStoreError, match="no write quorum, which needs 3 replicas: start n3"):
+            cluster.wait_settled_sync(timeout_s=4)
+
+
 def test_copies_that_a_write_could_not_make_are_counted() -> None:
     with gs.simulate(3, seed=1, db={"shards": 1}, fs={"chunk_size_bytes": 4096}) as cluster:
         cluster.faults.kill_sync("n1")
