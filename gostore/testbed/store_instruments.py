@@ -35,6 +35,7 @@ class StoreInstruments(Cluster):
     def __init__(self, name: str, runner: Runner) -> None:
         super().__init__(name, runner)
         self._loads = 0
+        self._ycsb_writers = 0  # the running loads that write YCSB's records
         self._recorded_load: StoreLoadGenerator | None = None
         self._load_report: Callable[[], Report] | None = None  # describes the latest background load
         self._last_statistics: dict[tuple[str, int], Statistics] = {}  # by (node, incarnation)

@@ -39,9 +39,11 @@ class StoreLoadGenerator(BaseLoadGenerator):
 
     def __init__(self, cluster: Testbed, to: Any, request: Any, options: LoadOptions, number: int) -> None:
         self._workload = None
+        self._writes_ycsb = False
         if isinstance(request, str) and request in workloads.YCSB_READ_SHARES:
             if options.keys > workloads.YCSB_RECORDS_MAX:
                 raise ConfigError(f"keys = {options.keys:,}: {request} inserts at most {workloads.YCSB_RECORDS_MAX:,}")
+            self._writes_ycsb = workloads.YCSB_READ_SHARES[request] < 1
             request = self._workload = workloads.YcsbWorkload(cluster.db, request, f"load{number}-")
         self._parameters: tuple[str, ...] = ()
         if callable(request):
@@ -77,15 +79,19 @@ class StoreLoadGenerator(BaseLoadGenerator):
             shards = (await cluster.snapshot())["shards"]
             if cluster._recorded_load is not None:
                 raise BadRequest("another load is being recorded; wait for it, or stop it")
+            if self._workload is not None and cluster._ycsb_writers:  # Its writes would look like violations.
+                raise BadRequest("record=True: another load is writing YCSB's records; wait for it, or stop it")
             suffix = f" in {self._prefix.removesuffix('-')}" if len(cluster.history) else ""
             self._recording = LoadRecording(cluster.history, cluster._connected(), suffix, separators, shards)
             cluster._recorded_load = self
         self._begin_s = self._clock()
 
     async def run(self) -> pd.DataFrame:
+        self._cluster._ycsb_writers += self._writes_ycsb
         try:
             return await super().run()
         finally:
+            self._cluster._ycsb_writers -= self._writes_ycsb
             self._deadlines.close()
             if self._recording is not None:
                 self._cluster._recorded_load = None

@@ -178,7 +178,7 @@ def _fingerprint(value: Any) -> Any:
     """Return a small, immutable stand-in for a value, which is the same when the value is read back."""
     if isinstance(value, int | None) or (isinstance(value, str) and len(value) <= TEXT_LENGTH_MAX):
         return value
-    content = bytes(value) if isinstance(value, bytes | bytearray) else pack(value, 1 << 32)
+    content = bytes(value) if isinstance(value, bytes | bytearray | memoryview) else pack(value, 1 << 32)
     return f"#{hash_key(content):016x}"
 
 
