@@ -16,6 +16,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final, cast
 
+from gostore.comm.counters import Traffic
 from gostore.comm.pacing import PACED_SIZE_BYTES, Pacer
 from gostore.comm.stream_framing import Buffers, StreamDecoder
 from gostore.comm.wire import LENGTH_PREFIX_SIZE_BYTES, ProtocolError, length_prefix, read_refusal, refusal
@@ -36,6 +37,8 @@ FOR_REFUSALS_BYTES: Final = 256
 KEEPALIVE_S: Final = 30
 
 Parts = list[bytes | memoryview]
+
+QueuedPacket = tuple[Parts, int, int]  # its parts, its size in bytes, and its number of frames
 
 
 class Datagrams(asyncio.DatagramProtocol):
@@ -177,16 +180,18 @@ class Stream(asyncio.BufferedProtocol):
 
     ``serial`` identifies the connection: a packet written to it either arrives, or the stream breaks. ``only`` means
     that small packets for the peer also use this stream instead of UDP. ``reader`` receives incoming data, and
-    ``on_refused`` is called with the reason if the peer cannot open our packets.
+    ``on_refused`` is called with the reason if the peer cannot open our packets. ``sent`` counts the traffic when it is
+    written, because the packets that are queued for an unreachable peer never enter the network.
     """
 
     def __init__(
-        self, serial: int, preamble: Parts, closed: Callable[[Stream], None], pacer: Pacer | None = None
+        self, serial: int, preamble: Parts, closed: Callable[[Stream], None], pacer: Pacer | None, sent: Traffic
     ) -> None:
         self.serial = serial
         self.closed = False
         self.queued_bytes = 0
-        self._queue: deque[tuple[Parts, int]] = deque()
+        self._queue: deque[QueuedPacket] = deque()
+        self._sent = sent
         self._transport: asyncio.Transport | None = None
         self._pacer = pacer
         self._rest: deque[memoryview] = deque()  # the unwritten parts of the packet that is being paced
@@ -199,11 +204,11 @@ class Stream(asyncio.BufferedProtocol):
         self.reader: InboundConnection | None = None
         self.on_refused: Callable[[str], None] | None = None
         if preamble:
-            self.send(preamble)
+            self.send(preamble, frames=0)
 
-    def send(self, packet: Parts) -> None:
+    def send(self, packet: Parts, frames: int = 1) -> None:
         size = sum(map(len, packet))
-        self._queue.append(([length_prefix(size), *packet], size + LENGTH_PREFIX_SIZE_BYTES))
+        self._queue.append(([length_prefix(size), *packet], size + LENGTH_PREFIX_SIZE_BYTES, frames))
         self.queued_bytes += size + LENGTH_PREFIX_SIZE_BYTES
         self._pump()
 
@@ -266,18 +271,16 @@ class Stream(asyncio.BufferedProtocol):
         if self.reader is not None:
             self.reader.buffer_updated(nbytes)
 
-    def take_queue(self) -> list[Parts]:
+    def take_queue(self) -> deque[QueuedPacket]:
         """Remove and return the unwritten packets, so that another TCP connection to the same peer can send them."""
         queue = self._queue
         self._queue = deque()
         self.queued_bytes = 0
-        return [parts for parts, _ in queue]
+        return queue
 
-    def take_over(self, packets: list[Parts]) -> None:
-        for parts in packets:
-            size = sum(map(len, parts))
-            self._queue.append((parts, size))
-            self.queued_bytes += size
+    def take_over(self, packets: deque[QueuedPacket]) -> None:
+        self._queue += packets
+        self.queued_bytes += sum(size for _, size, _ in packets)
         self._pump()
 
     def pause_writing(self) -> None:
@@ -299,11 +302,13 @@ class Stream(asyncio.BufferedProtocol):
                 if not self._write_slice(self._transport):
                     break
                 continue
-            parts, size = self._queue.popleft()
+            parts, size, frames = self._queue.popleft()
             self.queued_bytes -= size
             if size < PACED_SIZE_BYTES or self._pacer is None:
                 self._transport.writelines(parts)
+                self._sent.add(size, frames)
             else:
+                self._sent.add(0, frames)  # Its bytes count slice by slice.
                 self._rest.extend(memoryview(part) for part in parts if part)
         if not self.congested:
             self._wake()
@@ -322,7 +327,9 @@ class Stream(asyncio.BufferedProtocol):
             parts.append(part[:room])
             room -= len(part)
         transport.writelines(parts)
-        self._pacer.written(sum(map(len, parts)))
+        size = sum(map(len, parts))
+        self._sent.size_bytes += size
+        self._pacer.written(size)
         return True
 
     def _wake(self) -> None:

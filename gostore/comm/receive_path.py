@@ -204,7 +204,7 @@ class Receiver:
 
         self._last_serial -= 1
         previous = peer.stream
-        stream = peer.stream = Stream(self._last_serial, [], closed, self._outbox.pacer)
+        stream = peer.stream = Stream(self._last_serial, [], closed, self._outbox.pacer, self._outbox.counts.sent_tcp)
         stream.only = only
         inbound.answer_here(stream)
         if previous is not None:

@@ -312,7 +312,6 @@ class Outbox:
             self.drop(peer.name, "overflow", frame.size_bytes, self._id_of(frame))
             return 0
         stream.send(self._seal(peer, [frame.encode(), frame.data]))
-        self.counts.sent_tcp.add(frame.size_bytes, 1)
         return stream.serial
 
     def connect(self, peer: Peer) -> None:
@@ -334,7 +333,7 @@ class Outbox:
                 peer.stream_failed_s = self._loop.time()
 
         self._last_serial += 1
-        stream = Stream(self._last_serial, self._seal(peer, []), closed, self.pacer)
+        stream = Stream(self._last_serial, self._seal(peer, []), closed, self.pacer, self.counts.sent_tcp)
         try:
             self._env.tasks.start(self._connect(stream, address), name=f"connect {peer.name or address}")
         except RuntimeError:  # the node is stopping

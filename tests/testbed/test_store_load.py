@@ -3,7 +3,7 @@
 import asyncio
 import gc
 import weakref
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Any
 
@@ -15,6 +15,7 @@ from gostore.check import History
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.sim.net import Network
+from gostore.sim.tcp_flow import Flow
 from gostore.testbed import load as load_module
 
 
@@ -102,6 +103,22 @@ def test_a_read_of_older_data_after_ones_own_write_violates_the_session(cluster:
     cluster.faults.delay_sync(0.2, target=next(name for name in place["holders"] if name != place["leader"]))
     cluster.load_sync(None, write_and_read, clients=1, count=1, record=True)
     assert gs.check(cluster.history, consistency="read-your-writes").outcome == "violated"
+
+
+def test_a_value_that_is_read_back_as_another_type_is_no_violation(cluster: Any) -> None:
+    for value in (memoryview(b"a"), bytearray(b"b"), (1, memoryview(b"c"))):
+        cluster.load_sync(None, [("db.set", "t", "k", value), ("db.get", "t", "k")], clients=1, count=1, record=True)
+    assert gs.check(cluster.history)
+
+
+@pytest.mark.parametrize("record", [False, True])
+def test_a_recorded_workload_does_not_run_beside_an_unrecorded_one(cluster: Any, record: bool) -> None:
+    other = cluster.start_load_sync(None, "ycsb-a", clients=1, seconds=60, keys=2, record=not record)
+    with pytest.raises(BadRequest, match="stop it"):
+        cluster.load_sync(None, "ycsb-a", clients=1, count=20, keys=2, record=record)
+    other.stop_sync()
+    cluster.load_sync(None, "ycsb-a", clients=1, count=20, keys=2, record=record)
+    assert gs.check(cluster.history)
 
 
 def test_files_are_recorded_as_registers(cluster: Any) -> None:
@@ -200,15 +217,22 @@ def test_a_load_ends_with_its_cluster(start: Any) -> None:
     assert reference() is None
 
 
-def test_totals_count_every_datagram_also_of_ended_processes(monkeypatch: pytest.MonkeyPatch) -> None:
-    datagrams: list[tuple[str, int]] = []
+def test_totals_equal_the_networks_traffic_also_of_ended_processes(monkeypatch: pytest.MonkeyPatch) -> None:
+    datagrams: list[tuple[str, Any]] = []
+    streams: defaultdict[Flow, bytearray] = defaultdict(bytearray)
     send_to = Network.send_to
+    send_segment = Flow.send
+
+    def copy_segment(self: Flow, data: bytes, fin: bool = False) -> None:
+        streams[self] += data
+        send_segment(self, data, fin)
 
     def count(self: Network, host: Any, source: Any, name: Any, target: Any, data: bytes) -> None:
-        datagrams.append((source.name, len(data)))
+        datagrams.append((source.name, data))
         send_to(self, host, source, name, target, data)
 
     monkeypatch.setattr(Network, "send_to", count)
+    monkeypatch.setattr(Flow, "send", copy_segment)
     with gs.simulate(5, seed=3, db={"shards": 2}) as cluster:
         cluster.faults.loss_sync(0.02)
         cluster.load_sync(None, "ycsb-a", clients=4, count=50, keys=10)
@@ -216,13 +240,26 @@ def test_totals_count_every_datagram_also_of_ended_processes(monkeypatch: pytest
         cluster.add_node_sync()
         cluster.remove_node_sync("n2")
         cluster.faults.kill_sync("n3")
+        cluster.load_sync(None, lambda rng, key: ("fs.write", f"/{key}", rng.randbytes(300_000)), clients=2, count=6)
+        cluster.wait_settled_sync()
         assert cluster.totals_sync()["db"]["objects"] == sum(
             figures["db"]["objects"] for figures in cluster.statistics_sync().values()
         )
         cluster.faults.pause_sync("n4")
         totals = cluster.totals_sync()
-        sizes = [size for name, size in datagrams if name != cluster.sim.client().name]
-    assert (totals["comm"]["sent_packets_udp"], totals["comm"]["sent_bytes_udp"]) == (len(sizes), sum(sizes))
+        client = cluster.sim.client().name
+        packets = [data for name, data in datagrams if name != client]
+        size = sum(map(len, packets))
+        for stream in (stream for flow, stream in streams.items() if flow.source.host.name != client):
+            size += len(stream)
+            while stream:
+                end = 4 + int.from_bytes(stream[:4])
+                packets.append(bytes(stream[4:end]))
+                del stream[:end]
+        codec = cluster.running()["n1"].endpoint._outbox._codec
+        messages = sum(len(codec.open(packet).frames) for packet in packets)
+    assert (totals["sent"], totals["packets"], totals["bytes"]) == (messages, len(packets), size)
+    assert totals["comm"]["sent_bytes_tcp"] > 6 * 300_000
     assert totals["dropped"]["loss"] > 0
 
 
