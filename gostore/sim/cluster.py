@@ -299,6 +299,11 @@ class SimCluster(SimulatedCluster, Testbed):
             for subscription in self._subscriptions
         }
 
+    async def _came_up(self) -> None:
+        # Virtual time stands still after the start, so a service would otherwise not have its attributes yet.
+        for node in self.running().values():
+            await node.user.wait_begun()
+
     async def _follow(self, name: str) -> None:
         """Do nothing, because a simulated node's events are subscribed to at its start, before it publishes any."""
 

@@ -55,6 +55,8 @@ class LifeCycle:
         self.name = name
         self.app: Any = None
         self.output = NodeOutput(self._note)
+        self.begun = asyncio.Event()
+        """Set when ``on_start`` is called."""
         self.started = asyncio.Event()
         self.joined = asyncio.Event()
         """Set once the node has been online."""
@@ -147,6 +149,7 @@ class LifeCycle:
             self._observer = StartObserver(task, result, self.activity)
             return result
 
+        self.begun.set()
         try:
             error = await self._run("on_start", begin) if hasattr(self.app, "on_start") else None
         except asyncio.CancelledError:

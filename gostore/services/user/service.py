@@ -51,6 +51,11 @@ class UserServices:
         if self.host is not None:
             self.host.start()
 
+    async def wait_begun(self) -> None:
+        """Wait until each service's ``on_start`` has been called, which happens as soon as the node is online."""
+        for life in self._lives.values():
+            await life.begun.wait()
+
     async def stop(self) -> None:
         """Run each service's ``on_stop`` hook in turn, so that it can shut down gracefully."""
         for life in self._lives.values():
