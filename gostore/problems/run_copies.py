@@ -76,7 +76,12 @@ def _evaluate_merged(
             return result, True
         used |= used_again
     changes = {name: after.get(name, "deleted") for name, _ in fresh.items() ^ after.items()}
-    values = {name: changes if name == "__dict__" else changes.get(name) for name in used | changes.keys()}
+    values: dict[str, object] = {
+        name: changes if name == "__dict__" else changes.get(name) for name in used | changes.keys()
+    }
+    # Attributes that are filled together must always be, because the property is not evaluated with only some of them.
+    filled = {name for name, _ in before.items() ^ after.items()}
+    values |= {f"filled with {name}": filled for name in filled}
     return result, any(elsewhere.setdefault(name, value) != value for name, value in values.items())
 
 
