@@ -203,6 +203,18 @@ def test_a_class_sees_its_code_and_one_group_in_large_letters(
     assert page.execute_script(OUT_OF_SIGHT) == []
 
 
+@pytest.mark.slow
+def test_a_row_takes_the_place_of_the_join_code(screen: Any, opened: Callable[..., Any], feed: ModuleType) -> None:
+    found = front_end.scene_with_shards(feed, feed.groups())
+    found["picture"]["join"] = "40123-k7q2"
+    page = opened(found)
+    lecture(page, 1366, 768)
+    assert [one.is_displayed() for one in query(page, ".gs-table, .gs-join")] == [False, True]
+    page.switch_to.active_element.send_keys("1")
+    put(page, found)
+    assert [one.is_displayed() for one in query(page, ".gs-table, .gs-join")] == [True, False]
+
+
 def test_the_replay_returns_to_the_present_and_says_what_happens_meanwhile(
     tools: ModuleType, opened: Callable[..., Any], feed: ModuleType
 ) -> None:

@@ -32,6 +32,7 @@ export class StorePanels {
     this.view = view;
     /** @type {string | null} the row that was clicked here, which a busy kernel does not know yet */
     this.clicked = null;
+    this.isWanted = false;
     this.choices = 0;
     /** @type {{ head: string, caption: string, table: Table } | null} */
     this.step = null;
@@ -50,6 +51,7 @@ export class StorePanels {
   open(row) {
     if (this.view.root.dataset.walking === "true") this.view.walk.close.click();
     this.clicked = row;
+    this.isWanted = row !== null;
     this.view.model.send({ type: "row", row });
     this.draw();
     this.view.showStatus();

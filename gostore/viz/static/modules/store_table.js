@@ -102,7 +102,7 @@ export class StoreTable {
     const { columns, rows, open } = this.table;
     put(this.element, { style: `--columns: ${columns.length}`, "data-narrow": this.isNarrow, "data-open": open });
     this.drawHead(columns);
-    for (const [name, row] of Object.entries(rows)) this.drawBand(name, row, columns);
+    for (const name of ["files", "database", "members"]) this.drawBand(name, rows[name], columns);
     const band = this.bands.get(open);
     if (band?.nextSibling !== this.lines) band?.after(this.lines, this.foot);
     const { lines, replay } = this.row;

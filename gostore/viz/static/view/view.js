@@ -419,7 +419,6 @@ class View {
       this.pause.hidden = Boolean(picture.clock); // a simulation pauses its time instead of its picture
       this.bar.meanwhile(picture.motion || this.store.step ? picture.news : this.storyOf(picture).head);
       this.toScenes.hidden = !picture.scenes?.length;
-      this.join.hidden = !picture.join;
       say(this.join.lastChild, picture.join ? `gs.join("${picture.join}")` : "");
     }
     if (isFirst) this.freshness.draw();
@@ -531,6 +530,7 @@ class View {
 
   showStatus() {
     if (this.picture.mode !== "cluster") return;
+    this.join.hidden = !this.picture.join || this.store.isWanted; // a lecture has room for only one of them
     const silent = performance.now() - this.heard;
     let [status, words] = [this.picture.status, this.picture.status];
     if (this.recorded) [status, words] = ["recorded", "recorded"];
