@@ -49,6 +49,7 @@ from gostore.core.errors import (
     LeaseExpired,
     NotFound,
     Timeout,
+    TooLarge,
     Unavailable,
     Unreachable,
 )
@@ -490,6 +491,13 @@ class _Restore:
         for attempt in range(ATTEMPTS_MAX):
             try:
                 await self._store.commit((), batch)
+                return
+            except TooLarge:  # A replication policy may allow only smaller transactions.
+                if len(batch) == 1:
+                    raise
+                middle = len(batch) // 2
+                await self._commit(batch[:middle])
+                await self._commit(batch[middle:])
                 return
             except _AGAIN:
                 if attempt == ATTEMPTS_MAX - 1:

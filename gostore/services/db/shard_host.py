@@ -101,7 +101,7 @@ class ShardHost:
             endpoint.describers[b"db.replicate"] = describe_frame
         # The declaration is not inherited, because a subclass may have changed the very rule that made it true.
         self.is_linearizable = self._is_raft or vars(policy).get("is_linearizable") is True
-        self._has_fixed_replicas = self.is_linearizable or issubclass(policy, RaftReplication)
+        self._has_fixed_replicas = self.is_linearizable or self._is_on_users_log or issubclass(policy, RaftReplication)
         self._copies_min = config.db.write_quorum if self._is_leaderless else config.ring.replicas // 2 + 1
         self._lease_support = LeaseSupport(endpoint, lambda: cls.view)
         self._router = Router(endpoint, self._candidates, self._serve, self._read_confirmation)

@@ -164,6 +164,30 @@ def test_replicas_stay_where_they_are():
         assert store.fs.read_sync("/file2") == content(2)
 
 
+def test_a_directory_is_deleted_while_nodes_without_a_replica_are_down(edited):
+    with simulate(edited()) as store:
+        store.fs.write_sync("/folder/file", b"small")
+        for _ in range(2):
+            store.add_node_sync()
+        for node in ("n4", "n5"):
+            store.faults.kill_sync(node)
+            store.wait_state_sync(node, "offline")
+        store.fs.delete_sync("/folder", recursive=True)
+        assert not store.fs.exists_sync("/folder")
+
+
+def test_a_backup_may_be_larger_than_a_transaction(edited, tmp_path):
+    values = {str(number): bytes([number]) * 30_000 for number in range(5)}
+    with simulate(edited()) as store:
+        store.db.create_container_sync("c")
+        for key, value in values.items():
+            store.db.set_sync("c", key, value)
+        store.db.backup_sync(tmp_path / "backup")
+        store.db.drop_container_sync("c")
+        store.db.restore_sync(tmp_path / "backup")
+        assert {key: store.db.get_sync("c", key) for key in values} == values
+
+
 def test_a_node_without_its_disk_is_no_replica(edited):
     with simulate(edited()) as store:
         write_files(store, 1)
