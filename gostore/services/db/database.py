@@ -39,7 +39,7 @@ from gostore.services.db.catalogue import NAME, SYSTEM, Catalogue, Container
 from gostore.services.db.lease_requests import LeaseRequests
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.router import RETRIED, Router
-from gostore.services.db.scan_merge import merge_pages, rest_of, rows_per_shard
+from gostore.services.db.scan_merge import REFILLS_MAX, exhausted_shards, merge_pages, rest_of, rows_per_shard
 from gostore.services.db.shard import unwrap_outcome
 
 T = TypeVar("T")
@@ -209,25 +209,48 @@ class Database:
             # A key's shard depends only on its part before the separator, which such a prefix fixes.
             single_shard = record.separator is not None and record.separator in prefix
             shards = [self.shard_of(record, prefix)] if single_shard else list(range(self._config.shards))
-
             # With a separator, adjacent keys may all be in one shard. Without one, keys are spread evenly.
-            limit_per_shard = limit if record.separator is not None else rows_per_shard(limit, len(shards))
+            is_uneven = record.separator is not None and len(shards) > 1
+            share = limit if is_uneven and read_ahead is not None else rows_per_shard(limit, len(shards))
+
+            async def read(shard: int, first: str, count: int) -> Any:
+                args = [record.physical, first, stop, count, None if snapshot is None else snapshot.get(shard)]
+                return await self._router.read(shard, "scan", args, deadline_s)
 
             async def scan_shard(shard: int) -> Any:
                 if read_ahead and (rest := rest_of(read_ahead.get((record.physical, shard)), start)):
                     return rest
-                snapshot_index = None if snapshot is None else snapshot.get(shard)
-                args = [record.physical, start, stop, limit_per_shard, snapshot_index]
-                answer = await self._router.read(shard, "scan", args, deadline_s)
+                answer = await read(shard, start, share)
                 if read_ahead is not None:
                     read_ahead[record.physical, shard] = answer
                 return answer
 
-            shards = [shard for shard in shards if shard not in skipped_shards]
-            answers = await self._router.each(shards, scan_shard)
-            return merge_pages(container, start, stop, limit, dict(zip(shards, answers, strict=True)))
+            answers = dict(zip(shards, await self._router.each(shards, scan_shard), strict=True))
+            if is_uneven and read_ahead is None:
+                await self._fill_page(answers, read, start, limit)
+            return merge_pages(container, start, stop, limit, answers)
 
         return await self._read_with(container, run)
+
+    async def _fill_page(
+        self, answers: dict[int, Any], read: Callable[[int, str, int], Awaitable[Any]], start: str, limit: int
+    ) -> None:
+        """Extend the replies that would cut a page short, with ``read(shard, first key, number of rows)``."""
+
+        async def extend(shard: int) -> None:
+            rows, _, index = answers[shard]
+            count = min(limit // len(exhausted), limit - len(rows))
+            more, has_more, later_index = await read(shard, rows[-1][0] + "\0", count)
+            if later_index == index:
+                answers[shard] = [[*rows, *more], has_more, index]
+            else:  # A page must show one state of each shard, which a transaction takes as its snapshot.
+                answers[shard] = await read(shard, start, len(rows) + count)
+
+        for _ in range(REFILLS_MAX):
+            exhausted = exhausted_shards(limit, answers)
+            if not exhausted:
+                return
+            await self._router.each(exhausted, extend)
 
     async def scan_each(
         self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from gostore.core.keyvalue import Entry, Page, RangeRead
 from gostore.core.values import unpack
 from gostore.services.db.shard import SCAN_SIZE_BYTES_MAX
+
+REFILLS_MAX: Final = 4
+"""The most further round trips that fill one page. Each fetches at most a page, and about halves the shards to ask."""
 
 
 def rows_per_shard(limit: int, shards: int) -> int:
@@ -20,6 +23,21 @@ def rows_per_shard(limit: int, shards: int) -> int:
     """
     mean = limit / shards
     return min(limit, math.ceil(mean + 3 * math.sqrt(mean)) + 1)
+
+
+def exhausted_shards(limit: int, answers: Mapping[int, Any]) -> list[int]:
+    """Return the shards that have more rows, and whose replies are used up before the merged page is full."""
+    last_keys = {answer[0][-1][0]: shard for shard, answer in answers.items() if answer[1]}
+    rows = sorted((key, len(packed)) for answer in answers.values() for key, _, packed in answer[0])
+    shards = []
+    size = 0
+    for key, row_size in rows[: limit - 1]:
+        size += row_size
+        if size + row_size > SCAN_SIZE_BYTES_MAX:  # Another such row would not fit.
+            break
+        if key in last_keys:
+            shards.append(last_keys[key])
+    return shards
 
 
 def rest_of(answer: list[Any] | None, start: str) -> list[Any] | None:

@@ -90,3 +90,41 @@ def test_several_places_are_scanned_together(monkeypatch, former):
         assert calls < (len(keys) if former else 25)  # 780 entries
 
     play(scenario)
+
+
+@pytest.mark.parametrize("folder_size", [1, 20, 200])
+def test_a_scan_of_many_folders_does_not_fetch_a_page_from_each_shard(monkeypatch, folder_size):
+    keys = [f"{number // folder_size:04d}/{number:04d}" for number in range(6000)]
+    fetched = []
+    rows_of = Shard._rows
+
+    def counting(self, *arguments):
+        rows, has_more = rows_of(self, *arguments)
+        fetched.extend(rows)
+        return rows, has_more
+
+    with gs.simulate(1, seed=1) as cluster:
+        cluster.db.create_container_sync("c", separator="/")
+        for first in range(0, len(keys), 1000):
+            with cluster.db.transaction() as writes:
+                for key in keys[first : first + 1000]:
+                    writes.set("c", key, 1)
+        monkeypatch.setattr(Shard, "_rows", counting)
+        assert [key for key, _ in cluster.db.scan_sync("c", limit=200)] == keys[:200]
+        assert len(fetched) < 5 * 200  # of 16 shards
+        assert list(cluster.db.keys_sync("c")) == keys
+
+
+def test_a_refilled_page_shows_one_state_of_its_shard():
+    async def write_all(number):
+        async with cluster.db.transaction() as writes:
+            for key in range(40):
+                writes.set("c", f"folder/{key}", number)
+
+    with gs.simulate(3, seed=1, db={"shards": 4}) as cluster:
+        cluster.db.create_container_sync("c", separator="/")
+        cluster.start_load_sync(None, write_all, clients=2, seconds=10)
+        cluster.sleep_sync(0.05)
+        states = [{value for _, value in cluster.db.scan_sync("c", limit=40)} for _ in range(30)]
+    assert {len(state) for state in states} == {1}
+    assert states[0] != states[-1]
