@@ -22,11 +22,11 @@ from gostore.core.errors import BadRequest, Corrupt, NotFound, Unavailable
 from gostore.env import Env
 from gostore.storage.disk_failure_advice import FULL, advise_after_disk_error
 
-# Maximum number of blobs that are written concurrently; further puts wait in FIFO order. This bounds the number of open
-# files. Far fewer writes are enough to saturate a disk.
 CHANGES_MAX: Final = 4096
 """The number of changes that are remembered. An observer that has missed more must list all keys again."""
 
+# Maximum number of blobs that are written concurrently; further puts wait in FIFO order. This bounds the number of open
+# files. Far fewer writes are enough to saturate a disk.
 PUTS_IN_FLIGHT_MAX: Final = 64
 
 FANS_FEW: Final = 64

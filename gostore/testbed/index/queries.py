@@ -189,15 +189,21 @@ class StoreIndex:
                 short_files=len(self._worst_files()),
                 short_chunks=len(short),
                 missing_copies=sum(chunk.missing for chunk in short.values()),
-                unread_shards=tuple(one.number for one in self._shards if not self._headers[one.number].is_complete),
+                unread_shards=tuple(one.number for one in self._shards if not self._is_current(one.number)),
             )
+
+    def _is_current(self, shard: int) -> bool:
+        """Return whether all files of a shard are known. Fewer holders than a quorum may lack the latest ones."""
+        health = self._snapshot["health"]["shards"][shard]
+        return self._headers[shard].is_complete and len(health["holders"]) >= health["needed"]
 
     def with_chunk_health(self, snapshot: dict[str, Any]) -> dict[str, Any]:
         """Return a snapshot whose health of the chunks is that of the index, if the index knows all of them."""
         with self._lock:
             totals = self.totals()
             counts = Counter(chunk.health for chunk in self._troubled.values())
-            if not self.is_complete or totals.unread_shards or counts[UNKNOWN] or "health" not in snapshot:
+            was_read = all(self._headers[shard].is_complete for shard in totals.unread_shards)
+            if not self.is_complete or not was_read or counts[UNKNOWN] or "health" not in snapshot:
                 return snapshot
             if any(link["blocked"] for link in snapshot["links"]):  # Only the nodes know which copies they can reach.
                 return snapshot
@@ -206,7 +212,7 @@ class StoreIndex:
                 missing=totals.missing_copies,
                 unreachable=counts[UNREACHABLE],
                 lost=counts[LOST],
-                exact=True,
+                exact=not totals.unread_shards,
             )
             state = worst([chunks["state"], *(shard.health for shard in self._shards)])
         health = {**snapshot["health"], "chunks": chunks, "state": state}

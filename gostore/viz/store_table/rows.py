@@ -73,7 +73,7 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
     if not index.is_complete:
         lines.append(heading("The list of files is incomplete"))
     elif totals.unread_shards:
-        lines.append(heading(f"The files in {plural(len(totals.unread_shards), 'shard')} are not known yet"))
+        lines.append(heading(f"{plural(len(totals.unread_shards), 'shard')} may have unlisted files"))
     listed = [] if first is None else [first]
     others = [file for file in files if first is None or file.path != first.path]
     while others and others[0].health in (UNREACHABLE, LOST) and len(listed) < UNREADABLE_MAX:

@@ -153,3 +153,23 @@ def test_nodes_without_an_inventory_give_the_same_answers(cluster, monkeypatch):
 def test_a_malformed_question_is_refused(cluster, question, argument):
     with pytest.raises(BadRequest, match="cannot answer"):
         cluster.call_sync("n1", "admin", "inventory", question, argument)
+
+
+def test_an_earlier_listing_of_a_dead_shard_is_not_called_complete() -> None:
+    with gs.simulate(5, seed=1, db={"shards": 1}) as cluster:
+        cluster.fs.write_sync("/early", "text")
+        cluster.wait_settled_sync()
+        holders = list(cluster.graph("replicas")["shard 0"])
+        cluster.fs.write_sync("/late", "text")
+        for name in holders:
+            cluster.faults.kill_sync(name)
+        graph = cluster.graph("replicas")
+        assert ("/early" in graph, "/late" in graph) == (True, False)
+        assert (graph.graph["complete"], graph.graph["unread_shards"]) == (False, [0])
+        assert not cluster_index(cluster).with_chunk_health(cluster.snapshot_sync())["health"]["chunks"]["exact"]
+        for name in holders:
+            cluster.faults.restart_sync(name)
+        graph = cluster.graph("replicas")
+        assert "/late" in graph or not graph.graph["complete"]  # The replicas may have yet to replay their logs.
+        cluster.wait_settled_sync()
+        assert cluster.graph("replicas").graph["complete"]
