@@ -5,8 +5,10 @@ import { test } from "node:test";
 
 import { arrange, overlap } from "../../gostore/viz/static/modules/arrangement.js";
 import { compareValues, fitLabel } from "../../gostore/viz/static/modules/format.js";
+import { Freshness } from "../../gostore/viz/static/modules/freshness.js";
 import { arrow, between, distanceToSegment, fitInto } from "../../gostore/viz/static/modules/geometry.js";
 import { sortNodes } from "../../gostore/viz/static/modules/node_table.js";
+import { StorePanels } from "../../gostore/viz/static/modules/store_panels.js";
 import { chartPaths } from "../../gostore/viz/static/modules/time_chart.js";
 
 const FRAME = { width: 540, height: 400, shape: "free", camera: { x: 0, y: 0, scale: 1 } };
@@ -83,4 +85,23 @@ test("a label loses its name before its value", () => {
 test("a chart holds each value until the next, and has a gap while a node is down", () => {
   const chart = chartPaths({ times: [0, 1, 2, 3], lines: [["n1", [0, 4, null, 2]]] }, 4);
   assert.deepEqual(chart, { low: 0, high: 4, paths: ["M0.0 100.0H25.0V0.0H50.0M75.0 50.0H100.0"] });
+});
+
+test("a view is behind while its backlog grows, but not for ever after a clock was set", (context) => {
+  let nowS = 0;
+  context.mock.method(Date, "now", () => 1000 * nowS);
+  const isBehindAfter = (delayAt) => {
+    const freshness = new Freshness(() => {});
+    for (nowS = 0; nowS < 60; nowS++) freshness.note({ sent_s: nowS - delayAt(nowS) });
+    return freshness.isBehind;
+  };
+  assert.ok(isBehindAfter((timeS) => timeS / 10));
+  assert.ok(!isBehindAfter((timeS) => (timeS < 10 ? 0 : 5)));
+});
+
+test("a click follows a small file, although its line shows a shard's replicas", () => {
+  const sent = [];
+  const view = { request: (_, message) => sent.push(message) };
+  StorePanels.prototype.pick.call({ view }, { kind: "shard", id: "shard 1", follow: "/small" });
+  assert.deepEqual(sent, [{ type: "select", text: "/small" }]);
 });

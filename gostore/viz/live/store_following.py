@@ -41,7 +41,8 @@ class StoreFollowing(Following):
 
         Args:
             target: A path that starts with ``/``, the name of a node, or else a key. Several keys are separated by
-                ``", "``. The table says so if a file or key does not exist yet. ``""`` follows nothing.
+                ``", "``. The table says so if a file or key does not exist yet. ``""`` follows nothing. A key
+                may start with ``/`` too, unless a file has that path.
             container: The container of the key; by default, all are searched. With it, any target is a key.
 
         Raises:
@@ -126,9 +127,14 @@ class StoreFollowing(Following):
         if not text:
             return Selection()
         if container is None and text.startswith("/"):
-            return Selection(text, "files")
+            is_key = not self._store_index().file(text) and any(place.exists for place in self._places_of(text, None))
+            if not is_key:
+                return Selection(text, "files")
         if container is None and any(node["id"] == text for node in self.picture["nodes"]):
             return Selection(text, "members")
+        return self._look_up_keys(text, container)
+
+    def _look_up_keys(self, text: str, container: str | None) -> Selection:
         places = {text: self._places_of(text, container)}
         keys = text.split(", ")
         if 1 < len(keys) <= PLACES_MAX and not any(place.exists for place in places[text]):
@@ -138,7 +144,7 @@ class StoreFollowing(Following):
     def _places_of(self, key: str, container: str | None) -> list[KeyPlace]:
         places = [place for place in self._store_index().find_key(key) if container in (None, place.container)]
         if container is not None and not places:
-            raise NotFound(f"there is no container {container!r:.40}; leave out container= to search all of them")
+            raise NotFound(f"no reachable node has the container {container!r:.40}; leave out container= to search all")
         return ([place for place in places if place.exists] or places)[:PLACES_MAX]
 
     def _select(self, selection: Selection) -> None:
@@ -187,7 +193,7 @@ class StoreFollowing(Following):
         is_found = all(places and places[0].exists for places in selection.places.values())
         if selection.places and (has_changed or not is_found):
             with contextlib.suppress(GoStoreError):  # the shard's line tells why it does not answer
-                renewed = self._look_up(selection.text, selection.container)
+                renewed = self._look_up_keys(selection.text, selection.container)
                 with self._drawing:
                     self._selection = renewed if self._selection is selection else self._selection
         return has_more

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from string import ascii_uppercase
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.health import HEALTHY, LOST, STATES, UNDER_REPLICATED, UNKNOWN, UNREACHABLE
+from gostore.core.health import AVAILABLE, HEALTHY, LOST, STATES, UNDER_REPLICATED, UNKNOWN, UNREACHABLE
 from gostore.core.plural import plural
 from gostore.protocol.values import short
 from gostore.viz.cluster.headline import names_of
@@ -87,7 +87,8 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         lines += [_brief_line(file, shards[file.shard], groups) for file in others]
     words = ""
     if first is not None and is_known and not totals.short_files:
-        each = copies(min(list(part.copies.values()).count("held") for part in (*shards, *first.chunks)))
+        parts: list[Shard | Chunk] = [*shards, *first.chunks]
+        each = copies(min(list(part.copies.values()).count("held") for part in parts))
         words = f"{plural(totals.files, 'file')}, {each}{' of each' if totals.files > 1 else ''}."
     return {"lines": lines, "ring": ring, "words": words}
 
@@ -184,8 +185,9 @@ def database_row(
     lines = []
     words = "The shards hold your keys, the files' headers and a few internal keys."
     chosen = [place.shard for found in places.values() for place in found]
+    absence = "no container found" if all(shard.health in AVAILABLE for shard in shards) else "shards do not answer"
     for key, found in places.items():
-        lines += [_key_heading(key, place) for place in found] or [heading(key, "no container yet", is_troubled=True)]
+        lines += [_key_heading(key, place) for place in found] or [heading(key, absence, is_troubled=True)]
         if found and found[0].exists:
             words = _describe_place(key, shard_line(shards[found[0].shard], groups))
     if latest is not None and not places:

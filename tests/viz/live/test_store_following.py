@@ -61,6 +61,21 @@ def test_a_followed_key_is_found_once_it_is_written(view):
     assert nodes_with(shard, "held", "leader") == set(place["holders"])
 
 
+def test_a_key_may_look_like_a_path(view):
+    for key, row in {"/config/port": "database", "/a": "files"}.items():
+        view.cluster.db.set_sync("bank", key, 1)
+        view.follow(key)
+        assert view.open_row == row
+
+
+def test_a_key_is_not_called_absent_while_its_holders_are_down(view):
+    view.cluster.db.set_sync("bank", "bob", 1)
+    for node in view.cluster.nodes:
+        view.cluster.faults.kill_sync(node)
+    view.follow("bob")
+    assert lines(view.picture, "heading")[0]["note"] == "shards do not answer"
+
+
 def test_a_transaction_is_replayed_from_its_locks_to_its_commit(view):
     view.cluster.run(transfer(view.cluster))
     view.step(0.2)

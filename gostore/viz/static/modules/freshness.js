@@ -1,9 +1,11 @@
 // Keeps a live view from falling behind its kernel, and tells how old its picture is.
 //
 // A page cannot acknowledge pictures, because the kernel reads no message while a cell runs. Instead, each tick has the
-// time at which it was sent. The two clocks may differ, so the shortest delay so far counts as none.
+// time at which it was sent. The two clocks may differ, so the shortest delay so far counts as none. So does a
+// delay that stays the same for long: a backlog grows or drains, so one of the clocks has drifted or was set.
 
 const BEHIND_S = 0.5;
+const STEADY_S = 20;
 const CATCH_UP_MS = 400;
 
 export class Freshness {
@@ -11,6 +13,7 @@ export class Freshness {
   constructor(draw) {
     this.draw = draw;
     this.shortestDelayS = Infinity;
+    this.steady = { delayS: Infinity, sinceS: 0 };
     this.delayS = 0;
     this.ageS = 0;
     this.isPending = false;
@@ -25,6 +28,8 @@ export class Freshness {
   note({ sent_s, waited_s = 0 }) {
     if (sent_s === undefined) return;
     const delayS = Date.now() / 1000 - sent_s;
+    if (Math.abs(delayS - this.steady.delayS) > BEHIND_S) this.steady = { delayS, sinceS: sent_s };
+    if (this.isBehind && sent_s - this.steady.sinceS > STEADY_S) this.shortestDelayS = delayS;
     this.shortestDelayS = Math.min(this.shortestDelayS, delayS);
     this.delayS = delayS - this.shortestDelayS;
     this.ageS = this.delayS + waited_s;

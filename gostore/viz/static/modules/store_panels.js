@@ -59,8 +59,8 @@ export class StorePanels {
 
   /** @param {TableLine} line */
   pick({ kind, id, follow }) {
-    if (kind === "shard" && id) this.toggleDetails(id);
-    else if (follow) this.view.request("looking…", { type: "select", text: follow });
+    if (follow) this.view.request("looking…", { type: "select", text: follow });
+    else if (kind === "shard" && id) this.toggleDetails(id);
   }
 
   /** @param {string} subject */
