@@ -48,6 +48,7 @@ from gostore.protocol.tasks import Wait
 from gostore.protocol.values import unpack
 from gostore.system import pipe_framing
 from gostore.system.process.children import private_streams
+from gostore.usercode.module_origin import SYNCHRONIZATION, imported
 from gostore.usercode.runtime.bounded_iterators import EndlessLoop
 from gostore.usercode.runtime.environment import ProtocolEnvironment
 from gostore.usercode.runtime.error_reports import failure_facts
@@ -94,6 +95,9 @@ class PlainClassEnvironment(ProtocolEnvironment):
 
     def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
+
+    def _make(self, name: str) -> Any:
+        return imported(name) if name in SYNCHRONIZATION else super()._make(name)
 
 
 class Clocks:
