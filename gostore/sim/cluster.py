@@ -36,9 +36,12 @@ from gostore.sim.client_runner import SimRunner
 from gostore.sim.cloned_cluster_fault import ClusterCopies
 from gostore.sim.disk_loss_safety import can_spare
 from gostore.sim.faults import SimFaults
-from gostore.sim.packet_codec import SharedCodec
+from gostore.sim.net import Network
+from gostore.sim.packet_codec import CountingCodec, MessageCounts, SharedCodec
+from gostore.sim.regional_connection import RegionalConnection
 from gostore.sim.world import SimNode
 from gostore.testbed import Testbed
+from gostore.testbed.store_load.generator import CLIENT_REGION
 from gostore.testbed.store_totals import Statistics, sum_processes
 from gostore.testbed.user_class_validation import checked_policies
 from gostore.usercode.runtime.class_links import link_copies
@@ -167,6 +170,9 @@ class SimCluster(SimulatedCluster, Testbed):
         self._keep_service_classes(policies)
         self._shared_classes = self._service_client.shared_classes if self._service_classes else {}
         self._codec = partial(SharedCodec, encrypts=options.hashed)
+        self._message_counts = MessageCounts()
+        self._node_codec = partial(CountingCodec, encrypts=options.hashed, counts=self._message_counts)
+        self._regional_connections: dict[str, Connection] = {}
         self._machines: dict[str, Machine] = {}
         self._ended_statistics: list[Statistics] = []  # of the processes that were replaced or removed
         self._copies = ClusterCopies(self.sim)
@@ -282,6 +288,7 @@ class SimCluster(SimulatedCluster, Testbed):
             if machine.life.alive:
                 machine.life = ProcessState.STOPPED
         self._connection = None
+        self._regional_connections.clear()
         # All nodes have stopped. Close the simulation when its current step is over.
         self._sim_runner.over = True
 
@@ -290,7 +297,7 @@ class SimCluster(SimulatedCluster, Testbed):
     def _on_start(self, node: SimNode) -> None:
         """Prepare a new process before its node starts: its codec, the user's classes, and the subscriptions."""
         self._keep_statistics(node.name)
-        node.env.codec = self._codec
+        node.env.codec = self._node_codec
         python = node.env.python
         shared = self._shared_classes
         node.env.python = lambda: {**python(), ORIGINALS: shared}
@@ -390,7 +397,7 @@ class SimCluster(SimulatedCluster, Testbed):
                 (present if is_present else ended).append(_statistics_of(machine.app))
         totals = sum_processes(present, ended)
         dropped = Counter(totals["dropped"]) + Counter(self.sim.net.drops)
-        return totals | {"dropped": dict(dropped), "incomplete": []}
+        return totals | self._message_counts.totals() | {"dropped": dict(dropped), "incomplete": []}
 
     # operations on single nodes
 
@@ -432,6 +439,19 @@ class SimCluster(SimulatedCluster, Testbed):
             self._connection.ended(name)
 
     # queries of the testbed
+
+    def _network_model(self) -> Network:
+        return self.sim.net
+
+    def _connected(self) -> Connection:
+        """Return the client's connection, or within a load's request that of its region."""
+        shared = super()._connected()
+        owner, region = CLIENT_REGION.get() or (None, "")
+        if owner is not shared:
+            return shared
+        if region not in self._regional_connections:
+            self._regional_connections[region] = RegionalConnection(shared, self.sim.net, region)
+        return self._regional_connections[region]
 
     def _answers(self, name: str) -> bool:
         machine = self._machines.get(name)

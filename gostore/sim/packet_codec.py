@@ -14,12 +14,14 @@ frames are modified after sending, for retransmission, so those are copied.
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from copy import copy
 from hashlib import blake2b
 from typing import Any
 
 from gostore.comm.packet_encryption import PACKET_HEADER_SIZE_BYTES, Codec
-from gostore.comm.wire import REQUEST, TAG_SIZE_BYTES, Frame, Identity, Packet, ProtocolError
+from gostore.comm.wire import KIND_NAMES, REQUEST, TAG_SIZE_BYTES, Frame, Identity, Packet, ProtocolError, parse_frames
 
 
 class DatagramWithPacket(bytes):
@@ -83,9 +85,8 @@ class SharedCodec(Codec):
     ) -> bytes:
         if self._encrypts:
             parts = [part for frame in frames for part in (frame.encode(), frame.data)]
-            data = DatagramWithPacket(
-                super().datagram(sender, receiver, incarnation, session, counter, parts, link=link, dialect=dialect)
-            )
+            sealed = super().seal(sender, receiver, incarnation, session, counter, parts, link=link, dialect=dialect)
+            data = DatagramWithPacket(b"".join(sealed))
         else:
             size = PACKET_HEADER_SIZE_BYTES + len(receiver) + len(sender.encoded) + TAG_SIZE_BYTES
             for frame in frames:
@@ -106,4 +107,73 @@ class SharedCodec(Codec):
                 raise ProtocolError("tag")
             parsed = copy(parsed)
             parsed.dialect = self._secrets.index(secret)
+        return parsed
+
+
+class MessageCounts:
+    """Counts the RPC messages of a cluster's nodes by type: the called function, or else the kind of frame."""
+
+    def __init__(self) -> None:
+        self._rows: defaultdict[bytes | int, dict[str, int]] = defaultdict({"sent": 0, "received": 0, "bytes": 0}.copy)
+        self._bytes_max = 0
+
+    def add_sent(self, frames: Iterable[Frame]) -> None:
+        for frame in frames:
+            row = self._rows[frame.route or frame.kind]
+            row["sent"] += 1
+            row["bytes"] += frame.size_bytes
+            self._bytes_max = max(self._bytes_max, frame.size_bytes)
+
+    def add_received(self, frames: Iterable[Frame]) -> None:
+        for frame in frames:
+            self._rows[frame.route or frame.kind]["received"] += 1
+
+    def totals(self) -> dict[str, Any]:
+        """Return ``messages`` and ``bytes_max``, as in the totals of a protocol."""
+        messages = {}
+        for key, row in self._rows.items():
+            label = KIND_NAMES[key] if isinstance(key, int) else key.decode(errors="replace")
+            messages[label] = dict(row)
+        return {"messages": dict(sorted(messages.items())), "bytes_max": self._bytes_max}
+
+
+class CountingCodec(SharedCodec):
+    """The codec of a simulated store's node. It counts the messages here so that real nodes pay nothing for it."""
+
+    def __init__(self, *arguments: Any, counts: MessageCounts, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self._counts = counts
+
+    def datagram(
+        self,
+        sender: Identity,
+        receiver: bytes,
+        incarnation: int,
+        session: int,
+        counter: int,
+        frames: Any,
+        link: int = 0,
+        dialect: int = 0,
+    ) -> bytes:
+        self._counts.add_sent(frames)
+        return super().datagram(sender, receiver, incarnation, session, counter, frames, link, dialect)
+
+    def seal(
+        self,
+        sender: Identity,
+        receiver: bytes,
+        incarnation: int,
+        session: int,
+        counter: int,
+        parts: Sequence[bytes | memoryview],
+        **options: int,
+    ) -> list[bytes | memoryview]:
+        """Count and encrypt a packet for TCP. Datagrams do not pass through this method."""
+        plain = b"".join(parts)
+        self._counts.add_sent(parse_frames(plain, 0, len(plain)))
+        return super().seal(sender, receiver, incarnation, session, counter, parts, **options)
+
+    def open(self, packet: bytes | memoryview) -> Packet:
+        parsed = super().open(packet)
+        self._counts.add_received(parsed.frames)
         return parsed

@@ -9,11 +9,11 @@ import weakref
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Container, Mapping
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
 
 from gostore.client.nodes import Nodes, ProcessState
 from gostore.client.status.wait_conditions import Missing, Statuses
-from gostore.core.errors import ConfigError, Unavailable
+from gostore.core.errors import BadRequest, ConfigError, NotSupported, Unavailable
 from gostore.core.events import KINDS, Event
 from gostore.core.sync_wrappers import Runner, SyncTwins
 from gostore.core.user_arguments import from_numpy_scalar, is_number
@@ -26,6 +26,7 @@ from gostore.trace import Journal
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
     from gostore.testbed.event_barrier import EventBarrier
+    from gostore.testbed.network.latency import NetworkModel, RegionLatencies
 
 READY_TIMEOUT_S: Final = 60.0
 """Default time, in seconds, that a cluster gets to become ready, and that most other waits get."""
@@ -207,6 +208,29 @@ class ClusterState(SyncTwins, ABC):
     def _check_running(self) -> None:
         if not self._running:
             raise Unavailable(self._why_not_running())
+
+    def _network_model(self) -> NetworkModel | None:
+        """Return the regions and latencies, if this kind of cluster can have any."""
+        return None
+
+    def _client_region(self, region: str) -> str:
+        """Return the table's name for a client's region. Raises :class:`BadRequest` or :class:`NotSupported`."""
+        network = self._network_model()
+        if network is None or (self.backend != "simulation" and not network.placement.regions):
+            raise NotSupported(
+                f"region = {region!r:.80}: this cluster has no regions; leave it out, or give gs.launch or gs.simulate "
+                "a table as latency="
+            )
+        try:
+            return network.placement.checked_region(region, "region")
+        except ConfigError as error:
+            raise BadRequest(error.message) from None
+
+    def _latency_from(self, region: str, node: str) -> float:
+        """Return the typical seconds that a request takes from a client in ``region`` to ``node``."""
+        source = self._client_region(region)
+        network = cast("NetworkModel", self._network_model())
+        return cast("RegionLatencies", network.latency).typical_s(source, network.placement.regions[node])
 
     def _connected(self) -> Connection:
         """Return the client's connection to the nodes. Raises :class:`Unavailable` if there is none."""

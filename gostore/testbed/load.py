@@ -163,6 +163,7 @@ class BaseLoadGenerator(ABC):
             raise BadRequest(f"a load sends at most {REQUESTS_MAX:,} requests; lower the rate or shorten the load")
         self._pandas = import_pandas()
         self._cluster = cluster
+        self._latency_from = functools.cache(cluster._latency_from)
         self._options = options
         self._prefix = f"load{number}-"
         self._values = itertools.count((number - 1) * VALUES_PER_LOAD + 1)
@@ -386,8 +387,9 @@ class BaseLoadGenerator(ABC):
         return rng.choice(running or self._candidates)
 
     def _nearest(self, targets: list[str], region: Any) -> list[str]:
-        """Return the targets with the least latency from a region. Without regions, that is all of them."""
-        return targets
+        """Return the targets with the least latency from a region."""
+        least_s = min(self._latency_from(region, name) for name in targets)
+        return [name for name in targets if self._latency_from(region, name) == least_s]
 
     async def _send_all(self, drawn: dict[str, Any], due_s: float) -> str:
         """Send a client's requests one after another until one fails, and return the last outcome.
@@ -444,7 +446,6 @@ class LoadGenerator(BaseLoadGenerator):
 
     def __init__(self, cluster: ProtocolCluster, to: Any, request: Any, options: LoadOptions, number: int) -> None:
         options.check_room(cluster.history)
-        self._latency_from = functools.cache(cluster._latency_from)
         super().__init__(cluster, to, request, options, number)
 
     def _requests_in(self, given: Any) -> list[tuple[Any, ...]]:
@@ -455,10 +456,6 @@ class LoadGenerator(BaseLoadGenerator):
                 f"request = {given!r:.60}: expected 'get', a tuple such as ('put', 'x', 1), or a list of those"
             )
         return requests
-
-    def _nearest(self, targets: list[str], region: Any) -> list[str]:
-        least_s = min(self._latency_from(region, name) for name in targets)
-        return [name for name in targets if self._latency_from(region, name) == least_s]
 
     async def _send_once(self, drawn: dict[str, Any], due_s: float) -> None:
         with self._cluster.request_ids.connected(drawn["client"]):

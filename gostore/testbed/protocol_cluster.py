@@ -46,7 +46,7 @@ from gostore.testbed.eventual_condition import POLL_SHARE, ConditionWait, callba
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.testbed.load import LoadGenerator, LoadOptions
 from gostore.testbed.model_watch import ModelWatch
-from gostore.testbed.network.latency import NetworkModel, RegionLatencies
+from gostore.testbed.network.latency import RegionLatencies
 from gostore.testbed.retries import RETRY_POLICY, attempt_timeout_of
 from gostore.testbed.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414 - other modules import it from here
 from gostore.testbed.run_records import ClientRequest, RequestRecorder, copy_for_history, show_note
@@ -412,29 +412,6 @@ class ProtocolCluster(GraphCluster):
         groups = [frozenset(group.nodes) for group in of_roles if group.name != UNGROUPED]
         groups += [nodes for nodes, _ in self.model_watch.layer_groups()]
         return list(dict.fromkeys(groups))
-
-    def _network_model(self) -> NetworkModel | None:
-        """Return the regions and latencies, if this kind of cluster can have any."""
-        return None
-
-    def _client_region(self, region: str) -> str:
-        """Return the table's name for a client's region. Raises :class:`BadRequest` or :class:`NotSupported`."""
-        network = self._network_model()
-        if network is None or (self.backend != "simulation" and not network.placement.regions):
-            raise NotSupported(
-                f"region = {region!r:.80}: this cluster has no regions; leave it out, or give gs.launch or gs.simulate "
-                "a table as latency="
-            )
-        try:
-            return network.placement.checked_region(region, "region")
-        except ConfigError as error:
-            raise BadRequest(error.message) from None
-
-    def _latency_from(self, region: str, node: str) -> float:
-        """Return the typical seconds that a request takes from a client in ``region`` to ``node``."""
-        source = self._client_region(region)
-        network = cast(NetworkModel, self._network_model())
-        return cast(RegionLatencies, network.latency).typical_s(source, network.placement.regions[node])
 
     def _expects_errors(self) -> bool:
         """Return whether requests may fail without a bug, so that a caller who catches their errors learns nothing."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
 from gostore.client.status.wait_conditions import successful_statuses
-from gostore.core.errors import ConfigError
+from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.testbed.base import Cluster
 from gostore.testbed.load import LoadOptions
@@ -69,10 +69,13 @@ class StoreInstruments(Cluster):
         seconds: float | None = None,
         count: int | None = None,
         think_s: Duration | None = None,
+        region: str | Sequence[str] | None = None,
         keys: int = 1000,
         skew: float | None = None,
         warmup_s: float = 0.0,
         timeout_s: float = REQUEST_TIMEOUT_S,
+        nearest: bool = False,
+        random_region: bool = False,
         transactions: Literal["append", "write"] | None = None,
         steps_max: int = 4,
         record: bool = False,
@@ -92,18 +95,21 @@ class StoreInstruments(Cluster):
             request: A workload (``"ycsb-a"``, ``"ycsb-b"``, ``"ycsb-c"`` or ``"ycsb-f"``), which first inserts ``keys``
                 records in the container ``ycsb``; a call such as ``("db.get", "table", "key")`` or
                 ``("fs.read", "/path")``, or a list of calls; a function that returns those; or an async function that
-                makes its own calls. A function may take ``rng``, ``key``, ``number``, ``client``, ``node`` and
-                ``steps``.
+                makes its own calls. A function may take ``rng``, ``key``, ``number``, ``client``, ``node``,
+                ``region`` and ``steps``.
             rate: For an open loop, the number of Poisson arrivals per second.
             clients: For a closed loop, the number of clients, each of which waits for a reply before its next request.
-                With ``rate``, the arrivals go to these clients in turn. All clients share one connection.
+                With ``rate``, the arrivals go to these clients in turn. A region's clients share one connection.
             seconds: The time after which no more requests are sent. Outstanding ones still get their ``timeout_s``.
             count: The number of requests after which no more are sent.
             think_s: How long a client of a closed loop pauses after a reply, a duration as for :meth:`churn`.
+            region: In a simulation, the clients' region, or a list of regions that they take in turn.
             keys: The number of keys. ``key`` is an integer below it.
             skew: The exponent of the keys' Zipf weights ``1 / (key + 1) ** skew``; by default 0, or 0.99 for YCSB.
             warmup_s: The first part of ``seconds``, which is not in the results.
             timeout_s: How long each request waits for its reply, including the client's retries.
+            nearest: Whether each client asks the running node of ``to`` that has the least latency from its ``region``.
+            random_region: Whether each request draws its region from that list at random.
             transactions: Whether each request draws ``steps``, which read and ``"append"`` to lists, or read and
                 ``"write"`` registers. The request ``"transaction"`` runs them in the container ``load``.
             steps_max: The most steps of a transaction.
@@ -111,15 +117,15 @@ class StoreInstruments(Cluster):
                 its keys meanwhile.
 
         Returns:
-            A table with the columns ``time_s``, ``client``, ``region`` (None), ``node``, ``kind``, ``key``, ``outcome``
+            A table with the columns ``time_s``, ``client``, ``region``, ``node``, ``kind``, ``key``, ``outcome``
             (ok, conflict, refused, unavailable, or timeout, after which a write may have happened), ``latency_ms`` (NaN
             unless ok) and ``result`` (the reply or the error's text). ``table.attrs["throughput"]`` is the number of
             successful replies per second between ``warmup_s`` and ``seconds``.
 
         Raises:
             ConfigError: An option is invalid.
-            BadRequest: A node or a request is invalid.
-            NotSupported: A call cannot be recorded.
+            BadRequest: A node, a region or a request is invalid.
+            NotSupported: A call cannot be recorded, or a real cluster is given a region.
         """
         generator = await self._prepare_load(
             to,
@@ -129,10 +135,13 @@ class StoreInstruments(Cluster):
             seconds=seconds,
             count=count,
             think_s=think_s,
+            region=region,
             keys=keys,
             skew=skew,
             warmup_s=warmup_s,
             timeout_s=timeout_s,
+            nearest=nearest,
+            random_region=random_region,
             transactions=transactions,
             steps_max=steps_max,
             record=record,
@@ -183,7 +192,9 @@ class StoreInstruments(Cluster):
     ) -> StoreLoadGenerator:
         if skew is None:
             skew = YCSB_SKEW if isinstance(request, str) and request in YCSB_READ_SHARES else 0.0
-        options = LoadOptions(region=None, skew=skew, **given)
+        options = LoadOptions(skew=skew, **given)
+        if options.region is not None and self._network_model() is None:
+            raise NotSupported("region: only a simulated store has regions; give gs.simulate a table as latency=")
         self._check_running()
         self._loads += 1
         generator = StoreLoadGenerator(cast("Testbed", self), to, request, options, self._loads)
@@ -196,6 +207,8 @@ class StoreInstruments(Cluster):
         ``sent``, ``received``, ``packets``, ``bytes``, ``requests`` and ``dropped`` describe the nodes' traffic. A
         simulation includes all processes that have ended. A real process that has ended or does not answer counts with
         its figures at the previous call, and its node is listed in ``incomplete``.
+
+        Only a simulation has ``messages``, the counts by type, and ``bytes_max``, the size of the largest message.
         """
         statuses = successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX))
         replies = successful_statuses(await self._ask_nodes(list(statuses), "statistics", WAIT_STATUS_TIMEOUT_S_MAX))

@@ -263,6 +263,58 @@ def test_totals_equal_the_networks_traffic_also_of_ended_processes(monkeypatch: 
     assert totals["dropped"]["loss"] > 0
 
 
+@pytest.mark.parametrize("hashed", [True, False])
+def test_the_messages_by_type_equal_the_recorded_ones(hashed: bool) -> None:
+    with gs.simulate(4, seed=1, hashed=hashed, db={"shards": 2}) as cluster:
+        cluster.watch_sync("message", messages_per_s=-1)
+        before = cluster.totals_sync()["messages"]
+        cluster.load_sync(None, "ycsb-a", clients=2, count=10, keys=5)
+        cluster.load_sync(None, lambda rng: ("fs.write", "/file", rng.randbytes(50_000)), clients=1, count=1)
+        totals = cluster.totals_sync()
+        sizes = defaultdict(list)
+        for sent in (event.data for event in cluster.events if event.kind == "send"):
+            label = f"{sent['service']}.{sent['function']}" if sent["service"] else sent["frame"]
+            sizes[label].append(sent["bytes"])
+    assert totals["messages"]["db.commit"]["received"] > 0
+    assert totals["bytes_max"] == max(map(max, sizes.values())) > 50_000
+    assert totals["sent"] == sum(row["sent"] for row in totals["messages"].values())
+    for label, row in totals["messages"].items():
+        growth = Counter(row) - Counter(before.get(label))
+        assert (growth["sent"], growth["bytes"]) == (len(sizes[label]), sum(sizes[label])), label
+
+
+LATENCY = {"eu": {"eu": 0.001, "us": 0.04}, "us": {"us": 0.001}}
+
+
+def test_each_call_from_a_region_takes_its_round_trip() -> None:
+    async def write_twice(client: str) -> None:
+        await cluster.db.set("t", client, 1)
+        await cluster.db.set("t", client, 2)
+
+    with gs.simulate(4, seed=1, latency=LATENCY, regions="eu", db={"shards": 2}) as cluster:
+        cluster.db.create_container_sync("t")
+        table = cluster.load_sync(None, write_twice, clients=4, seconds=1, region=["eu", "us"])
+        medians = table.groupby("region")["latency_ms"].median()
+        assert medians["us"] - medians["eu"] == pytest.approx(4 * 39, abs=10)
+        assert cluster.load_sync(None, write_twice, clients=1, count=5)["latency_ms"].max() < 40
+        with pytest.raises(BadRequest, match="eu, us"):
+            cluster.load_sync(None, "ycsb-a", clients=1, count=1, region=["eu", "mars"])
+        assert "ycsb" not in cluster.db.containers_sync()
+
+
+def test_clients_in_random_regions_ask_the_nearest_running_node() -> None:
+    options = {"region": ["eu", "us"], "nearest": True, "random_region": True, "keys": 5, "record": True}
+    with gs.simulate(4, seed=1, latency=LATENCY, db={"shards": 2}) as cluster:
+        load = cluster.start_load_sync(None, "ycsb-a", clients=3, seconds=8, **options)
+        cluster.sleep_sync(1)
+        cluster.faults.kill_sync("n2")
+        table = load.wait_sync()
+        assert list(table["node"].map(cluster.regions)) == list(table["region"])
+        assert set(table.groupby("client")["region"].nunique()) == {2}
+        assert set(table.query("time_s > 2 and outcome == 'ok'")["node"]) == {"n1", "n3", "n4"}
+        assert gs.check(cluster.history, "register")
+
+
 def test_the_counters_of_transactions_agree_with_the_clients() -> None:
     async def rotate(rng: Any) -> None:
         async with cluster.db.transaction() as t:

@@ -6,6 +6,7 @@ import asyncio
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
 from random import Random
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
@@ -21,10 +22,14 @@ from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
 if TYPE_CHECKING:
     import pandas as pd
 
+    from gostore.client.connection import Connection
     from gostore.testbed.store_cluster import Testbed
 
 INSERTS_IN_FLIGHT: Final = 250
 """The number of a workload's records that are inserted concurrently."""
+
+CLIENT_REGION: Final[ContextVar[tuple[Connection | None, str] | None]] = ContextVar("client region", default=None)
+"""The cluster's connection, and the region of the load's client that runs in the present task."""
 
 _MISTAKES: Final = (BadRequest, ConfigError, errors.NotSupported, errors.UnknownFunction, errors.UnknownService)
 """The errors that end a load, because its program is wrong."""
@@ -56,7 +61,11 @@ class StoreLoadGenerator(BaseLoadGenerator):
         self._recording: LoadRecording | None = None
         self._loop = asyncio.get_running_loop()
         self._deadlines = Deadlines(options.timeout_s)
+        self._chooses_node = to is not None or options.nearest
         super().__init__(cluster, to, request, options, number)
+        if options.region is not None:
+            for region in self._regions:
+                cluster._client_region(region)  # rejects an unknown region before any record is inserted
 
     async def prepare(self, *, record: bool) -> None:
         """Insert the workload's records, and begin the recording. Neither counts as time of the load."""
@@ -97,14 +106,17 @@ class StoreLoadGenerator(BaseLoadGenerator):
                 self._cluster._recorded_load = None
 
     def _draw_node(self, rng: Random, region: Any) -> str | None:
-        return None if self._to is None else super()._draw_node(rng, region)  # None lets the client choose
+        return super()._draw_node(rng, region) if self._chooses_node else None  # None lets the client choose
 
     def _requests_in(self, given: Any) -> list[tuple[Any, ...]]:
         """Return each request as (kind, *args), or as (kind, coroutine) if the user's function has made the call."""
         if isinstance(given, CoroutineType):
-            if self._to is not None and "node" not in self._parameters:
+            if self._chooses_node and "node" not in self._parameters:
                 given.close()
-                raise ConfigError("to= needs a function that takes `node` and passes it on as via=node; or use to=None")
+                raise ConfigError(
+                    "to= needs a function that takes `node` and passes it on as via=node; "
+                    "or use to=None without nearest"
+                )
             return [(given.__name__, given)]
         if isinstance(given, list) and given:
             return [request for item in given for request in self._requests_in(item)]
@@ -123,8 +135,8 @@ class StoreLoadGenerator(BaseLoadGenerator):
         method = getattr(handle, name, None)
         if name.startswith("_") or not inspect.iscoroutinefunction(method):
             raise _unknown_request(kind)
-        if self._to is not None and "via" not in inspect.signature(method).parameters:
-            raise ConfigError(f"{kind} cannot be sent to a chosen node; use to=None")
+        if self._chooses_node and "via" not in inspect.signature(method).parameters:
+            raise ConfigError(f"{kind} cannot be sent to a chosen node; use to=None without nearest")
         return method
 
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
@@ -132,6 +144,8 @@ class StoreLoadGenerator(BaseLoadGenerator):
         node = drawn["node"]
         if node is not None and node not in self._cluster.nodes:  # it was removed
             return "unavailable", None
+        if drawn["region"] is not None:  # The task belongs to the load, so the variable needs no reset.
+            CLIENT_REGION.set((self._cluster._connection, self._cluster._client_region(drawn["region"])))
         call = request[-1]
         if not isinstance(call, CoroutineType):
             method = self._methods[request[0]]

@@ -61,7 +61,7 @@ class RequestRecording:
         return self._stores[-1]
 
     def _check_connection(self, connection: Connection) -> None:
-        if connection is not self.load.connection:
+        if connection.endpoint is not self.load.connection.endpoint:
             raise _unrecordable("a call through another cluster or client")
 
     def invoke(self, kind: str, args: list[Any], via: str | None, versions: dict[str, list[Any]] | None) -> Operation:
