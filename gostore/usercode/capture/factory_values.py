@@ -14,6 +14,7 @@ because closures keep them alive.
 from __future__ import annotations
 
 import ast
+import inspect
 import io
 import itertools
 from collections.abc import Iterator, Mapping
@@ -55,7 +56,10 @@ def results_in(thing: Any, node: Any) -> Iterator[tuple[ast.expr, Any]]:
                 yield default, thing.__kwdefaults__[argument.arg]
         return
     live = vars(thing)
-    yield from zip(node.bases, thing.__bases__, strict=False)
+    written_bases = live.get("__orig_bases__", thing.__bases__)
+    for expression, written, base in zip(node.bases, written_bases, thing.__bases__, strict=False):
+        # `NamedTuple` and `TypedDict` are functions. The resulting base, tuple or dict, would not create the fields.
+        yield expression, written if inspect.isfunction(written) else base
     for name, expression in assignments_in(node.body).items():
         if (mangled_name := mangled(f"{thing.__name__}.{name}").rpartition(".")[2]) in live:
             yield expression, live[mangled_name]

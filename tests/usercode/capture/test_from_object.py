@@ -348,3 +348,19 @@ def test_only_an_error_of_the_class_is_shown_below_what_is_wrong(cls: type, caus
     with pytest.raises(PolicyError, match=f"{cls.__name__}") as caught:
         checked_policy("placement", cls)
     assert type(caught.value.__cause__) is cause
+
+
+def test_a_named_tuple_keeps_its_fields_if_the_name_of_its_base_is_gone() -> None:
+    from typing import NamedTuple
+
+    class Vote(NamedTuple):
+        term: int
+        voter: str = "n1"
+
+    class Voter:
+        def vote(self) -> Any:
+            return Vote(term=3)
+
+    scope: dict[str, Any] = {}
+    exec(policy_source(Voter).source, scope)
+    assert scope["Voter"]().vote()._asdict() == {"term": 3, "voter": "n1"}
