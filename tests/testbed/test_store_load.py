@@ -267,9 +267,10 @@ def test_totals_equal_the_networks_traffic_also_of_ended_processes(monkeypatch: 
 def test_the_messages_by_type_equal_the_recorded_ones(hashed: bool) -> None:
     with gs.simulate(4, seed=1, hashed=hashed, db={"shards": 2}) as cluster:
         cluster.watch_sync("message", messages_per_s=-1)
-        before = cluster.totals_sync()["messages"]
+        before = cluster.totals_sync()
         cluster.load_sync(None, "ycsb-a", clients=2, count=10, keys=5)
         cluster.load_sync(None, lambda rng: ("fs.write", "/file", rng.randbytes(50_000)), clients=1, count=1)
+        cluster.sleep_sync(1)  # No message waits for its TCP connection any more.
         totals = cluster.totals_sync()
         sizes = defaultdict(list)
         for sent in (event.data for event in cluster.events if event.kind == "send"):
@@ -277,9 +278,9 @@ def test_the_messages_by_type_equal_the_recorded_ones(hashed: bool) -> None:
             sizes[label].append(sent["bytes"])
     assert totals["messages"]["db.commit"]["received"] > 0
     assert totals["bytes_max"] == max(map(max, sizes.values())) > 50_000
-    assert totals["sent"] == sum(row["sent"] for row in totals["messages"].values())
+    assert totals["sent"] - before["sent"] == sum(map(len, sizes.values()))
     for label, row in totals["messages"].items():
-        growth = Counter(row) - Counter(before.get(label))
+        growth = Counter(row) - Counter(before["messages"].get(label))
         assert (growth["sent"], growth["bytes"]) == (len(sizes[label]), sum(sizes[label])), label
 
 
