@@ -319,10 +319,9 @@ class ProtocolLog:
         while not self._failure:
             await self._wait_until(lambda: self._queue, None)
             current_cause.set(self._queue[0].cause)  # so that a followed write includes the class's messages
-            room_bytes = BATCH_BYTES_MAX
-            while self._queue and len(self._queue[0].payload) <= room_bytes:
-                room_bytes -= len(self._queue[0].payload)
-                self._batch.append(self._queue.popleft())
+            self._fill_batch()
+            if not self._batch:
+                continue
             for _ in range(ATTEMPTS_MAX):
                 self._append()
                 await self._wait_until(lambda: not self._batch, SILENCE_S)
@@ -330,6 +329,26 @@ class ProtocolLog:
                     break
             else:
                 self._resign()
+
+    def _fill_batch(self) -> None:
+        """Take the next proposals, and refuse those for which the log has no room.
+
+        No entry is under way now, so it is known by which factor the class's saved state exceeds the texts.
+        """
+        used_bytes = self._used_bytes()
+        expansion = used_bytes / self._delivered.size_bytes
+        room_bytes = BATCH_BYTES_MAX
+        while self._queue and len(self._queue[0].payload) <= room_bytes:
+            proposal = self._queue.popleft()
+            try:
+                check_room(self._title, used_bytes, proposal.payload)
+            except GoStoreError as error:
+                if not proposal.outcome.done():
+                    proposal.outcome.set_result(error)
+                continue
+            used_bytes += int(expansion * encoded_size(proposal.payload))
+            room_bytes -= len(proposal.payload)
+            self._batch.append(proposal)
 
     def _finish_batch(self, outcomes: list[Any]) -> None:
         for proposal, outcome in zip(self._batch, outcomes, strict=True):
@@ -340,11 +359,9 @@ class ProtocolLog:
         self._changed.set()
 
     def _used_bytes(self) -> int:
-        """Return the size of the log with the waiting commands. A class may save more than the texts."""
+        """Return the size of the log. A class may save more than the texts."""
         saved_bytes = self._driver.value_bytes_max if self._driver else 0
-        waiting_bytes = sum(encoded_size(proposal.payload) for proposal in (*self._batch, *self._queue))
-        expansion = max(1.0, saved_bytes / (self._delivered.size_bytes + waiting_bytes + 1))
-        return max(self._delivered.size_bytes, saved_bytes) + int(expansion * waiting_bytes)
+        return max(self._delivered.size_bytes, saved_bytes)
 
     async def propose(self, payload: bytes, deadline_s: float) -> Any:
         if not self._is_serving:
