@@ -18,6 +18,7 @@ import gostore as gs
 from docs.pictures.notebooks import execute
 from gostore.algorithms.mistakes.raft import ForgetsVote
 from gostore.algorithms.raft import Raft, RequestVote
+from gostore.check import Outcome
 from gostore.client.objects import DbHandle
 from gostore.experiments.lessons import find, run_scenario
 from gostore.experiments.simulation import run_seed
@@ -189,9 +190,11 @@ def test_03_majority_quorums_have_no_stale_read_in_these_partitions(seed):
 
 def test_03_a_stale_read_needs_a_partition_that_outlasts_the_choice_of_a_new_primary():
     lesson = find(SPLIT, seeds=10, say=print, replication="primary_backup")
-    write = next(operation for operation in lesson.guilty if operation.kind == "write" and operation.process != "n1")
+    cut_s = lesson.journal.of_kind("fault")[0].time_s
+    writes = [one for one in lesson.history if (one.kind, one.key) == ("write", lesson.guilty[-1].key)]
+    write = next(one for one in writes if one.invoked_s > cut_s and one.outcome is Outcome.OK)
     short = [Step(1.0, 1.2, "partition", {"group": ["n1"]})]
-    assert write.returned_s > 1.2
+    assert write.returned_s > cut_s + 0.2
     assert not run_scenario(lesson.seed, short, db={"replication": "primary_backup"}).is_violated
 
 

@@ -9,6 +9,8 @@ log (:mod:`gostore.services.db.raft`).
 A lease is ordinary objects in two system containers (``core/lease_records.py``), so logs and snapshots have no format
 for it. Only its shard's leader knows the deadline (``services/db/lease_keeper.py``). Locks and elections are client
 code (``client/coordination/locks.py``).
+
+The package is flat, because most of its modules share the commands and the state of one shard.
 """
 
 from gostore.services.db.service import DbService
