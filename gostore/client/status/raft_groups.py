@@ -47,6 +47,8 @@ def with_health(
     """Return the groups with the state and leader that the ``shards``' health implies. Unreported shards are added."""
     by_name = {group["name"]: group for group in groups}
     for shard in shards:
+        if not groups and shard["state"] in health.AVAILABLE:
+            continue  # Nobody has asked for the groups, so the term and the log of a working one are unknown.
         name = f"shard {shard['shard']}"
         group = by_name.get(name) or _unreported(name, policy)
         leader = shard["leader"]

@@ -168,8 +168,8 @@ def test_an_election_that_nobody_can_win_is_seen(simulated: SimCluster) -> None:
     leader = shard(simulated)["leader"]
     others = [name for name in simulated.nodes if name != leader]
     fault = simulated.faults.partition_sync([leader], others[:1], others[1:])
-    rows = until(simulated, "an election", lambda row: row["look"] == "election")
-    assert "stands" in {look for look, _, _ in cells(rows[-1]).values()}
+    rows = until(simulated, "a candidate", lambda row: any(cell["look"] == "stands" for cell in row["cells"]))
+    assert (rows[-1]["look"], rows[-1]["leader"]) == ("no quorum", "")
     simulated.faults.heal_sync(fault)
     until(simulated, "a leader", lambda row: row["look"] == "led")
 
