@@ -185,11 +185,15 @@ def _attributes(holder: Any) -> dict[str, Any]:
 
 
 def _is_constant(cls: type, name: str, value: object) -> bool:
-    """Return whether a class attribute is no default for the nodes' state, as a number declared ``ClassVar`` is not."""
+    """Return whether a class attribute is a constant, or a ``ClassVar`` setting that GoStore itself has set."""
     if not name[0].islower():
         return True
-    annotations = (vars(base).get("__annotations__", {}).get(name, "") for base in cls.__mro__)
-    return isinstance(value, int) and any("ClassVar" in str(annotation) for annotation in annotations)
+    if not isinstance(value, int):
+        return False
+    owner = next((base for base in cls.__mro__ if name in vars(base)), cls)
+    if not owner.__module__.startswith("gostore."):  # A user's class variable may be state, such as a counter.
+        return False
+    return any("ClassVar" in str(vars(base).get("__annotations__", {}).get(name, "")) for base in owner.__mro__)
 
 
 def _flatten(

@@ -2,10 +2,11 @@
 
 import enum
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 import msgpack
 
+from gostore.algorithms import Raft
 from gostore.protocol.state_outline import CELLS_MAX, FIELDS_MAX, Outline, fields_in
 
 NODES = {"n1", "n2"}
@@ -80,3 +81,13 @@ def test_equal_states_have_equal_outlines_whatever_their_addresses():
     first, second = ({"links": Stateless(), "marker": object(), "hooks": [lambda: None]} for _ in range(2))
     assert fields_in(first, NODES) == fields_in(second, NODES)
     assert [field.path for field in fields_in(first, NODES)] == ["links", "marker", "hooks"]
+
+
+def test_a_users_class_variables_are_shown_but_not_the_librarys_settings():
+    class Counting(Raft):
+        rounds: ClassVar[int] = 3
+        handles_batches = False
+
+    paths = {one.path for one in fields_in(object.__new__(Counting), NODES)}
+    assert {"rounds", "handles_batches"} <= paths
+    assert "request_characters_max" not in paths
