@@ -127,3 +127,8 @@ class FileTree:
             key = f"{directory}/{name}"
             directory = self._directories.get(key, "")
         return key
+
+    def is_directory(self, path: str) -> bool:
+        """Return whether a path names the root or another known directory."""
+        key = self.key_of(path)
+        return not key or key in self._directories

@@ -263,6 +263,11 @@ class StoreIndex:
             key = self._tree.key_of(path)
             return self._file(key, FILE_CHUNKS_MAX) if key in self._tree.files else None
 
+    def is_directory(self, path: str) -> bool:
+        """Return whether the index has a directory with this path."""
+        with self._lock:
+            return self._tree.is_directory(path)
+
     def _file(self, key: str, chunks_max: int | None) -> File:
         entry = self._tree.files[key]
         numbers = sorted(range(len(entry.chunks)), key=lambda number: entry.chunks[number] not in self._troubled)

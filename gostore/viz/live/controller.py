@@ -274,6 +274,8 @@ class LiveViewController(StoreFollowing, Filming):
 
     def show_nothing(self) -> None:
         """Stop following a file, key or node, remove its marker from the ring, and close a replay."""
+        if self._is_closed:
+            return
         self._close_walkthrough()
         self._unmark()
         self._select(Selection())

@@ -196,8 +196,8 @@ def mark_of(event: Event) -> str:
             return f"{data['member']} is master"
         case "raft_leader" if data["group"] == "masters":
             return f"{data['leader']} elected"
-        case "repair_done":
-            return "repaired"
+        case "repair_done" if data["copied"]:  # One node has finished; other data may still be unreadable.
+            return "chunks copied"
         case "node_failed":
             return f"{event.node} failed"
     return ""

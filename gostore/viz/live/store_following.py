@@ -46,13 +46,17 @@ class StoreFollowing(Following):
             container: The container of the key; by default, all are searched. With it, any target is a key.
 
         Raises:
-            BadRequest: The target is not a string, or is too long.
+            BadRequest: The target is not a string of valid Unicode, or is too long.
             NotFound: The container does not exist.
             NotSupported: The view does not show the store.
         """
         self._store_index()
         if not isinstance(target, str) or len(target) > TEXT_MAX:
             raise BadRequest(f"target = {target!r:.40}: expected a path, key or node of up to {TEXT_MAX:,} characters")
+        try:
+            target.encode()
+        except UnicodeEncodeError:
+            raise BadRequest(f"target = {target!r:.40}: expected valid Unicode; remove the lone surrogate") from None
         self._show_now()
         selection = self._look_up(target, container)
         self._close_walkthrough()

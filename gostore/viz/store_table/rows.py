@@ -67,7 +67,7 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         ring["path"] = first.path
         ring["pins"] = [[round(chunk.turn, 4), letter_of(chunk), chunk.health in _SHORT] for chunk in worst]
     elif path:
-        lines.append(heading(path, "no such file" if is_known else "not found so far", is_troubled=True))
+        lines.append(_no_file_heading(index, path, is_known=is_known))
     elif is_known:
         lines.append(heading("No files yet", "write one with cluster.fs.write"))
     if not index.is_complete:
@@ -91,6 +91,12 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         each = copies(min(list(part.copies.values()).count("held") for part in parts))
         words = f"{plural(totals.files, 'file')}, {each}{' of each' if totals.files > 1 else ''}."
     return {"lines": lines, "ring": ring, "words": words}
+
+
+def _no_file_heading(index: StoreIndex, path: str, *, is_known: bool) -> Line:
+    if index.is_directory(path):
+        return heading(path, "a directory; follow a file in it")
+    return heading(path, "no such file" if is_known else "not found so far", is_troubled=True)
 
 
 def letter_of(chunk: Chunk) -> str:
@@ -166,7 +172,7 @@ def shard_line(shard: Shard, groups: Groups) -> Line:
         "kind": "shard",
         "id": name,
         "label": name,
-        "note": trouble or ("" if shard.keys is None else plural(shard.keys, "key")),
+        "note": trouble or ("" if shard.keys is None else plural(shard.keys, "record")),
         "is_troubled": bool(trouble),
         "cells": cells,
         "notes": {node: lag_note(lag) for node, lag in shard.lag.items() if lag and cells.get(node) == "held"},
@@ -178,14 +184,21 @@ def lag_note(entries: int) -> str:
 
 
 def database_row(
-    index: StoreIndex, groups: Groups, latest: Transaction | None, places: Mapping[str, Sequence[KeyPlace]]
+    index: StoreIndex,
+    groups: Groups,
+    latest: Transaction | None,
+    places: Mapping[str, Sequence[KeyPlace]],
+    *,
+    is_stopped: bool = False,
 ) -> Row:
     """Return the shards, with those of the followed keys (``places``) or of the latest transaction marked."""
     shards = index.shards()
     lines = []
-    words = "The shards hold your keys, the files' headers and a few internal keys."
+    words = "A shard's records are your keys, files' headers and a few internal keys."
     chosen = [place.shard for found in places.values() for place in found]
     absence = "no container found" if all(shard.health in AVAILABLE for shard in shards) else "shards do not answer"
+    if is_stopped:
+        absence = "the cluster has stopped"
     for key, found in places.items():
         lines += [_key_heading(key, place) for place in found] or [heading(key, absence, is_troubled=True)]
         if found and found[0].exists:

@@ -49,9 +49,10 @@ def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_r
     node = selection.text_in("members")
     rumour = activity.rumour(node or None)
     transaction = next(iter(activity.transactions(tuple(selection.places))), None)
+    is_stopped = picture["status"] == "stopped"
     rows = {
         "files": files_row(index, groups, selection.text_in("files")),
-        "database": database_row(index, groups, transaction, selection.places),
+        "database": database_row(index, groups, transaction, selection.places, is_stopped=is_stopped),
     }
     wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]
     columns = _choose_columns(picture, wanted)
@@ -60,7 +61,7 @@ def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_r
     rows["database"]["replay"] = "transaction" if transaction else ""
     rows["members"]["replay"] = "rumour" if rumour else ""
     is_calm = all(look in ("ok", "busy") for look, _ in picture["chips"]) and not picture["links"]
-    is_calm &= picture["status"] != "stopped" and all(shard.health == HEALTHY for shard in index.shards())
+    is_calm &= not is_stopped and all(shard.health == HEALTHY for shard in index.shards())
     return _table(index, picture, rows, columns) | {"open": open_row, "selection": selection.text, "is_calm": is_calm}
 
 

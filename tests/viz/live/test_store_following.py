@@ -9,6 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, Conflict, NotFound, NotSupported
+from gostore.viz.live.event_ticker import mark_of
 
 
 @pytest.fixture
@@ -180,3 +181,50 @@ def test_a_large_cluster_has_columns_for_the_followed_file_and_one_for_the_rest(
             assert sum(cell["count"] for cell in table["rows"]["files"]["summary"].values()) == 30
             held = cluster.locate_file_sync(path)["chunks"][0]["held"]
             assert nodes_with(lines(view.picture, "chunk")[0], "held") == set(held)
+
+
+def test_a_directory_is_not_called_absent(view):
+    view.cluster.fs.mkdir_sync("/photos")
+    for path in ("/", "/photos", "/photos/"):
+        view.follow(path)
+        assert lines(view.picture, "heading")[0]["note"].startswith("a directory")
+    view.follow("/no/photos")
+    assert lines(view.picture, "heading")[0]["note"] == "no such file"
+
+
+def test_a_key_is_not_called_absent_after_the_cluster_has_stopped(view):
+    view.cluster.db.set_sync("bank", "bob", 1)
+    view.cluster.stop_sync()
+    view.follow("bob")
+    assert lines(view.picture, "heading")[0]["note"] == "the cluster has stopped"
+
+
+def test_a_lone_surrogate_is_refused(view):
+    view.follow("/a")
+    for target in ("\ud800", "/\udcff"):
+        with pytest.raises(BadRequest, match="surrogate"):
+            view.follow(target)
+    assert view.selection == "/a"
+
+
+def test_show_nothing_leaves_a_closed_view_unchanged(view):
+    view.follow("/a")
+    view.close()
+    picture = view.picture
+    view.show_nothing()
+    assert view.picture is picture
+
+
+@pytest.mark.parametrize("side", [["n5"], ["n4", "n5"]])
+def test_a_cut_off_node_still_holds_its_shards(view, side):
+    view.cluster.faults.partition_sync(side)
+    view.step(5)
+    held = sum(replica.replication.role != "idle" for replica in view.cluster.running()["n5"].db.replicas)
+    assert view.picture["table"]["rows"]["database"]["summary"]["n5"]["count"] == held > 0
+
+
+def test_the_time_bar_claims_only_that_chunks_were_copied(view):
+    view.follow("/a")
+    view.cluster.faults.kill_sync(min(nodes_with(lines(view.picture, "chunk")[0], "held")))
+    view.cluster.wait_settled_sync()
+    assert {mark_of(event) for event in view.cluster.events.of_kind("repair_done")} - {""} == {"chunks copied"}
