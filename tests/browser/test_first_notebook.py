@@ -26,7 +26,7 @@ const stage = document.querySelector(".gs-view[data-mode=cluster][data-layout=be
 const box = stage.getBoundingClientRect();
 const isInside = box.top >= 0 && box.left >= 0 && box.bottom <= innerHeight && box.right <= innerWidth;
 const isUncovered = stage.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2));
-return isInside && isUncovered && box.height >= (stage.dataset.compact === "true" ? 200 : 240);
+return isInside && isUncovered && box.height >= 240;
 """
 SET_SOURCE = "\ncells[arguments[0]].model.sharedModel.setSource(arguments[1]);"
 KILL = 'cluster.nodes["n2"].kill()'
