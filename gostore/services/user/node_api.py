@@ -41,7 +41,7 @@ FROM_ON_START: Final = b"starting"
 
 def _code_of(*methods: Callable[..., object]) -> frozenset[CodeType]:
     """Return the code of the coroutines that these methods pass to their runner."""
-    return frozenset(inspect.unwrap(method).__code__ for method in methods)
+    return frozenset(getattr(method, "__wrapped__", method).__code__ for method in methods)
 
 
 _READS: Final = _code_of(

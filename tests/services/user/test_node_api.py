@@ -17,6 +17,8 @@ from gostore.services.user.node_api import NodeLoopRunner
     [
         (DbHandle.get, ("container", "key"), (1, 0, 1)),
         (FsHandle.read, ("/file",), (1, 0, 1)),
+        (FsHandle.delete, ("/file",), (0, 1, 1)),
+        (FsHandle.header, ("/file",), (1, 0, 1)),
         (DbHandle.delete, ("container", "key"), (0, 1, 1)),
         (Watch.open, (), (0, 1, 0)),
     ],
