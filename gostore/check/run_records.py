@@ -64,7 +64,7 @@ class RecordSource:
     memory_version = 0
     """The number of changes of :attr:`memory`. Each may change the result of a property."""
     values_in_other_states: dict[int, dict[str, object]] | None = None
-    """What the properties have kept in the other states of a search that merges runs. A single run has None."""
+    """The values that properties have kept in the other states of an exhaustive search, or None in a single run."""
 
     @cached_property
     def memory(self) -> dict[Hashable, Any]:

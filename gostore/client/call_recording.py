@@ -34,7 +34,6 @@ def recorded_as(name: str) -> Callable[[F], F]:
     """Let the present task's recorder, if any, see each call of a handle's method under this name."""
 
     def decorate(method: F) -> F:
-        @functools.wraps(method)
         async def call(*args: Any, **keywords: Any) -> Any:
             recorder = RECORDER.get()
             if recorder is None:
@@ -44,6 +43,6 @@ def recorded_as(name: str) -> Callable[[F], F]:
 
         # A service tells reads from writes by the code of their coroutines, so each method needs its own.
         call.__code__ = call.__code__.replace(co_name=name)
-        return cast("F", call)
+        return cast("F", functools.update_wrapper(call, method))
 
     return decorate
