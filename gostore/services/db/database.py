@@ -225,7 +225,8 @@ class Database:
                     read_ahead[record.physical, shard] = answer
                 return answer
 
-            answers = dict(zip(shards, await self._router.each(shards, scan_shard), strict=True))
+            asked = [shard for shard in shards if shard not in skipped_shards]
+            answers = dict(zip(asked, await self._router.each(asked, scan_shard), strict=True))
             if is_uneven and read_ahead is None:
                 await self._fill_page(answers, read, start, limit)
             return merge_pages(container, start, stop, limit, answers)

@@ -47,7 +47,7 @@ _REMEDIES: Final = {
 KNOWN: Final = frozenset({
     *_IMPLIED, *_REMEDIES, *(name for names in USED.values() for name in names), "start", "limit", "path", "paths",
     "source", "target", "content", "files", "via", "timeout_s", "in_flight", "progress", "away", "attributes",
-    "charset",
+    "charset", "partial",
 })  # fmt: skip
 """The parameters of the REST API and of ``cluster.fs``, and two with which other file servers select operations."""
 
