@@ -487,6 +487,9 @@ CATEGORIES: Final[tuple[str, ...]] = ("message", "cls", "storage", "db", "fs", "
 ON_REQUEST: Final[tuple[str, ...]] = ("write", "reason", "transaction")
 """Further categories, which a subscriber gets only by naming them. Earlier releases reject their events."""
 
+EVENT_KEYS_MAX: Final = 8
+"""The most keys that an event of the database names."""
+
 _CALLBACK_KEY: Final = "callback number"
 
 _OPTIONAL: Final = {"recv": {"entries"}, "saved": {"file"}}

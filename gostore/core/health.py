@@ -19,6 +19,8 @@ LOST: Final = "lost"
 STATES: Final = (HEALTHY, UNDER_REPLICATED, UNKNOWN, UNREACHABLE, LOST)
 """The states of health, from best to worst."""
 AVAILABLE: Final = (HEALTHY, UNDER_REPLICATED)
+SHORT: Final = (UNDER_REPLICATED, UNREACHABLE, LOST)
+"""The states in which a copy is known to be missing."""
 
 
 def worst(states: Iterable[str]) -> str:

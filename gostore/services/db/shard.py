@@ -25,6 +25,7 @@ from gostore.core.errors import (
     Unavailable,
     error_from_wire,
 )
+from gostore.core.events import EVENT_KEYS_MAX
 from gostore.core.keyvalue import Path, path_from_wire, prefix_end
 from gostore.core.lease_records import ATTACHED
 from gostore.core.packing import pack
@@ -67,9 +68,6 @@ TOGETHER_MAX: Final = 64
 
 SIZED: Final = ("commit", "begin", "prepare")
 """The log commands whose outcome depends on the size limit of values."""
-
-EVENT_KEYS_MAX: Final = 8
-"""The maximum keys listed in one ``commit`` event."""
 
 
 def _is_part(part: Any) -> bool:

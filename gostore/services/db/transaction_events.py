@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
-from gostore.core.events import Events
+from gostore.core.events import EVENT_KEYS_MAX, Events
 from gostore.core.inventory_pages import is_users_container
 from gostore.services.db.state_machine import Outcome, PreparedTransaction, ShardMachine
-
-KEYS_MAX: Final = 8
 
 
 def publish_step(
@@ -49,7 +47,7 @@ def publish_step(
             phase=phase,
             outcome=result,
             container=containers[0],
-            keys=list(dict.fromkeys(keys))[:KEYS_MAX],
+            keys=list(dict.fromkeys(keys))[:EVENT_KEYS_MAX],
             reason=reason,
             index=machine.applied,
             leads=leads,

@@ -14,7 +14,7 @@ from gostore.core.hlc import stamp_wall_ms
 from gostore.core.inventory_pages import is_users_container
 from gostore.testbed.index.records import Repair, RepairCopy, Transaction, TransactionStep
 from gostore.trace.followed_write import seconds_between
-from gostore.trace.rumour import Rumour, find_rumour
+from gostore.trace.rumour import Rumour, find_rumour, is_decision
 
 SERVICE_OF: Final = {
     **dict.fromkeys(("fs_write", "fs_delete", "fs_move", "repair_started", "chunk_copied"), "fs"),
@@ -44,11 +44,12 @@ class Activity:
         self._copies: list[Event] = []
         self._copy_count = 0
         self._repair_epoch = 0
+        self._follows_failure = False
         self._epochs: dict[str, int] = {}
         self._results: dict[str, dict[object, Any]] = {}
 
     def add(self, event: Event) -> None:
-        """Take note of an event of any kind, in constant time."""
+        """Take note of an event of any kind."""
         service = SERVICE_OF.get(event.kind)
         if service is None or (service == "db" and not is_users_container(event.data["container"])):
             return
@@ -73,6 +74,8 @@ class Activity:
             self._repair_epoch = epoch
             self._copies = []
             self._copy_count = 0
+            decision = next(filter(is_decision, reversed(self._news)), None)
+            self._follows_failure = decision is not None and decision.data["state"] == "offline"
         self._copy_count += 1
         if len(self._copies) < EVENTS_MAX:
             self._copies.append(event)
@@ -99,7 +102,7 @@ class Activity:
             RepairCopy(self._between(events[0], event), event.data["chunk"], event.data["source"], event.node)
             for event in events
         )
-        return Repair(self._repair_epoch, self._time_of(events[0]), self._copy_count, copies)
+        return Repair(self._repair_epoch, self._time_of(events[0]), self._copy_count, copies, self._follows_failure)
 
     def rumour(self, node: str | None = None) -> Rumour | None:
         """Return the spread of the latest membership change, of this node if given, or None if none was observed."""
@@ -133,11 +136,13 @@ class Activity:
             steps.append({name: beliefs[name] for name in observers} | informed)
         return steps
 
-    def transactions(self, keys: Collection[str] = (), limit: int = 1) -> list[Transaction]:
-        """Return the user's latest transactions that have all of these keys, newest first."""
-        return self._cached("db", self._transactions, frozenset(keys), limit)
+    def transactions(
+        self, keys: Collection[str] = (), limit: int = 1, container: str | None = None
+    ) -> list[Transaction]:
+        """Return the user's latest transactions on these keys, newest first."""
+        return self._cached("db", self._transactions, frozenset(keys), limit, container)
 
-    def _transactions(self, keys: frozenset[str], limit: int) -> list[Transaction]:
+    def _transactions(self, keys: frozenset[str], limit: int, container: str | None) -> list[Transaction]:
         with self._lock:
             events = sorted(self._writes, key=self._order)
         groups: dict[object, list[Event]] = {}
@@ -148,7 +153,7 @@ class Activity:
             elif not _repeats(event, steps.get((event.node, event.seq - 1))):
                 groups[event.node, event.stamp, event.seq] = [event]
         led = (group for group in reversed(groups.values()) if any(e.data.get("leads", True) for e in group))
-        matching = (group for group in led if keys <= {key for event in group for key in _keys_of(event)})
+        matching = (group for group in led if _matches(group, keys, container))
         return [self._transaction(group) for group in islice(matching, limit)]
 
     def _transaction(self, events: list[Event]) -> Transaction:
@@ -196,6 +201,19 @@ def _repeats(event: Event, step: Event | None) -> bool:
     if event.kind == "conflict":
         return bool(step.data["outcome"] == "refused")
     return bool(step.data["index"] == event.data["index"])
+
+
+def _matches(events: list[Event], keys: frozenset[str], container: str | None) -> bool:
+    """Return whether a transaction has all of these keys, or was refused and has one of them.
+
+    A refusal names only the key that has caused it, and an event names only the container of its first key.
+    """
+    named: set[str] = set()
+    for event in events:
+        is_elsewhere = container not in (None, event.data["container"])
+        named.update(_keys_of(event)[1:] if is_elsewhere else _keys_of(event))
+    is_refused = any(event.kind == "conflict" or event.data.get("outcome") == "refused" for event in events)
+    return keys <= named or (is_refused and not keys.isdisjoint(named))
 
 
 def _keys_of(event: Event) -> tuple[str, ...]:

@@ -16,8 +16,8 @@ from typing import Any, Final, NamedTuple
 from gostore.core.health import (
     HEALTHY,
     LOST,
+    SHORT,
     STATES,
-    UNDER_REPLICATED,
     UNKNOWN,
     UNREACHABLE,
     chunk_health,
@@ -33,7 +33,6 @@ BINS: Final = 120
 DOTS_MAX: Final = 300
 """More chunks would cover the ring, so then none gets a dot of its own."""
 FILE_CHUNKS_MAX: Final = 64
-SHORT: Final = (UNDER_REPLICATED, UNREACHABLE, LOST)
 
 
 class _Assessment(NamedTuple):
@@ -238,11 +237,12 @@ class StoreIndex:
                 )
             return summaries
 
-    def bins(self) -> list[tuple[int, int, int]]:
-        """Return (number, chunks, chunks that lack a copy) for each of the ring's :data:`BINS` that has a chunk."""
+    def bins(self) -> list[tuple[float, int, int]]:
+        """Return (turn, chunks, chunks that lack a copy) for each of the ring's :data:`BINS` that has a chunk."""
         with self._lock:
             short = Counter(chunk.bin for chunk in self._short_chunks().values())
-            return [(number, count, short[number]) for number, count in sorted(self._bins.items()) if count]
+            bins = sorted(self._bins.items())
+            return [((number + 0.5) / BINS, count, short[number]) for number, count in bins if count]
 
     def dots(self) -> list[list[Any]]:
         """Return ``[turn, lacks a copy]`` for each chunk, or nothing if there are more than :data:`DOTS_MAX`."""
@@ -297,8 +297,11 @@ class StoreIndex:
         up = {node["name"] for node in snapshot["nodes"] if reachability(node) == "up"}
         return {name: beliefs for name, beliefs in snapshot.get("beliefs", {}).items() if name in up}
 
-    def before(self, copies: Sequence[RepairCopy]) -> StoreIndex:
-        """Return a frozen index in which these copies of a repair have not arrived yet."""
+    def before(self, copies: Sequence[RepairCopy], *, were_missing: bool = True) -> StoreIndex:
+        """Return a frozen index in which these copies of a repair have not arrived yet.
+
+        Unless they ``were_missing``, the chunks keep their health: a former owner may have held each copy until then.
+        """
         past = StoreIndex()
         with self._lock:
             for name in vars(past).keys() - {"_lock", "activity"}:
@@ -309,7 +312,8 @@ class StoreIndex:
         past._lock = self._lock  # The listings of the headers are shared.
         for arrival in copies:
             past._disks[arrival.node].keys.discard(arrival.chunk)
-        past._assess(arrival.chunk for arrival in copies)
+        if were_missing:
+            past._assess(arrival.chunk for arrival in copies)
         return past
 
 

@@ -107,9 +107,13 @@ class RepairCopy(NamedTuple):
 
 
 class Repair(NamedTuple):
-    """The ``count`` copies that have followed a change of the membership, of which ``copies`` has the first ones."""
+    """The ``count`` copies that have followed a change of the membership, of which ``copies`` has the first ones.
+
+    Unless it ``follows_failure``, the chunks may only have moved to new owners, and never lacked a copy.
+    """
 
     epoch: int
     time_s: float
     count: int  # type: ignore[assignment]  # tuple.count is not missed here
     copies: tuple[RepairCopy, ...]
+    follows_failure: bool

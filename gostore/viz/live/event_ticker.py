@@ -263,8 +263,13 @@ def _some(names: Sequence[str]) -> str:
     return names_of(names, 5) if names else "no node"
 
 
-def _keys(keys: Sequence[str]) -> str:
-    return ", ".join(short(key, 24) for key in keys[:3]) + (" and more keys" if len(keys) > 3 else "")
+def _written(commit: Mapping[str, Any]) -> str:
+    """Name the keys of a commit. Its event has only the container of the first key."""
+    keys = commit["keys"]
+    if len(keys) == 1:
+        return f"{short(keys[0], 24)} in {commit['container']}, shard {commit['shard']}"
+    more = " and more keys" if len(keys) > 3 else ""
+    return f"{', '.join(short(key, 24) for key in keys[:3])}{more} in shard {commit['shard']}"
 
 
 def _group(data: Mapping[str, Any]) -> str:
@@ -301,7 +306,7 @@ _WORDS: Final[dict[str, _Words]] = {
         + (f", and dropped an incomplete one of {format_bytes(d['torn_bytes'])}" if d["torn_bytes"] else "")
     ),
     "disk_failed": lambda d, n, *_: f"the disk of {n} has failed at {d['what']}: {d['error']}",
-    "commit": lambda d, n, *_: f"{n} wrote {_keys(d['keys'])} in {d['container']}, shard {d['shard']}",
+    "commit": lambda d, n, *_: f"{n} wrote {_written(d)}",
     "transaction": lambda d, n, *_: f"{n} decides to {d['outcome']} transaction {d['transaction']} across shards",
     "conflict": lambda d, n, *_: f"{n} aborted a transaction, as {d['key']} in {d['container']} had changed",
     "shard_primary": lambda d, n, *_: f"{n} serves shard {d['shard']}, whose replicas are on {_some(d['replicas'])}",

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
+from gostore.core.events import EVENT_KEYS_MAX
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.following import Following
 from gostore.viz.store_table.open_row import OpenRow
@@ -67,7 +68,8 @@ class StoreFollowing(Following):
         """Replay the latest transaction step by step, from its locks to its commit or abort. Nothing is written.
 
         Args:
-            *keys: Keys that the transaction must have touched.
+            *keys: Keys that the transaction must have touched. Only its first eight keys in each shard are known. A
+                shard that refuses it names a single key, so one of these keys suffices for such a transaction.
 
         Raises:
             BadRequest: A key is not a string.
@@ -76,11 +78,15 @@ class StoreFollowing(Following):
         """
         if not all(isinstance(key, str) for key in keys):
             raise BadRequest(f'keys = {keys!r:.60}: expected strings, as in follow_transaction("alice", "bob")')
+        self._replay_transaction(keys, None)
+
+    def _replay_transaction(self, keys: Collection[str], container: str | None) -> None:
         index = self._current_index()
-        found = index.activity.transactions(keys)
+        found = index.activity.transactions(keys, container=container)
         if not found:
             which = f" on {', '.join(map(repr, keys))}" if keys else ""
-            raise NotFound(f"no recent transaction{which} has been observed; run one while the view is open")
+            limit = f", and name only its first {EVENT_KEYS_MAX} keys in a shard" if keys else ""
+            raise NotFound(f"no recent transaction{which} has been observed; run one while the view is open{limit}")
         self._show_replay(transaction_replay(index, self.picture, found[0]))
 
     def follow_repair(self) -> None:
@@ -108,7 +114,7 @@ class StoreFollowing(Following):
 
     def _replay_row(self, what: str) -> None:
         if what == "transaction":
-            self.follow_transaction(*self._selection.places)
+            self._replay_transaction(self._selection.places, self._selection.container)
         elif what == "repair":
             self.follow_repair()
         else:

@@ -136,7 +136,7 @@ def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str
     path = path or index.path_of(made[-1].chunk) or ""
     steps = []
     for done, following in zip(ends, [*ends[1:], len(made)], strict=True):
-        earlier = index.before(made[done:])
+        earlier = index.before(made[done:], were_missing=repair.follows_failure)
         row = rows.files_row(earlier, groups_of(picture), path)
         for line in row["lines"]:
             if line["kind"] == "chunk":
@@ -145,18 +145,29 @@ def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str
         if picture.get("chunks"):
             row["ring"]["chunks"] = earlier.dots()
         head = f"Repair: {done:,} of {copies(len(made))} made."
-        lacking = earlier.totals().short_chunks
-        caption = f"{plural(lacking, 'chunk')} still short of a copy." if lacking else "No chunk lacks a copy."
-        if (
-            lacking
-            and not earlier.totals().unread_shards
-            and all(file.health in AVAILABLE for file in earlier.files(1))
-        ):
-            caption += " Every file is readable."
-        if repair.count > len(made):
-            caption += f" {repair.count - len(made):,} later copies are not replayed."
+        caption = _describe_progress(index, earlier, repair, done)
         steps.append(_step(head, caption, made[max(done - 1, 0)].offset_s, step_table(earlier, picture, "files", row)))
     return _replay("repair", steps)
+
+
+def _describe_progress(present: StoreIndex, earlier: StoreIndex, repair: Repair, done: int) -> str:
+    """Describe a repair after ``done`` copies. The table shows later changes too, so the caption names them."""
+    waiting = plural(len({copy.chunk for copy in repair.copies[done:]}), "chunk")
+    if done == len(repair.copies):
+        sentences = ["These copies have all arrived."]
+    elif not repair.follows_failure:
+        sentences = [f"{waiting} still to be copied to a new owner."]
+    else:
+        sentences = [f"{waiting} still short of a copy."]
+        if not earlier.totals().unread_shards and all(file.health in AVAILABLE for file in earlier.files(1)):
+            sentences.append("Every file is readable.")
+    if lacking := present.totals().short_chunks:
+        sentences.append(f"At present, {plural(lacking, 'chunk')} {'lacks' if lacking == 1 else 'lack'} a copy.")
+    if deleted := sum(present.path_of(chunk) is None for chunk in {copy.chunk for copy in repair.copies}):
+        sentences.append(f"Not shown: {plural(deleted, 'chunk')} that no known file uses.")
+    if repair.count > len(repair.copies):
+        sentences.append(f"{repair.count - len(repair.copies):,} later copies are not replayed.")
+    return " ".join(sentences)
 
 
 def _copy_arrows(index: StoreIndex, path: str, pending: Sequence[RepairCopy], batch_size: int) -> list[list[str]]:
@@ -174,6 +185,7 @@ def _copy_arrows(index: StoreIndex, path: str, pending: Sequence[RepairCopy], ba
 
 def rumour_replay(index: StoreIndex, picture: Picture, rumour: Rumour) -> Replay:
     """Return a step for each node that has heard a rumour."""
+    rumour = rows.with_all_uninformed(index, rumour)
     audience = [*(arrival.node for arrival in rumour.arrivals), *rumour.uninformed]
     steps = []
     for count, beliefs in enumerate(index.activity.beliefs_during(rumour), 1):

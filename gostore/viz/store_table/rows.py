@@ -5,10 +5,12 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from string import ascii_uppercase
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.health import AVAILABLE, HEALTHY, LOST, STATES, UNDER_REPLICATED, UNKNOWN, UNREACHABLE
+from gostore.core.events import EVENT_KEYS_MAX
+from gostore.core.health import AVAILABLE, HEALTHY, LOST, SHORT, STATES, UNDER_REPLICATED, UNKNOWN, UNREACHABLE
 from gostore.core.plural import plural
 from gostore.protocol.values import short
 from gostore.viz.cluster.headline import names_of
@@ -25,13 +27,11 @@ UNREADABLE_MAX: Final = 4
 """The most files that are listed in full because they cannot be read."""
 CHUNKS_MAX: Final = 6
 """The most chunks that are lettered on the ring, or listed for a file that is not followed."""
-BINS: Final = 120
 STACK_MAX: Final = 5
 """The most dots that stand on one bin of the ring."""
 NAME_MAX: Final = 24
 
 BELIEFS: Final = {"online": "up", "offline": "down", "connecting": "joining", "disconnecting": "leaving"}
-_SHORT: Final = (UNDER_REPLICATED, UNREACHABLE, LOST)
 _FILE_TROUBLES: Final = {
     UNDER_REPLICATED: "lacks a copy, but is readable",
     UNREACHABLE: "unreadable: too few holders answer",
@@ -65,7 +65,7 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         worst = _worst_chunks(first)
         lines += _file_lines(first, first.chunks if path else worst, shard_line(shards[first.shard], groups))
         ring["path"] = first.path
-        ring["pins"] = [[round(chunk.turn, 4), letter_of(chunk), chunk.health in _SHORT] for chunk in worst]
+        ring["pins"] = [[round(chunk.turn, 4), letter_of(chunk), chunk.health in SHORT] for chunk in worst]
     elif path:
         lines.append(_no_file_heading(index, path, is_known=is_known))
     elif is_known:
@@ -81,7 +81,7 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         listed.append(file)
         lines += _file_lines(file, _worst_chunks(file), shard_line(shards[file.shard], groups))
     if others:
-        lacking = totals.short_files - sum(file.health in _SHORT for file in listed)
+        lacking = totals.short_files - sum(file.health in SHORT for file in listed)
         note = f"{lacking:,} short of copies, worst first" if lacking else "newest first"
         lines.append(heading(plural(totals.files - len(listed), "more file"), note, is_troubled=bool(lacking)))
         lines += [_brief_line(file, shards[file.shard], groups) for file in others]
@@ -115,7 +115,7 @@ def _worst_chunks(file: File) -> list[Chunk]:
 def _file_lines(file: File, chunks: Sequence[Chunk], header: Line) -> list[Line]:
     size = format_bytes(file.size) + ("" if file.chunk_count else ", kept in its header")
     note = _FILE_TROUBLES.get(file.health, size)
-    lines = [heading(file.path, note, follow=file.path, is_troubled=file.health in _SHORT)]
+    lines = [heading(file.path, note, follow=file.path, is_troubled=file.health in SHORT)]
     lines.append(header | {"label": "header", "note": f"in shard {file.shard}"})
     lines += [_chunk_line(chunk) for chunk in sorted(chunks, key=lambda chunk: chunk.number)]
     if unlisted := file.chunk_count - len(chunks):
@@ -140,10 +140,7 @@ def _chunks_on_ring(index: StoreIndex) -> dict[str, Any]:
     bins = index.bins()
     totals = index.totals()
     per_dot = math.ceil(max((count for _, count, _ in bins), default=1) / STACK_MAX)
-    dots = [
-        [round((number + 0.5) / BINS, 4), math.ceil(count / per_dot), math.ceil(lacking / per_dot)]
-        for number, count, lacking in bins
-    ]
+    dots = [[round(turn, 4), math.ceil(count / per_dot), math.ceil(lacking / per_dot)] for turn, count, lacking in bins]
     scale = "a dot each" if per_dot == 1 else f"≤ {per_dot:,} per dot"
     noun = "chunk" if totals.chunks == 1 else "chunks"
     ring = {"dots": dots, "total": [f"{totals.chunks:,}", f"{noun},\n{scale if index.is_complete else 'so far'}"]}
@@ -203,8 +200,8 @@ def database_row(
         lines += [_key_heading(key, place) for place in found] or [heading(key, absence, is_troubled=True)]
         if found and found[0].exists:
             words = _describe_place(key, shard_line(shards[found[0].shard], groups))
-    if latest is not None and not places:
-        chosen = list(latest.keys)
+    if latest is not None and (not places or latest.outcome == "pending"):
+        chosen += latest.keys
         keys = key_names(key for keys in latest.keys.values() for key in keys)
         outcome = _OUTCOMES[latest.outcome]
         lines.append(heading(f"Transaction on {keys}", outcome, is_troubled=latest.outcome != "commit"))
@@ -219,6 +216,8 @@ def database_row(
 
 def key_names(keys: Iterable[str]) -> str:
     names = [short(key, NAME_MAX) for key in keys]
+    if len(names) >= EVENT_KEYS_MAX:  # An event may have omitted further keys, so their number is unknown.
+        return f"{', '.join(names[:2])} and more keys"
     return names_of(names, 2) if names else "no key"
 
 
@@ -236,7 +235,7 @@ def _describe_place(key: str, line: Line) -> str:
 
 def shards_on_ring(shards: Sequence[Shard], chosen: Sequence[int]) -> dict[str, Any]:
     squares = [
-        [round(shard.turn, 4), f"shard {shard.number}" if shard.number in chosen else "", shard.health in _SHORT]
+        [round(shard.turn, 4), f"shard {shard.number}" if shard.number in chosen else "", shard.health in SHORT]
         for shard in sorted(shards, key=lambda shard: shard.number in chosen)[-GROUPS_MAX:]
     ]
     noun = "shard" if len(shards) == 1 else "shards"
@@ -260,6 +259,7 @@ def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumo
         lines.append(belief_line(subject, about) | {"is_chosen": subject == node})
     ring = {}
     if rumour is not None:
+        rumour = with_all_uninformed(index, rumour)
         lines += rumour_lines(rumour, len(rumour.arrivals))
         ring = rumour_on_ring(rumour, len(rumour.arrivals))
     if masters := groups.get("masters"):
@@ -267,6 +267,13 @@ def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumo
         note = f"term {masters['term']}" if masters["leader"] else masters["word"]
         lines.append({"kind": "shard", "id": "masters", "label": "masters", "note": note, "cells": cells})
     return {"lines": lines, "ring": ring, "words": ""}
+
+
+def with_all_uninformed(index: StoreIndex, rumour: Rumour) -> Rumour:
+    """Add the running nodes that know only an earlier epoch. A rumour omits those that a partition has made offline."""
+    counted = {*rumour.uninformed, *(arrival.node for arrival in rumour.arrivals)}
+    behind = [name for name, node in index.nodes().items() if node.is_up and (node.epoch or 0) < rumour.epoch]
+    return replace(rumour, uninformed=(*rumour.uninformed, *(name for name in behind if name not in counted)))
 
 
 def _master_state(cell: Mapping[str, Any]) -> str:

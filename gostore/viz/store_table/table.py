@@ -48,7 +48,7 @@ def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_r
     groups = groups_of(picture)
     node = selection.text_in("members")
     rumour = activity.rumour(node or None)
-    transaction = next(iter(activity.transactions(tuple(selection.places))), None)
+    transaction = next(iter(activity.transactions(selection.places, container=selection.container)), None)
     is_stopped = picture["status"] == "stopped"
     rows = {
         "files": files_row(index, groups, selection.text_in("files")),
@@ -95,7 +95,7 @@ def _summaries(index: StoreIndex, picture: Picture) -> dict[str, dict[str, Any]]
         node = nodes.get(name)
         if node is None or not node.is_up:
             for summary in summaries.values():
-                summary[name] = {"word": "down" if shown["look"] == "gone" else "?"}
+                summary[name] = {"word": "down" if shown["look"] in ("gone", "paused") else "?"}
             continue
         summaries["files"][name] = {"count": node.chunks, "missing": node.chunks_missing}
         summaries["database"][name] = {"count": node.shards, "missing": node.shards_missing}

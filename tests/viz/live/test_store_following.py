@@ -92,10 +92,11 @@ def test_a_transaction_is_replayed_from_its_locks_to_its_commit(view):
 
 @pytest.mark.parametrize("key", ["alice", "bob"])
 def test_an_abort_names_the_key_that_has_changed(view, key):
+    view.cluster.run(transfer(view.cluster))
     with pytest.raises(Conflict):
         view.cluster.run(transfer(view.cluster, disturbed=key))
     view.step(0.2)
-    view.follow_transaction()
+    view.follow_transaction("alice", "bob")
     last = view.walkthrough["steps"][-1]
     assert last["head"] == "The transaction has aborted."
     assert f"refused: {key} " in last["caption"]
@@ -228,3 +229,42 @@ def test_the_time_bar_claims_only_that_chunks_were_copied(view):
     view.cluster.faults.kill_sync(min(nodes_with(lines(view.picture, "chunk")[0], "held")))
     view.cluster.wait_settled_sync()
     assert {mark_of(event) for event in view.cluster.events.of_kind("repair_done")} - {""} == {"chunks copied"}
+
+
+def test_chunks_that_move_to_a_new_node_lack_no_copy(view):
+    for number in range(8):
+        view.cluster.fs.write_sync(f"/{number}", bytes([number]) * 20_000)
+    view.cluster.add_node_sync()
+    view.cluster.wait_settled_sync()
+    view.follow_repair()
+    first = view.walkthrough["steps"][0]
+    assert "to a new owner" in first["caption"]
+    assert "alarm" not in first["table"]["rows"]["files"]["ring"]
+    assert not any(line.get("is_troubled") for line in lines(first, "heading"))
+
+
+def test_the_number_of_keys_is_not_stated_if_events_may_omit_some(view):
+    async def write_all():
+        async with view.cluster.db.transaction() as transaction:
+            for number in range(100):
+                transaction.set("bank", f"k{number}", number)
+
+    view.cluster.run(write_all())
+    view.step(0.2)
+    assert lines(view.picture, "heading")[0]["label"].endswith("and more keys")
+
+
+def test_a_followed_key_replays_no_write_of_another_container(view):
+    view.cluster.run(transfer(view.cluster))
+    view.cluster.db.create_container_sync("other")
+    view.cluster.db.set_sync("other", "bob", 1)
+    view.follow("bob", container="bank")
+    view.receive({"type": "replay_row", "what": "transaction"})
+    assert "alice" in view.walkthrough["steps"][0]["head"]
+
+
+def test_nodes_behind_a_partition_have_not_heard_the_news(view):
+    view.cluster.faults.partition_sync(["n4", "n5"])
+    view.step(8)
+    view.open_row = "members"
+    assert nodes_with(lines(view.picture, "text")[0], "not yet") == {"n4", "n5"}
