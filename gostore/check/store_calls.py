@@ -18,6 +18,7 @@ from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.core.errors import BadRequest
 
 VERSIONS: Final = "versions"
+_APART: Final = "record files and transactions on separate clusters"
 
 
 def store_calls_in(history: History) -> list[Operation]:
@@ -40,7 +41,7 @@ def prepare_store_calls(
         raise BadRequest('the load has made transactions or partial writes; use gs.check(history, "transactions")')
     for call in history:
         if call.argument.get(VERSIONS) is None:
-            raise BadRequest(f"{call.process}'s {call.kind} is no call of db, so it cannot be checked as a transaction")
+            raise BadRequest(f"{call.process}'s {call.kind} is no call of db, so it is no transaction; {_APART}")
     transactions = (replace(call, argument=None, result=call.argument[VERSIONS]) for call in history)
     return history.derive(TRANSACTIONS, transactions)
 

@@ -114,7 +114,8 @@ class LoadOptions:
         for name in ("seconds", "count", "rate", "clients", "keys", "timeout_s", "skew", "warmup_s"):
             value = from_numpy_scalar(getattr(self, name))
             may_be_zero = name in ("skew", "warmup_s")
-            if value is None or (may_be_zero and value == 0):
+            may_be_none = name not in ("keys", "timeout_s")
+            if (may_be_none and value is None) or (may_be_zero and value == 0):
                 continue
             check_number(name, value)
             if name in ("count", "clients", "keys") and not is_exact_int(value):

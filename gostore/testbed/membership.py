@@ -13,6 +13,7 @@ from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import BadRequest, TooLarge, Unavailable
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
+from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 
 if TYPE_CHECKING:
@@ -172,7 +173,7 @@ class MembershipWatch(SyncTwins):
         Args:
             timeout_s: How long to wait if there is none. The list is then empty.
         """
-        if not timeout_s >= 0:
+        if not (is_number(from_numpy_scalar(timeout_s)) and timeout_s >= 0):
             raise BadRequest(f"timeout_s = {timeout_s!r}: expected 0 or more seconds")
         return await self._take(UNREAD_CHANGES_MAX, timeout_s)
 

@@ -48,7 +48,10 @@ class StoreInstruments(Cluster):
 
     @property
     def time_s(self) -> float:
-        """The seconds since the cluster's start: virtual time in a simulation, otherwise a monotonic clock."""
+        """The seconds since the cluster's start: virtual time in a simulation, otherwise a monotonic clock.
+
+        After ``gs.connect``, the clock starts with the connection.
+        """
         return self._time()[0]
 
     async def snapshot(self) -> Report:

@@ -186,6 +186,14 @@ def test_the_timeline_shows_the_cost_of_a_fault(cluster: Any) -> None:
     plt.close()
 
 
+def test_a_partial_interval_has_no_throughput_and_a_fault_has_its_size(cluster: Any) -> None:
+    load = cluster.start_load_sync(None, ("db.get", "absent", "k"), clients=1, think_s=[0.01], seconds=0.7)
+    cluster.faults.delay_sync(0.001)
+    load.wait_sync()
+    assert list(load.timeline().throughput.isna()) == [False, True]
+    assert [text for _, text in load.faults] == ["delay 0.001"]
+
+
 def test_a_stop_wakes_thinking_clients_and_an_error_is_kept(cluster: Any) -> None:
     load = cluster.start_load_sync(None, ("db.get", "t", "k"), clients=2, think_s=[100], seconds=1000)
     cluster.sleep_sync(1)

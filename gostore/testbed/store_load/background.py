@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 from bisect import bisect_left
+from collections.abc import Mapping
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -29,6 +30,7 @@ INTERVALS_SHOWN: Final = 120
 """The number of the latest intervals that a snapshot holds."""
 
 COLUMNS: Final = ("time_s", "throughput", "median_ms", "p99_ms", "conflicts", "failures")
+_LABELLED: Final = ("fault", "node", "probability", "delay_s", "sync_s", "wait_s", "offset_s")
 
 
 class BackgroundLoad(SyncTwins):
@@ -67,9 +69,7 @@ class BackgroundLoad(SyncTwins):
         self._task.cancel()
 
     def _note_fault(self, event: Event) -> None:
-        arguments = event.data["arguments"]
-        subject = arguments.get("node", arguments.get("probability", ""))
-        self.faults.append((self._generator.elapsed_s(), f"{event.data['fault']} {subject}".strip()))
+        self.faults.append((self._generator.elapsed_s(), _label_of(event.data["fault"], event.data["arguments"])))
 
     @property
     def running(self) -> bool:
@@ -105,7 +105,8 @@ class BackgroundLoad(SyncTwins):
 
         Returns:
             A table with the interval's start ``time_s``, the successful requests' ``throughput`` (per second),
-            ``median_ms`` and ``p99_ms``, and the numbers of ``conflicts`` and of other ``failures`` per second.
+            ``median_ms`` and ``p99_ms``, and the numbers of ``conflicts`` and of other ``failures`` per second. If a
+            request has failed in the partial interval at the end, that interval has a row without a throughput.
         """
         check_number("every_s", every_s)
         if self._error is not None:
@@ -124,9 +125,12 @@ class BackgroundLoad(SyncTwins):
         """
         return cast("Axes", load_view("plot_timeline", "plot")(self.timeline(every_s), every_s, list(self.faults)))
 
+    def _whole_intervals(self, every_s: float) -> int:
+        return math.floor(round(self._generator.elapsed_s() / every_s, 9))
+
     def _intervals(self, every_s: float) -> int:
         """Return the number of whole intervals. After the end, the partial one counts too if it has a failure."""
-        count = math.floor(round(self._generator.elapsed_s() / every_s, 9))
+        count = self._whole_intervals(every_s)
         return count + bool(not self.running and self._interval(count, every_s)["failures"])
 
     def _interval(self, number: int, every_s: float) -> dict[str, Any]:
@@ -136,9 +140,10 @@ class BackgroundLoad(SyncTwins):
         ended = completions[first:last]
         latencies = sorted(request.latency_ms for request in ended if request.outcome == "ok")
         conflicts = sum(request.outcome == "conflict" for request in ended)
+        is_whole = number < self._whole_intervals(every_s)
         return {
             "time_s": round(number * every_s, 9),
-            "throughput": len(latencies) / every_s,
+            "throughput": len(latencies) / every_s if is_whole else None,
             "median_ms": latencies[len(latencies) // 2] if latencies else None,
             "p99_ms": latencies[math.ceil(0.99 * len(latencies)) - 1] if latencies else None,
             "conflicts": conflicts / every_s,
@@ -160,3 +165,11 @@ class BackgroundLoad(SyncTwins):
 
     def __repr__(self) -> str:
         return f"<load: {'running' if self.running else 'ended'}>"
+
+
+def _label_of(fault: str, arguments: Mapping[str, Any]) -> str:
+    """Return a label that is short enough for a plot, such as "kill n1", "delay 0.2" or "partition n1 n2"."""
+    words = [fault, *(arguments[name] for name in _LABELLED if name in arguments)]
+    if groups := arguments.get("groups"):
+        words += min(groups, key=len)
+    return " ".join(map(str, words))

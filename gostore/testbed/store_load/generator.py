@@ -162,7 +162,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
             if not self._deadlines.has_expired(task):
                 raise
             return "timeout", None
-        except TimeoutError:
+        except TimeoutError:  # such as that of the user's asyncio.timeout
             return "timeout", None
         except _MISTAKES:
             raise
@@ -183,5 +183,5 @@ def _outcome_of(error: GoStoreError) -> str:
 def _unknown_request(given: object) -> BadRequest:
     return BadRequest(
         f"request = {given!r:.60}: expected a call such as ('db.get', 'table', 'key') or ('fs.read', '/path'), "
-        f"an async function, or one of the workloads {', '.join(workloads.YCSB_READ_SHARES)}"
+        f"an async function, or one of the workloads {', '.join(workloads.YCSB_READ_SHARES)} as a plain string"
     )

@@ -18,6 +18,7 @@ def load_strip(snapshot: Mapping[str, Any]) -> dict[str, Any] | None:
     if load is None or snapshot["time_s"] > load["time_s"] + SHOWN_AFTER_END_S:
         return None
     rows = load["timeline"][-SLOTS:]
+    throughputs = [row["throughput"] for row in rows if row["throughput"] is not None]  # A partial interval has none.
     first_s = rows[0]["time_s"] if rows else 0.0
     faults = [[round((time_s - first_s) / load["every_s"], 1), text] for time_s, text in load["faults"]]
     return {
@@ -25,7 +26,7 @@ def load_strip(snapshot: Mapping[str, Any]) -> dict[str, Any] | None:
         "error": load["error"],
         "faults": [[slot, text] for slot, text in faults if slot >= 0],
         "charts": [
-            _chart("throughput" if load["running"] else "load ended", "/s", [row["throughput"] for row in rows]),
+            _chart("throughput" if load["running"] else "load ended", "/s", throughputs),
             _chart("p99 latency", " ms", [row["p99_ms"] for row in rows]),
             _chart("failures", "/s", [row["failures"] + row["conflicts"] for row in rows]),
         ],
