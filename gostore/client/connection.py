@@ -449,6 +449,7 @@ class Connection:
         deadline_s = loop.time() + timeout_s
         pause_s, pause_max_s = BACKOFF_S
         timeouts = 0
+        refusal = ""  # the reason of the last node that has answered, which a later timeout must not hide
         # While this is true, no attempt can have taken effect.
         all_definite = last_error is None or last_error.definite
         while True:
@@ -481,21 +482,22 @@ class Connection:
                 except (Unreachable, Unavailable, Timeout, Forgotten) as error:
                     last_error = error
                     all_definite = all_definite and error.definite
-                    if isinstance(error, Timeout):
-                        timeouts += 1
+                    timeouts += isinstance(error, Timeout)
                     # A retry is safe if this attempt had no effect, or if a second execution does no harm.
                     may_retry = error.definite or request.repeatable
                     if self._closed or not may_retry:
                         raise
-                    if not isinstance(error, Unavailable):  # ``Unavailable`` does not mean that the node failed.
+                    if isinstance(error, Unavailable):  # This does not mean that the node failed.
+                        refusal = f"{node} said: {error.message}"
+                    else:
                         self.shun(node)
             if loop.time() + pause_s >= deadline_s:
-                raise self._final_error(last_error, all_definite)
+                raise self._final_error(last_error, all_definite, refusal)
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, pause_max_s)
             await self._refresh_if_old(deadline_s)
 
-    def _final_error(self, last: GoStoreError | None, all_definite: bool) -> GoStoreError:
+    def _final_error(self, last: GoStoreError | None, all_definite: bool, refusal: str = "") -> GoStoreError:
         """Return the error to raise once all attempts have failed.
 
         This is the last error, or a ``Timeout`` if that error is definite (its attempt had no effect) but an earlier
@@ -504,6 +506,8 @@ class Connection:
         """
         if last is None:
             return Unreachable("no member of the cluster is known")
+        if refusal and not isinstance(last, Unavailable):
+            last = error_from_wire([last.code, f"{last.message}; {refusal}", last.definite, last.details])
         silent = [name for name in self.members if name in self._shunned or not self.is_usable(name)]
         some_respond = len(silent) < len(self.members)
         majority_responds = 2 * len(silent) < len(self.members)

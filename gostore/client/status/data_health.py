@@ -89,10 +89,11 @@ def _chunks(
     repairs = [status["repair"] for status in answers.values()]
     copies = sum(status["chunks"] for status in answers.values())
     lost = max((repair.get("lost", 0) for repair in repairs), default=0)  # Several nodes may report the same chunk.
+    corrupt = max((repair.get("unreachable", 0) for repair in repairs), default=0)
     census = newest_census(answers) or newest_census(known)
     if census is None:
         queued = sum(repair["missing"] for repair in repairs)
-        return chunk_summary(copies=copies, missing=queued, unreachable=0, lost=lost, exact=False)
+        return chunk_summary(copies=copies, missing=queued, unreachable=corrupt, lost=lost, exact=False)
     counted = census["nodes"]
     # A member that rejoins without a restart has a higher incarnation in the view than its process has.
     gone = [name for name in counted if name not in answers or answers[name]["incarnation"] > counted[name]]
@@ -101,7 +102,7 @@ def _chunks(
     return chunk_summary(
         copies=copies,
         missing=census["missing"] + sum(known[name]["chunks"] for name in dead),
-        unreachable=census["unreachable"],
+        unreachable=census["unreachable"] + corrupt,
         lost=lost,
         exact=census["exact"] and has_headers and not gone and not is_split,
     )

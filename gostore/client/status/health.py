@@ -22,6 +22,10 @@ NOT_JOINED: Final = "has not joined yet"
 """The ``unsettled`` entry with which a node reports that its current incarnation is not a member yet."""
 
 UNTIL_COMPLETE: Final = "stop no other node until this is complete"
+FIXED_REPLICAS: Final = (
+    "start the nodes of all replicas; this replication policy can neither add nor replace one, so if one is missing "
+    "for good, restore a backup into a new cluster"
+)
 
 LOST_SHOWN: Final = 10
 """The maximum number of lost files that the status report lists by name."""
@@ -103,10 +107,9 @@ def _members(
             action = f"if this lasts, check the network between them; {UNTIL_COMPLETE}"
             detected.append(Problem(f"joining {name}", reason, action, passing=True))
         elif state == "offline":
-            action = (
-                f"start it again; if it exits again, see its log for the remedy; if it will not come back, "
-                f"run: gostore remove {name}"
-            )
+            action = "start it again; if it exits again, see its log for the remedy"
+            if not (about.get("fixed_replicas") and name in _voters(answers)):
+                action += f"; if it will not come back, run: gostore remove {name}"
             detected.append(Problem(f"offline {name}", f"{name} is offline", action))
         elif state in ("joining", "connecting"):
             action = "see the node's log to learn what the node is waiting for"
@@ -119,6 +122,10 @@ def _members(
             action = "check whether its process is stopped or overloaded, and whether a firewall blocks its ports"
             detected.append(Problem(f"silent {name}", reason, action, passing=True))
     return detected
+
+
+def _voters(answers: Mapping[str, Status]) -> set[str]:
+    return {name for shard in data_health(answers)["shards"] for name in shard["voters"]}
 
 
 def _newcomers(answers: Mapping[str, Status], about: Status) -> list[Problem]:
@@ -225,7 +232,9 @@ def _copies(answers: Mapping[str, Status], health: Mapping[str, Any]) -> list[Pr
     parts = [f"of {_shards(shards)}"] if shards else []
     parts += [f"of {chunks} chunks"] if chunks else []
     if parts:
-        return [Problem("copies", f"copies {' and '.join(parts)} are missing", UNTIL_COMPLETE, passing=True)]
+        is_fixed = shards and any(status.get("fixed_replicas") for status in answers.values())
+        action = FIXED_REPLICAS if is_fixed else UNTIL_COMPLETE
+        return [Problem("copies", f"copies {' and '.join(parts)} are missing", action, passing=True)]
     if any(entry.startswith(MOVES) for status in answers.values() for entry in status["unsettled"]):
         return [Problem("copies", "replicas of shards are being moved", UNTIL_COMPLETE, passing=True)]
     if busy := [name for name, status in answers.items() if status["repair"]["active"]]:

@@ -232,9 +232,10 @@ async def _get_tree(
     files: list[tuple[str, bytes, ListedEntry]] = []
     root = extended_path(os.fsencode(target))
     into_cluster = may_write_cluster_data(root)
-    stack = [(top, root, await fs.header(top))]
+    header = await fs.header(top)
+    stack = [(top, root, header)]
     listed = await list_tree(fs, top)
-    report_omitted(entry for entries in listed.values() for entry in entries)
+    report_omitted(header, (entry for entries in listed.values() for entry in entries))
     while stack:
         folder, local, header = stack.pop()
         entries = listed.get(folder)

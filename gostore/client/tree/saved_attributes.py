@@ -29,9 +29,10 @@ Saved = dict[str, dict[str, Any]]
 log = logging.getLogger("gostore.files")
 
 
-def report_omitted(entries: Iterable[ListedEntry], *, are_saved: bool = False) -> None:
-    """Log what a local copy of these entries lacks."""
+def report_omitted(top: Mapping[str, Any], entries: Iterable[ListedEntry], *, are_saved: bool = False) -> None:
+    """Log what a local copy lacks of a directory with the header ``top``, and of the entries below it."""
     counts = Counter(name for entry in entries for name in entry.extras or ())
+    counts.update(name for name in SAVED if name in top and name != "type")
     if versions := counts.pop("past", 0):
         log.warning("not copied: the previous versions of %d of the files", versions)
     if counts and not are_saved:

@@ -319,7 +319,7 @@ async def download(
     """Make a local directory equal to a directory in the cluster. See :meth:`FileOperations.sync_down`."""
     skipped = SkippedEntries(log.warning)
     there = await (_complete_tree_of if delete else tree_of)(fs, path)
-    saved_attributes.report_omitted(there.values(), are_saved=attributes)
+    saved_attributes.report_omitted(await fs.header(path), there.values(), are_saved=attributes)
     root = extended_path(os.fsencode(target))
     here = match_stored_spelling(scan(root, skipped) if os.path.isdir(root) else (), there)
     saved = saved_attributes.load(root) if _take_attributes_file(here, there, attributes) and attributes else {}

@@ -175,6 +175,7 @@ class AdminService(ControlService):
             "shards_held": db["holds"],
             "shard_replicas": db["replicas"],
             "leaderless": db["leaderless"],
+            **({"fixed_replicas": True} if self._config.log_class else {}),
             "census": fs.get("census"),
             "chunks": fs["chunks"],
             "bytes": fs["bytes"],
@@ -241,12 +242,13 @@ class AdminService(ControlService):
         memory = self._env.memory_bytes()
         unserved = self._db.count_unserved(self._membership.suspected())
         census = fs.get("census") or {"missing": 0, "unreachable": 0, "exact": True}  # One node reports for all.
+        unreachable = census["unreachable"] + fs["repair"].get("unreachable", 0)
         metrics: dict[str, tuple[str, float, str]] = {
             "members_online": ("gauge", len(view.online), "Members that are online, according to this node."),
             "members_offline": ("gauge", states.count(NodeState.OFFLINE), "Members that are offline."),
             "shards_without_leader": ("gauge", unserved, "Shards for which this node misses a leader with a quorum."),
             "copies_missing": ("gauge", census["missing"], "Missing chunk copies, on the node that takes the census."),
-            "chunks_unreachable": ("gauge", census["unreachable"], "Chunks that only absent members can hold."),
+            "chunks_unreachable": ("gauge", unreachable, "Chunks that only absent members can hold."),
             "census_incomplete": ("gauge", not census["exact"], "1 while chunks may be lost without being counted."),
             "copies_damaged_total": (
                 "counter",

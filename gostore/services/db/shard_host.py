@@ -101,7 +101,8 @@ class ShardHost:
             endpoint.describers[b"db.replicate"] = describe_frame
         # The declaration is not inherited, because a subclass may have changed the very rule that made it true.
         self.is_linearizable = self._is_raft or vars(policy).get("is_linearizable") is True
-        self._has_fixed_replicas = self.is_linearizable or self._is_on_users_log or issubclass(policy, RaftReplication)
+        has_fixed_replicas = self.is_linearizable or self._is_on_users_log or issubclass(policy, RaftReplication)
+        self.has_substitutes = not has_fixed_replicas
         self._copies_min = config.db.write_quorum if self._is_leaderless else config.ring.replicas // 2 + 1
         self._lease_support = LeaseSupport(endpoint, lambda: cls.view)
         self._router = Router(endpoint, self._candidates, self._serve, self._read_confirmation)
@@ -296,7 +297,7 @@ class ShardHost:
 
     def may_hide_writes(self, nodes_away: int) -> bool:
         """Return whether substitutes may serve a shard without its data while so many members are not online."""
-        return not self._has_fixed_replicas and nodes_away >= self._copies_min
+        return self.has_substitutes and nodes_away >= self._copies_min
 
     def local_objects(self, containers: Sequence[str]) -> list[tuple[str, list[tuple[str, str, bytes]]]]:
         """Return, for each shard, the local replica's role and its (container, key, packed value) in ``containers``.

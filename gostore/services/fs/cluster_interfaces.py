@@ -48,11 +48,18 @@ class LocalShards(Protocol):
     """The interface of this node's replicas of db (:class:`gostore.services.db.shard_host.ShardHost`)."""
 
     is_linearizable: bool
+    has_substitutes: bool
 
     async def locate(self, number: int) -> dict[str, Any]: ...
     async def all_shards(self) -> list[dict[str, Any]]: ...
     def may_hide_writes(self, nodes_away: int) -> bool: ...
     def local_objects(self, containers: Sequence[str]) -> list[tuple[str, list[tuple[str, str, bytes]]]]: ...
+
+
+async def describe_missing_shard(shards: LocalShards) -> str:
+    """Describe a shard without any replica, which substitutes may serve as empty, or return an empty string."""
+    missing = (shard for shard in await shards.all_shards() if not shard["holders"])
+    return next((f"shard {shard['shard']} is {shard['health']}" for shard in missing), "")
 
 
 def members_away(view: View) -> list[str]:

@@ -48,7 +48,14 @@ from gostore.core.keyvalue import LocalKeyValue, VersionedValue
 from gostore.core.ring_tokens import shard_of, token_of
 from gostore.env import Env
 from gostore.services.fs.attributes import ALWAYS, Attributes, Condition
-from gostore.services.fs.cluster_interfaces import LocalShards, ViewSource, gather_bounded, members_away, owners_of
+from gostore.services.fs.cluster_interfaces import (
+    LocalShards,
+    ViewSource,
+    describe_missing_shard,
+    gather_bounded,
+    members_away,
+    owners_of,
+)
 from gostore.services.fs.content.chunks import KEYS_MAX, Blobs, ChunkService, LocalChunks
 from gostore.services.fs.content.intents import Intents
 from gostore.services.fs.content.replicas import ASK_TIMEOUT_S, Replicas, group_by_holders
@@ -212,6 +219,7 @@ class FileSystem:
                 "missing": repair.missing,
                 "copied": repair.copied,
                 "lost": len(self.healer.lost()) + (census["lost"] if census else 0),
+                "unreachable": len(self.healer.unreachable()),
                 "healed": self.healer.healed,
                 "damaged": self.healer.found,
             },
@@ -269,15 +277,19 @@ class FileSystem:
             raise IsADirectory(f"{header.path} is a directory; list it")
         return _version(header, version) if version else header
 
-    def listing_doubt(self) -> str:
+    async def listing_doubt(self) -> str:
         """Return the reason why a directory's listing may now lack entries that exist, or an empty string."""
         away = members_away(self._cls.view)
-        if self._shards is None or not self._shards.may_hide_writes(len(away)):
+        if self._shards is None or not self._shards.has_substitutes:
             return ""
+        if not self._shards.may_hide_writes(len(away)):
+            missing = await describe_missing_shard(self._shards)
+            return missing and f"not all files are known, because {missing}; see `gostore status`"
         return f"with this replication policy, entries may exist only on {', '.join(away)}; start or remove these nodes"
 
     async def remove(self, path: str, *, recursive: bool = False, condition: Condition = ALWAYS) -> RemovalProgress:
-        if (doubt := self.listing_doubt()) and (await self.tree.find(path)).is_directory:
+        has_substitutes = self._shards is not None and self._shards.has_substitutes
+        if has_substitutes and (await self.tree.find(path)).is_directory and (doubt := await self.listing_doubt()):
             raise Unavailable(f"{path} was not deleted: {doubt}")
         removed = RemovalProgress()
         try:
@@ -556,15 +568,22 @@ class FileSystem:
                     is_doubtful = bool(found) or (await self.tree.find(path)).etag != header.etag
             except (GoStoreError, TimeoutError):
                 is_doubtful = True
-        wanted = view.copies_wanted
-        return {key: chunk_health(len(nodes), wanted, away=away, silent=is_doubtful) for key, nodes in holders.items()}
+        damaged: Mapping[str, list[str]] = {}
+        try:
+            async with asyncio.timeout(ASK_TIMEOUT_S):
+                holding = sorted({node for nodes in holders.values() for node in nodes})
+                damaged = await self.chunk_census.damaged_copies(holding, away=True)
+        except (GoStoreError, TimeoutError):
+            is_doubtful = True
+        intact = {key: len(set(nodes).difference(damaged.get(key, ()))) for key, nodes in holders.items()}
+        return {key: chunk_health(intact[key], view.copies_wanted, away=away, silent=is_doubtful) for key in holders}
 
     async def require_headers(self) -> None:
         """Raise ``Unavailable`` if a shard has no replica, because substitutes might then report no files at all."""
-        if self._shards is not None and not self._shards.is_linearizable:
-            for shard in await self._shards.all_shards():
-                if not shard["holders"]:
-                    raise Unavailable(f"not all files are known: shard {shard['shard']} is {shard['health']}")
+        if self._shards is None or self._shards.is_linearizable:
+            return
+        if missing := await describe_missing_shard(self._shards):
+            raise Unavailable(f"not all files are known: {missing}")
 
     async def find_local(self, path: str) -> Header:
         if self._local is None:

@@ -407,11 +407,9 @@ class FsService(FileSystem):
         return [file.to_wire() for file in files[:LOST_MAX]]
 
     @remote
-    async def census(self, call: Call, recount: bool = False) -> dict[str, Any] | None:
-        """Return the census of chunks if this node takes it. ``recount`` says that new chunks may lack copies."""
-        if recount:
-            self.chunk_census.recount()
-        return self.chunk_census.report()
+    async def recount(self, call: Call) -> None:
+        """Tell the node that takes the census that new chunks may lack copies."""
+        self.chunk_census.recount()
 
     @remote
     async def flush(self, call: Call, path: str = "/") -> int:
@@ -440,7 +438,7 @@ class FsService(FileSystem):
     @remote
     async def doubt(self, call: Call) -> str:
         """Return the reason why listings may now be incomplete, or an empty string."""
-        return self.listing_doubt()
+        return await self.listing_doubt()
 
     @remote
     async def check(self, call: Call, partial: bool = False) -> dict[str, Any]:

@@ -214,3 +214,19 @@ def test_a_leaderless_shard_that_was_handed_over_is_healthy(replicas: int) -> No
             cluster.wait_settled_sync(timeout_s=20)
         assert cluster.snapshot_sync()["health"]["state"] == "healthy"
         assert cluster.fs.read_sync("/a") == b"text"
+
+
+def test_a_file_with_only_corrupt_copies_is_never_healthy() -> None:
+    with gs.simulate(4, seed=1, db={"shards": 1}) as cluster:
+        cluster.fs.write_sync("/a", bytes(9000))
+        cluster.wait_settled_sync()
+        (chunk,) = cluster.locate_file_sync("/a")["chunks"]
+        (spare,) = set(cluster.nodes) - set(chunk["held"])
+        for node in chunk["held"]:
+            cluster.faults.corrupt_sync(node, f"*{chunk['chunk']}")
+        cluster.fs.scrub_sync()
+        for fault, state in [(cluster.faults.kill_sync, "unreachable"), (cluster.faults.restart_sync, "lost")]:
+            fault(spare)
+            cluster.wait_settled_sync(timeout_s=20)
+            assert cluster.snapshot_sync()["health"]["chunks"]["state"] == state
+            assert cluster.locate_file_sync("/a")["chunks"][0]["health"] == state

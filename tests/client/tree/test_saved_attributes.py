@@ -41,6 +41,12 @@ def test_a_plain_copy_says_what_it_omits(fs, tmp_path, caplog):
     assert "previous versions of 1" in caplog.text
 
 
+def test_a_plain_copy_says_that_it_omits_the_attributes_of_the_top_directory(fs, tmp_path, caplog):
+    fs.update_sync("/from", meta={"owner": "y"})
+    fs.sync_down_sync("/from", tmp_path)
+    assert "meta (3)" in caplog.text
+
+
 def test_the_first_format_is_restored(fs, tmp_path):
     (tmp_path / FILE_NAME).write_bytes(SAMPLE.read_bytes())
     (tmp_path / "scan").touch()

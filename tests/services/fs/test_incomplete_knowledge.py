@@ -111,3 +111,31 @@ def test_a_first_use_during_an_outage_creates_no_second_file_system():
         assert cluster.fs.read_sync("/before", via="n2") == b"1"
         cluster.fs.write_sync("/after", b"2", via="n2")
         assert cluster.fs.read_sync("/after", via="n1") == b"2"
+
+
+def test_a_shard_that_is_wiped_before_anyone_notices_is_lost_and_nothing_is_deleted(tmp_path):
+    with simulate(9, "quorum") as cluster:
+        for path, content in FILES.items():
+            cluster.fs.write_sync(path, content)
+        cluster.wait_settled_sync()
+        cluster.fs.sync_down_sync("/", tmp_path)
+        replicas = cluster.db.shards_sync()[1]["replicas"]
+        for fault in (cluster.faults.kill_sync, cluster.faults.lose_disk_sync, cluster.faults.restart_sync):
+            for node in replicas:
+                fault(node)
+        cluster.sleep_sync(20)
+        assert cluster.db.shards_sync()[1]["health"] == "lost"
+        with pytest.raises(Unavailable, match="is lost"):
+            cluster.fs.sync_down_sync("/", tmp_path, delete=True)
+        assert not cluster.events.of_kind("chunk_collected")
+    assert len(list(tmp_path.glob("*/data"))) == len(FILES)
+
+
+def test_a_later_timeout_does_not_hide_a_refusal():
+    with simulate(7, "quorum", shards=2) as cluster:
+        cluster.fs.mkdir_sync("/a")
+        for node in ("n7", "n6"):
+            cluster.faults.kill_sync(node)
+            cluster.wait_settled_sync()
+        with pytest.raises(gs.GoStoreError, match="entries may exist only on n6, n7"):
+            cluster.fs.delete_sync("/a")

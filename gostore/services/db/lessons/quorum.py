@@ -521,13 +521,15 @@ class Quorum:
     def _seems_handed_over(self, state: NodeState) -> bool:
         """Return whether an initial replica is in ``state`` with its disk, and too few are away to have all copies.
 
-        Other owners do not count. They are asked instead, because the view may not show yet that a disk was lost.
+        The owners do not count, this node included, because the view may not show yet that a disk was lost. The others
+        are asked instead.
         """
         view = self._group.view()
         away = len(view.members) - len(view.in_states(NodeState.ONLINE, NodeState.LEFT))
         if not view.founders or away >= view.rings[GLOBAL_RING].replicas:
             return False
-        disks = [view.members[name].replica for name in view.in_states(state) if name not in self._others]
+        owners = (*self._others, self._group.name)
+        disks = [view.members[name].replica for name in view.in_states(state) if name not in owners]
         return any(founder in disks for founder in view.founders[self._group.shard])
 
     async def _compare(self) -> None:

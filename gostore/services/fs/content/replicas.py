@@ -69,6 +69,10 @@ CHUNK_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 """The largest allowed value of the setting ``fs.chunk_size_bytes``."""
 
 
+class HoldersAway(Unavailable):
+    """The error for a chunk that no online node has intact, while other members are away."""
+
+
 class Replicas:
     """Stores chunks on a majority of their owners, and fetches verified chunks from any node that holds them."""
 
@@ -552,9 +556,10 @@ class Replicas:
         if data is not None:
             return data
         # A member that is down may hold the chunk, so the chunk does not count as lost yet.
+        error = Unavailable if silent else HoldersAway
         silent = sorted({*silent, *members_away(view)})
         if silent:
-            raise Unavailable(
+            raise error(
                 f"no online node returned the chunk {key}; no answer from {', '.join(silent)}: "
                 "start the nodes that are down, or try again"
             )

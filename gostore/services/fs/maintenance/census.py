@@ -126,7 +126,7 @@ class Census:
             pause_s = min(2 * pause_s, longest_s)
             taker = self._taker()
             if taker is not None and self._has_news():
-                self._peers.cast(taker, "fs", "census", True)
+                self._peers.cast(taker, "fs", "recount")
             if taker != self._env.name:
                 self._counted = {}
                 self._short = {}
@@ -230,8 +230,8 @@ class Census:
         """
         nodes = self._reachable()
         work = WorkTimer()
-        damaged = await self._damaged(nodes, away=away)
-        if away or (self._covers_all(nodes) and await self._may_have_absent_chunks()):
+        damaged = await self.damaged_copies(nodes, away=away)
+        if away or self._covers_all(nodes):
             await self._require_headers()
             try:
                 references = await self._collector.references(work)
@@ -243,16 +243,7 @@ class Census:
             damaged |= {key: [] for key in await self._collector.confirm_absent(references, copies, nodes, work)}
         return await lost_files(self._collector.scan(ENTRIES, work), damaged) if damaged else []
 
-    async def _may_have_absent_chunks(self) -> bool:
-        """Return False if a current census rules out absent chunks, which saves a scan of all headers."""
-        try:
-            taker = self._taker() or self._env.name
-            census = (await self._peers.call(taker, "fs", "census", timeout_s=NODE_TIMEOUT_S)).value
-        except GoStoreError:  # also raised if the node runs an earlier release
-            return True
-        return not census or not census["exact"] or census["nodes"] != self._reachable() or census["lost"] > 0
-
-    async def _damaged(self, nodes: Iterable[str], *, away: bool) -> dict[str, list[str]]:
+    async def damaged_copies(self, nodes: Iterable[str], *, away: bool) -> dict[str, list[str]]:
         """Return the holders of the corrupt copies that cannot be healed; with ``away``, of all corrupt copies."""
         damaged: dict[str, list[str]] = {}
 

@@ -2,9 +2,10 @@
 
 Every read verifies its chunk, and the scrubber periodically reads all chunks
 (:mod:`gostore.services.fs.maintenance.scrubber`). A corrupt copy is replaced as soon as another node supplies the
-correct bytes. If no node does and some member did not reply, the repair is retried. If all members replied and no copy
-is intact, the chunk is *lost*. It cannot be repaired until the membership changes or the file is written again, and
-operators can list the affected files (:mod:`gostore.services.fs.maintenance.lost_files`).
+correct bytes. If no node does and an online member did not reply, the repair is retried. If all online members replied
+and no copy is intact, the chunk is *lost*, or *unreachable* while other members are away. It cannot be repaired until
+the membership changes or the file is written again, and operators can list the affected files
+(:mod:`gostore.services.fs.maintenance.lost_files`).
 """
 
 from __future__ import annotations
@@ -15,10 +16,11 @@ import functools
 from typing import Final
 
 from gostore.core.errors import Corrupt, GoStoreError
+from gostore.core.health import LOST, UNKNOWN, UNREACHABLE
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import gather_bounded
 from gostore.services.fs.content.chunks import LocalChunks
-from gostore.services.fs.content.replicas import Replicas
+from gostore.services.fs.content.replicas import HoldersAway, Replicas
 
 PAUSE_S: Final = (0.5, 60.0)
 """Initial and maximum backoff, in seconds, between attempts to fetch an intact copy of a corrupt chunk."""
@@ -36,8 +38,9 @@ class Healer:
         self._env = env
         self._holder = holder
         self._replicas = replicas
-        # Corrupt chunk -> whether it is lost. Only held chunks appear, so the blob store bounds the size.
-        self._damaged: dict[str, bool] = {}
+        # Corrupt chunk -> its health at the last attempt. Only held chunks appear, so the blob store bounds the size.
+        self._damaged: dict[str, str] = {}
+        self._given_up: set[str] = set()  # those that wait for a change of the membership
         self._wake = asyncio.Event()
         self._asked = asyncio.Event()  # set once a repair has been attempted for every corrupt chunk
         self._asked.set()
@@ -47,11 +50,18 @@ class Healer:
     @property
     def pending(self) -> int:
         """The number of corrupt copies on this node that may still be repaired."""
-        return sum(not lost and self._holder.has(key) for key, lost in self._damaged.items())
+        return len(self._due())
+
+    def _due(self) -> list[str]:
+        return [key for key in self._damaged if key not in self._given_up and self._holder.has(key)]
 
     def lost(self) -> list[str]:
         """Return the keys of the chunks that are corrupt here and of which no member has an intact copy."""
-        return sorted(key for key, lost in self._damaged.items() if lost and self._holder.has(key))
+        return [key for key in self.damaged() if self._damaged[key] == LOST]
+
+    def unreachable(self) -> list[str]:
+        """Return the keys of the chunks that are corrupt here and of which no online member has an intact copy."""
+        return [key for key in self.damaged() if self._damaged[key] == UNREACHABLE]
 
     async def known(self, every: bool) -> list[str]:
         """Return the keys of the chunks without any intact copy (:meth:`lost`), after waiting up to ``KNOWN_S`` seconds
@@ -68,24 +78,26 @@ class Healer:
         """Return the keys of the chunks that are known to be corrupt here."""
         return sorted(filter(self._holder.has, self._damaged))
 
-    def is_lost(self, key: str) -> bool:
-        return self._damaged.get(key, False)
+    def has_given_up(self, key: str) -> bool:
+        return key in self._given_up
 
     def heal(self, key: str) -> None:
         """Record that this node's copy of a chunk is corrupt, and schedule its replacement."""
         if key not in self._damaged:
             self.found += 1
-            self._damaged[key] = False
+            self._damaged[key] = UNKNOWN
             self._wake.set()
             self._asked.clear()
 
     def stored(self, key: str) -> None:
         """Clear a chunk's corrupt state, because a correct copy has been stored here."""
         self._damaged.pop(key, None)
+        self._given_up.discard(key)
 
     def view_changed(self) -> None:
         """Retry all corrupt chunks after a membership change, because another member may have intact copies."""
-        self._damaged = {key: False for key in self._damaged if self._holder.has(key)}
+        self._damaged = {key: health for key, health in self._damaged.items() if self._holder.has(key)}
+        self._given_up.clear()
         if self._damaged:
             self._wake.set()
             self._asked.clear()
@@ -98,8 +110,7 @@ class Healer:
                 pause_s = PAUSE_S[0]
                 await self._wake.wait()
             self._wake.clear()
-            keys = [key for key, lost in self._damaged.items() if not lost and self._holder.has(key)]
-            await gather_bounded([functools.partial(self._heal, key) for key in keys])
+            await gather_bounded([functools.partial(self._heal, key) for key in self._due()])
             if not self._wake.is_set():
                 self._asked.set()
             if self.pending:
@@ -108,14 +119,23 @@ class Healer:
                         await self._wake.wait()
                 pause_s = min(2 * pause_s, longest_s)
 
+    def _give_up(self, key: str, health: str) -> None:
+        self._damaged[key] = health
+        if not self._wake.is_set():  # Otherwise the membership may have changed during the attempt.
+            self._given_up.add(key)
+
     async def _heal(self, key: str) -> None:
         log = self._env.log
         try:
             await self._holder.replace(key, await self._replicas.fetch_whole(key))
         except Corrupt as error:
             if key in self._damaged:
-                self._damaged[key] = True
+                self._give_up(key, LOST)
                 log.error("a chunk of a file is lost: %s. `gostore status` names the file", error)
+        except HoldersAway as error:
+            if key in self._damaged:
+                self._give_up(key, UNREACHABLE)
+                log.warning("chunk %s is damaged here and could not be healed yet: %s", key, error)
         except GoStoreError as error:
             log.warning("chunk %s is damaged here and could not be healed yet: %s", key, error)
         else:

@@ -242,7 +242,7 @@ class Repair:
                 return
             batch = [key for key in keys[first : first + BATCH] if self._held(key)]
             for key, copies in (await self._look(view, batch)).items():
-                lost = self._healer.is_lost(key)
+                lost = self._healer.has_given_up(key)
                 if self._patience(copies) <= number and not lost and not copies.is_left_to_others:
                     jobs += [(key, owner) for owner in copies.lacking]
                 if copies.silent or (copies.lacking and not lost):

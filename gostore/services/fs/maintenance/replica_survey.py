@@ -5,7 +5,7 @@ substitute may serve the shard as empty while its replicas are down. A *survey* 
 the state machines on all members. One reference in any of them keeps a chunk.
 
 This assumes only that some member's state machine has each acknowledged write, once every shard is served and no
-replica is recovering. Until then, and while any member is away, nothing is deleted.
+replica is recovering. Until then, and while any member is away or a shard is lost, nothing is deleted.
 """
 
 from __future__ import annotations
@@ -18,7 +18,14 @@ from typing import Any, Final
 from gostore.core.errors import GoStoreError, Unavailable
 from gostore.core.keyvalue import Entry
 from gostore.core.values import unpack
-from gostore.services.fs.cluster_interfaces import LocalShards, Peers, ViewSource, gather_bounded, members_away
+from gostore.services.fs.cluster_interfaces import (
+    LocalShards,
+    Peers,
+    ViewSource,
+    describe_missing_shard,
+    gather_bounded,
+    members_away,
+)
 from gostore.services.fs.content.chunks import KEYS_MAX
 from gostore.services.fs.header import Chunk
 from gostore.services.fs.namespace.sharding import ENTRIES, INTENTS
@@ -79,6 +86,8 @@ class ReplicaSurvey:
         view = self._cls.view
         if keys and (away := members_away(view)):
             raise IncompleteKnowledge(f"metadata may exist only on {', '.join(away)}; start or remove these nodes")
+        if keys and (missing := await describe_missing_shard(self._shards)):
+            raise IncompleteKnowledge(missing)
         batches = [keys[first : first + KEYS_MAX] for first in range(0, len(keys), KEYS_MAX)]
         jobs = [functools.partial(self._ask, node, batch) for batch in batches for node in view.online]
         replicas = [replica for answer in await gather_bounded(jobs) for replica in answer]

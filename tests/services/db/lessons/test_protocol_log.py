@@ -8,6 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.algorithms.replica import Replica
+from gostore.client.status.health import problems
 from gostore.core.errors import BadRequest, ConfigError, PolicyError, TooLarge, Unavailable
 from gostore.services.db.lessons.log_entries import DeliveredLog, LogEntry
 from gostore.services.db.raft import RaftReplication
@@ -260,3 +261,15 @@ def test_real_processes_keep_a_file_and_refuse_other_policies(edited, tmp_path):
         with gs.launch(3, path=tmp_path / folder, policies=given) as store:
             store.wait_settled_sync()
             assert store.fs.read_sync("/a") == content(1)
+
+
+def test_the_status_gives_no_advice_that_needs_a_replica_to_move(edited):
+    with simulate(edited(), 4) as store:
+        store.wait_settled_sync()
+        victim = store.db.shards_sync()[0]["replicas"][0]
+        store.faults.kill_sync(victim)
+        store.wait_settled_sync()
+        answers = {name: store.call_sync(name, "admin", "status") for name in store.running()}
+        advice = " ".join(problem.action for problem in problems(answers, [victim]))
+        assert "restore a backup" in advice
+        assert "gostore remove" not in advice
