@@ -21,7 +21,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.tab_completion import hidden_members
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, CheckOutcome, Verdict, verdict_line
 from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
-from gostore.protocol.notices import CAVEATS
+from gostore.protocol.notices import CAVEATS, SHARING
 from gostore.system.lazy_views import load_view
 
 if TYPE_CHECKING:
@@ -106,7 +106,8 @@ class CheckResult(Verdict):
         detail = self.reason or self.finding.removeprefix(f"not {self.consistency}: ")
         line = verdict_line(self.outcome, self.properties, detail)
         bounds = self.checked.bounds
-        caveats = filter(None, [self._hint]) if self.outcome == VIOLATED else bounds.get(CAVEATS, ())
+        explanations = filter(None, [self._hint, *bounds.get(SHARING, ())])
+        caveats = explanations if self.outcome == VIOLATED else bounds.get(CAVEATS, ())
         return " ".join([line, *caveats, describe_broken(bounds.get(OVERRIDDEN, ()))]).rstrip()
 
     @property

@@ -1,4 +1,4 @@
-"""Adds the caveats of a search's nodes (:mod:`gostore.protocol.notices`) to a verdict without a violation."""
+"""Adds the caveats of a search's nodes (:mod:`gostore.protocol.notices`) to its verdict."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from gostore.explore.result import Exploration
-from gostore.protocol.notices import add_caveats, collecting_caveats
+from gostore.protocol.notices import add_caveats, collecting_caveats, sharing_in
 
 
 def with_caveats(search: Callable[[], Exploration]) -> Exploration:
@@ -14,7 +14,7 @@ def with_caveats(search: Callable[[], Exploration]) -> Exploration:
     with collecting_caveats() as caveats:
         result = search()
     add_caveats(caveats)
-    if result.violation or not caveats:
+    text = " ".join(sharing_in(caveats) if result.violation else caveats.values())
+    if not text:
         return result
-    text = " ".join(caveats.values())
     return replace(result, summary=f"{result.summary} {text}", _display=f"{result._display}\n{text}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import functools
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 from typing import Final, TypeGuard
 
@@ -62,10 +62,19 @@ def indented_too_far(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]
     missing = [name for name in callbacks if name not in vars(cls)]
     members = (part for one in _class_statements(texts) if one.name == cls.__name__ for part in one.body)
     for method in filter(_is_plain_function, members):
-        for inner in filter(_is_plain_function, method.body):
+        for inner in filter(_is_plain_function, _statements_in(method)):
             if inner.name in missing and not _may_be_used(inner.name, texts):
                 return method.name, inner.name
     return None
+
+
+def _statements_in(block: ast.AST) -> Iterator[ast.stmt]:
+    """Yield the statements of a block and of its branches and loops, but not those of an inner class or function."""
+    for child in ast.iter_child_nodes(block):
+        if isinstance(child, ast.stmt):
+            yield child
+        if not isinstance(child, ast.expr | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+            yield from _statements_in(child)
 
 
 def _is_plain_function(statement: ast.stmt) -> TypeGuard[ast.FunctionDef | ast.AsyncFunctionDef]:

@@ -14,6 +14,9 @@ from typing import Any, Final
 CAVEATS: Final = "caveats"
 """The key of ``checked.bounds`` that has the caveats of a run."""
 
+SHARING: Final = "shared_modules"
+"""The key of ``checked.bounds`` that has the caveats about shared modules, which may explain a violation."""
+
 TOPICS_MAX: Final = 20
 
 SHARED_MODULE: Final = "shared module "
@@ -49,10 +52,21 @@ def collecting_caveats() -> Iterator[dict[str, str]]:
 
 
 def caveat_bounds(run: object) -> dict[str, Any]:
-    """Return the entry of ``checked.bounds`` with the caveats of a cluster's run, if there are any."""
+    """Return the entries of ``checked.bounds`` with the caveats of a cluster's run, if there are any."""
     watch = getattr(run, "model_watch", None)
-    caveats = [] if watch is None else [notice.text for notice in watch.notices.values() if notice.is_caveat]
-    return {CAVEATS: caveats} if caveats else {}
+    notices = [] if watch is None else watch.notices.values()
+    caveats = {notice.topic: notice.text for notice in notices if notice.is_caveat}
+    bounds = {CAVEATS: list(caveats.values()), SHARING: sharing_in(caveats)}
+    return {key: texts for key, texts in bounds.items() if texts}
+
+
+def sharing_in(caveats: Mapping[str, str]) -> list[str]:
+    """Return the caveats about shared modules. Unlike the others, they matter for a violation too."""
+    return [text for topic, text in caveats.items() if topic.startswith(SHARED_MODULE)]
+
+
+class IllFormedAttack(str):
+    """The reason why a search is inconclusive if all messages of an attacker were ill-formed."""
 
 
 class MessageTally:
@@ -80,7 +94,8 @@ class MessageTally:
     def vacuity(self) -> str:
         """Name the senders of which no message has reached a rule of the protocol, or return ""."""
         senders = ", ".join(name for name, count in self._arrived.items() if self._dropped[name] >= count)
-        return senders and f"all messages of {senders} were ill-formed, so the attack has tested nothing"
+        text = f"all messages of {senders} were ill-formed, so the attack has tested nothing"
+        return senders and IllFormedAttack(text)
 
 
 MESSAGE_TALLIES: Final[list[MessageTally]] = []

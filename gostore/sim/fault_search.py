@@ -47,7 +47,7 @@ from gostore.faults.scripted_scenario import PlannedStep, Schedule, read_schedul
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of
 from gostore.protocol.cluster_arguments import cluster_arguments
 from gostore.protocol.graph_conversion import keyed_by_name
-from gostore.protocol.notices import CAVEATS, MessageTally, collecting_caveats
+from gostore.protocol.notices import CAVEATS, MessageTally, collecting_caveats, sharing_in
 from gostore.sim import simulate
 from gostore.sim.determinism_check import first_different_event
 from gostore.sim.fault_search_result import NOT_EVALUATED, FaultSearchResult, Moment, Trial
@@ -458,8 +458,8 @@ def search_faults(
     broken = [*trials.broken_by_arguments, *broken_assumptions] if broken_assumptions else list(trials.broken_by_runs)
     if broken:
         result = _with_notes(result, OVERRIDDEN, broken)
-    if caveats and not result.violation:
-        result = _with_notes(result, CAVEATS, caveats.values())
+    if notes := sharing_in(caveats) if result.violation else list(caveats.values()):
+        result = _with_notes(result, CAVEATS, notes)
 
     warning = trials.false_earlier or trials.raised_earlier
     if warning and not result.violation:

@@ -13,6 +13,15 @@ class Indented:
             self.count += 1
 
 
+class IndentedInLoop:
+    def on_start(self):
+        for peer in self.me.peers:
+            self.me.send(peer, "hello")
+
+            def on_message(self, sender, message):
+                self.heard = sender
+
+
 class AsksPeerToSend:
     def on_request(self, request):
         self.me.peers[0].send("hello")
@@ -23,9 +32,10 @@ class SwapsArguments:
         self.me.timer(1.0, "decide")
 
 
-def test_a_callback_inside_another_method_causes_a_warning():
+@pytest.mark.parametrize("protocol", [Indented, IndentedInLoop])
+def test_a_callback_inside_another_method_causes_a_warning(protocol):
     with pytest.warns(RuntimeWarning, match="on_message is never called, because it is inside on_start"):
-        gs.simulate(Indented, 2).stop_sync()
+        gs.simulate(protocol, 2).stop_sync()
 
 
 @pytest.mark.parametrize(

@@ -34,6 +34,7 @@ from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
 from gostore.problems.problem import Problem
 from gostore.protocol.assumptions import describe_broken
+from gostore.protocol.notices import IllFormedAttack
 
 Instance = tuple[Specification, list[Findings]]
 """A specification, and the findings of its random runs: first its witnesses, and then the others."""
@@ -65,6 +66,9 @@ def clean_verdict(
     runs = max(runs, runs_min) if stopped else runs
     size = f"{plural(runs, 'random run')} (seed {seed!r}{length})"
     entries = [Approximation(Cause.LIMIT, stopped), *sampled.approximations, *_unconfirmed(exhaustive, instances)]
+    for _, text in exhaustive.checked.approximations:
+        if isinstance(text, IllFormedAttack):
+            entries.append(Approximation(Cause.VACUOUS, f"in the exhaustive search, {text}"))
     # Each instance has its own witness of a stall, and one suffices.
     sources = [(spec, entry) for spec, parts in instances for entry in parts[-1].approximations]
     sources += [(exhaustive.spec, entry) for entry in entries]

@@ -64,7 +64,7 @@ class _Condition(threading.Condition, metaclass=ProxyClassMeta, of=threading.Con
         super().__init__(lock)
 
     def wait(self, timeout: float | None = None) -> bool:
-        return _time_out("this wait on a queue, an event, a semaphore or a condition", timeout)
+        return _time_out("this wait on a queue, an event, a barrier, a semaphore or a condition", timeout)
 
     def wait_for(self, predicate: Callable[[], Any], timeout: float | None = None) -> Any:
         return predicate() or self.wait(timeout)
@@ -119,7 +119,7 @@ _LOCKS: Final[dict[str, Any]] = {
     "Lock": Lock,
     "RLock": RLock,
     "Condition": _Condition,
-    **_proxies(_WithCondition, threading.Event),
+    **_proxies(_WithCondition, threading.Event, threading.Barrier),
     **_proxies(_Semaphore, threading.Semaphore, threading.BoundedSemaphore),
 }
 

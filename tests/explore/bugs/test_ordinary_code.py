@@ -82,6 +82,13 @@ def test_verdicts_name_a_module_that_the_nodes_share(wrap):
     assert "share the module wrapped_engine" in str(gs.run(adapter, 1).verdict)
 
 
+def test_a_violation_names_a_module_that_the_nodes_share(wrap):
+    adapter = wrap(top="assert globals() is vars(sys.modules[__name__])")
+    for verdict in (search(adapter), gs.run(adapter, 3).verdict):
+        assert verdict.violation
+        assert "share the module wrapped_engine" in str(verdict)
+
+
 def test_a_verdict_names_an_installed_package(wrap):
     assert "installed package msgpack" in search(wrap(top="import msgpack"), 5, nodes=1).summary
 
@@ -111,6 +118,7 @@ def test_a_state_may_hold_locks_and_queues(wrap, part, work):
         ("queue.Queue(1)", "self.part.put(1)"),
         ("queue.Queue()", "self.part.get()"),
         ("threading.Event()", "self.part.wait()"),
+        ("threading.Barrier(2)", "self.part.wait()"),
         ("threading.Semaphore(0)", "with self.part: pass"),
     ],
 )
@@ -299,6 +307,7 @@ def test_an_attack_without_a_well_formed_message_proves_nothing(attacker, outcom
     assert gs.explore(Careful, 2, byzantine={"n1": attacker}, always=lambda nodes: True).outcome == outcome
     spec = gs.Specification(Careful, 2, byzantine={"n1": attacker}, ask={"n2": ["ping"]}, always=lambda nodes: True)
     assert ("ill-formed" in gs.search_faults(spec, seeds=1).reason) == (attacker is Clumsy)
+    assert ("tested nothing" in search(spec, 5).summary) == (attacker is Clumsy)
 
 
 @gs.solves("register")
