@@ -3,7 +3,7 @@
 ``python tests/browser/cost.py [--nodes 5] [--seconds 20] [--json]`` starts a JupyterLab with an idle cluster and its
 view, looks at it with headless Chromium without a GPU, and measures what each group of processes uses: the view in
 sight, paused, scrolled out of sight, and the cluster without a view. On a busy machine the figures of one run differ by
-a fifth; take the least of several.
+a fifth; take the least of several. With ``--load``, the kernel writes keys and files at a fixed rate meanwhile.
 """
 
 from __future__ import annotations
@@ -29,6 +29,30 @@ from gostore.viz.live.web_page import LiveViewServer
 
 SETTLE_S: Final = 6.0
 """The election and the first repair are over, and the page has its fonts."""
+
+LOAD: Final = """
+import asyncio, itertools, time
+async def write():
+    begun_s = time.monotonic()
+    for number in itertools.count():
+        await asyncio.sleep(begun_s + number / 10 - time.monotonic())
+        writes = [cluster.db.set("table", f"{number % 50} {key}", number) for key in range(5)]
+        await asyncio.gather(*writes, cluster.fs.write(f"/files/{number}", f"{number:9}" * 1000))
+await cluster.db.create_container("table")
+writer = asyncio.create_task(write())
+"""
+"""Writes 50 keys and 10 files per second, with calls that every release has."""
+
+OLDEST_PICTURE: Final = """
+const done = arguments[0];
+let sent_s, oldest_s = 0;
+jupyterapp.shell.currentWidget.sessionContext.session.kernel.iopubMessage.connect((_, { content }) => {
+  if (sent_s) oldest_s = Math.max(oldest_s, Date.now() / 1000 - sent_s);
+  sent_s = Number(JSON.stringify(content).match(/"sent_s":([0-9.]+)/)?.[1] ?? sent_s);
+});
+setTimeout(() => done(oldest_s), 5000);
+"""
+"""Returns the greatest age, within five seconds, of the newest update that the page has received."""
 
 
 def used_s(processes: Iterable[psutil.Process]) -> float:
@@ -60,15 +84,16 @@ class Meter:
 
 
 def measure(
-    nodes: int, seconds: float, picture: Path | None = None, *, only_in_sight: bool = False
+    nodes: int, seconds: float, picture: Path | None = None, *, only_in_sight: bool = False, load: bool = False
 ) -> dict[str, dict[str, float]]:
-    """``{situation: {group: percent of a core}}`` of an idle cluster."""
+    """``{situation: {group: percent of a core}}`` of a cluster that is idle, or has a ``load``."""
     if reason := driver.missing():
         raise SystemExit(reason)
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as base:
         lab = driver.Lab(Path(base))
         try:
             launch = f"import gostore as gs\ncluster = await gs.launch({nodes})\nawait cluster.wait_settled()"
+            launch += LOAD if load else ""
             lab.write("cost.ipynb", [launch, "view = cluster.view()\nview", *["print(1)\n" * 40] * 4])
             with driver.chromium(Path(base) / "profile", logs=False) as browser:
                 page = driver.Page(browser, lab, "cost.ipynb")
@@ -93,6 +118,8 @@ def measure(
                 found["in sight"] = meter()
                 if picture is not None:
                     browser.save_screenshot(str(picture))
+                if load:
+                    print(f"oldest picture: {browser.execute_async_script(OLDEST_PICTURE):.2f} s")
                 if only_in_sight:
                     return found
                 page.find(".gs-more")[0].click()
@@ -153,18 +180,21 @@ def main() -> None:
     parser.add_argument("--json", action="store_true")
     parser.add_argument("--page", action="store_true", help="the page of `gostore up` instead of a notebook")
     parser.add_argument("--in-sight", action="store_true", help="in a notebook, measure only the visible view")
+    parser.add_argument("--load", action="store_true", help="in a notebook, write 50 keys and 10 files per second")
     parser.add_argument("--picture", type=Path, help="save a screenshot of the view in sight")
     options = parser.parse_args()
     if options.page:
         found = measure_page(options.nodes, options.seconds)
     else:
-        found = measure(options.nodes, options.seconds, options.picture, only_in_sight=options.in_sight)
+        found = measure(
+            options.nodes, options.seconds, options.picture, only_in_sight=options.in_sight, load=options.load
+        )
     load = os.getloadavg()[0]
     if options.json:
         result: dict[str, Any] = {"nodes": options.nodes, "load": round(load, 1), "percent_of_a_core": found}
         print(json.dumps(result))
         return
-    print(f"{options.nodes} nodes, idle; percent of a core (load of the machine: {load:.1f})")
+    print(f"{options.nodes} nodes; percent of a core (load of the machine: {load:.1f})")
     for situation, groups in found.items():
         both = groups["kernel"] + groups["nodes"]
         print(f"  {situation:13}", *(f"{k} {v:5.1f}" for k, v in groups.items()), f"kernel + nodes {both:5.1f}")
