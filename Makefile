@@ -80,7 +80,6 @@ test-rest: setup-dev setup-docs setup-mutation setup-npm
 	$(NBVAL) -m 'not slow' --already-run=tests/quick_tests.txt --durations=20 $(ARGS) tests $(STORE_TUTORIALS)
 
 check: lint
-	$(if $(FILES)$(BASE)$(MINUTES),$(error make check has no FILES, BASE or MINUTES: name the tests, as in TESTS=tests/sim))
 	$(NBVAL) -q -m 'not slow' $(ARGS) $(TESTS)
 
 slow: setup-dev setup-npm
