@@ -141,6 +141,8 @@ class Execution:
         self.ending: str | Predicate | None = None
         self.violation = ""
         """The description of a violated invariant."""
+        self.error = ""
+        """The class and the callback of the exception with which a node has failed."""
         self.channels = Channels(rules, counts_copies=system.counts_copies)
         self.timers = [self._new_timers(move.node) for move in starts]
         self.down: list[int] = []
@@ -410,6 +412,7 @@ class Execution:
                 delivered.append(action.data)
             elif kind is Failed:
                 self.ending = "failed"
+                self.error = f"{type(action.error).__name__} in {action.callback}"
                 return
         self.system.has_timers |= bool(timers.pending)
         if replies or delivered:

@@ -250,7 +250,7 @@ class FaultSampler(Sampler):
             try:
                 found = self._in_model(partial(model_checks.reproduce, self, repeated.steps, ending, remembered))
             except OutOfTime:
-                text = describe_late_replay(len(repeated.steps), repeated.violation)
+                text = describe_late_replay(len(repeated.steps), repeated.violation or repeated.error)
                 self.config.observed.approximations.add(Cause.NOT_REPRODUCED, text)
                 raise
             if found:
