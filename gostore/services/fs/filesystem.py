@@ -43,7 +43,7 @@ from gostore.core.errors import (
     NotSupported,
     Unavailable,
 )
-from gostore.core.health import chunk_health
+from gostore.core.health import UNKNOWN, chunk_health
 from gostore.core.keyvalue import LocalKeyValue, VersionedValue
 from gostore.core.ring_tokens import shard_of, token_of
 from gostore.env import Env
@@ -568,13 +568,12 @@ class FileSystem:
                     is_doubtful = bool(found) or (await self.tree.find(path)).etag != header.etag
             except (GoStoreError, TimeoutError):
                 is_doubtful = True
-        damaged: Mapping[str, list[str]] = {}
         try:
             async with asyncio.timeout(ASK_TIMEOUT_S):
                 holding = sorted({node for nodes in holders.values() for node in nodes})
                 damaged = await self.chunk_census.damaged_copies(holding, away=True)
         except (GoStoreError, TimeoutError):
-            is_doubtful = True
+            return dict.fromkeys(holders, UNKNOWN)
         intact = {key: len(set(nodes).difference(damaged.get(key, ()))) for key, nodes in holders.items()}
         return {key: chunk_health(intact[key], view.copies_wanted, away=away, silent=is_doubtful) for key in holders}
 

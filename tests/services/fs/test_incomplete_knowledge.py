@@ -139,3 +139,15 @@ def test_a_later_timeout_does_not_hide_a_refusal():
             cluster.wait_settled_sync()
         with pytest.raises(gs.GoStoreError, match="entries may exist only on n6, n7"):
             cluster.fs.delete_sync("/a")
+
+
+def test_a_node_with_the_only_intact_copy_hands_it_over_before_it_leaves():
+    with gs.simulate(4, seed=1, db={"shards": 1}) as cluster:
+        cluster.fs.write_sync("/a", bytes(9000))
+        cluster.wait_settled_sync()
+        (chunk,) = cluster.locate_file_sync("/a")["chunks"]
+        leaving, *others = chunk["held"]
+        for node in others:
+            cluster.faults.corrupt_sync(node, f"*{chunk['chunk']}")
+        cluster.remove_node_sync(leaving)
+        assert cluster.fs.read_sync("/a") == bytes(9000)

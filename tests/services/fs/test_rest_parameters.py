@@ -5,7 +5,9 @@ import inspect
 import pytest
 
 from gostore.client.files import FsHandle
+from gostore.services.fs.content.replicas import HoldersAway
 from gostore.services.fs.rest.openapi import DOCUMENT
+from gostore.services.fs.rest.problems import problem
 from gostore.services.fs.rest.write_parameters import KNOWN
 from tests.support.rest import rest
 
@@ -48,3 +50,8 @@ def test_every_parameter_of_both_interfaces_is_known():
     for method in ("get", "put", "delete"):
         names |= {parameter["name"] for parameter in DOCUMENT["paths"]["/"][method]["parameters"]}
     assert names - KNOWN == {"self"}
+
+
+def test_a_chunk_whose_holders_are_down_asks_the_client_to_retry():
+    response = problem(HoldersAway("no answer from n1"), "GET")
+    assert (response.status, "Retry-After" in response.headers) == (503, True)

@@ -70,7 +70,7 @@ CHUNK_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 class HoldersAway(Unavailable):
-    """The error for a chunk that no online node has intact, while other members are away."""
+    """The error for a chunk that no online node has intact, while other members are down."""
 
 
 class Replicas:
@@ -556,7 +556,8 @@ class Replicas:
         if data is not None:
             return data
         # A member that is down may hold the chunk, so the chunk does not count as lost yet.
-        error = Unavailable if silent else HoldersAway
+        is_moving = any(view.members[name].live for name in members_away(view))  # It may still hand over its copy.
+        error = Unavailable if silent or is_moving else HoldersAway
         silent = sorted({*silent, *members_away(view)})
         if silent:
             raise error(

@@ -3,7 +3,7 @@
 Every read verifies its chunk, and the scrubber periodically reads all chunks
 (:mod:`gostore.services.fs.maintenance.scrubber`). A corrupt copy is replaced as soon as another node supplies the
 correct bytes. If no node does and an online member did not reply, the repair is retried. If all online members replied
-and no copy is intact, the chunk is *lost*, or *unreachable* while other members are away. It cannot be repaired until
+and no copy is intact, the chunk is *lost*, or *unreachable* while other members are down. It cannot be repaired until
 the membership changes or the file is written again, and operators can list the affected files
 (:mod:`gostore.services.fs.maintenance.lost_files`).
 """
@@ -67,12 +67,14 @@ class Healer:
         """Return the keys of the chunks without any intact copy (:meth:`lost`), after waiting up to ``KNOWN_S`` seconds
         for the repair attempts in progress.
 
-        With ``every``, also return corrupt copies that may still be repaired, for example when a member returns.
+        With ``every``, return all corrupt copies at once, also those that may still be repaired.
         """
+        if every:
+            return self.damaged()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(KNOWN_S):
                 await self._asked.wait()
-        return self.damaged() if every else self.lost()
+        return self.lost()
 
     def damaged(self) -> list[str]:
         """Return the keys of the chunks that are known to be corrupt here."""
@@ -127,7 +129,10 @@ class Healer:
     async def _heal(self, key: str) -> None:
         log = self._env.log
         try:
-            await self._holder.replace(key, await self._replicas.fetch_whole(key))
+            intact = await self._replicas.fetch_whole(key)
+            if key in self._damaged:
+                self._damaged[key] = UNKNOWN  # The chunk exists, even if this disk refuses it.
+            await self._holder.replace(key, intact)
         except Corrupt as error:
             if key in self._damaged:
                 self._give_up(key, LOST)

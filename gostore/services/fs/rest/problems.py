@@ -28,6 +28,7 @@ from gostore.core.errors import (
     Unavailable,
     Unreachable,
 )
+from gostore.services.fs.content.replicas import HoldersAway
 
 _STATUS: Final[dict[type[GoStoreError], HTTPStatus]] = {
     BadRequest: HTTPStatus.BAD_REQUEST,
@@ -42,6 +43,7 @@ _STATUS: Final[dict[type[GoStoreError], HTTPStatus]] = {
     PreconditionFailed: HTTPStatus.PRECONDITION_FAILED,
     TooLarge: HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
     Unavailable: HTTPStatus.SERVICE_UNAVAILABLE,
+    HoldersAway: HTTPStatus.SERVICE_UNAVAILABLE,
     Unreachable: HTTPStatus.SERVICE_UNAVAILABLE,
     Timeout: HTTPStatus.GATEWAY_TIMEOUT,
     Forgotten: HTTPStatus.GATEWAY_TIMEOUT,
