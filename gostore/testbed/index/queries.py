@@ -297,6 +297,10 @@ class StoreIndex:
         up = {node["name"] for node in snapshot["nodes"] if reachability(node) == "up"}
         return {name: beliefs for name, beliefs in snapshot.get("beliefs", {}).items() if name in up}
 
+    def is_mirrored(self) -> bool:
+        """Return whether every node should hold every chunk, so that no copy ever moves."""
+        return len(self._states) <= self._wanted
+
     def before(self, copies: Sequence[RepairCopy], *, were_missing: bool = True) -> StoreIndex:
         """Return a frozen index in which these copies of a repair have not arrived yet.
 

@@ -143,7 +143,7 @@ def _without_quorum(moment: DisplayState) -> list[str]:
         return [f"Too few replicas of {names_of(stuck, SHARDS_NAMED_MAX)} answer, so data may seem to be missing."]
     return [
         f"{_count(len(stuck), 'group')} cannot commit, because a majority of the voters {cause}.",
-        f"Writes to {names_of(stuck, SHARDS_NAMED_MAX)} wait until a majority is back.",
+        f"Reads and writes of {names_of(stuck, SHARDS_NAMED_MAX)} wait until a majority is back.",
     ]
 
 

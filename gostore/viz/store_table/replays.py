@@ -131,6 +131,7 @@ def _describe_phase(transaction: Transaction, now: int) -> tuple[str, str]:
 def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str) -> Replay:
     """Return the state before a repair and after each of a few batches of its copies, with the file ``path`` on top."""
     made = repair.copies
+    repair = repair._replace(follows_failure=repair.follows_failure or index.is_mirrored())
     batches = min(len(made), REPAIR_STEPS_MAX)
     ends = [len(made) * batch // batches for batch in range(batches + 1)]
     path = path or index.path_of(made[-1].chunk) or ""
@@ -156,7 +157,7 @@ def _describe_progress(present: StoreIndex, earlier: StoreIndex, repair: Repair,
     if done == len(repair.copies):
         sentences = ["These copies have all arrived."]
     elif not repair.follows_failure:
-        sentences = [f"{waiting} still to be copied to a new owner."]
+        sentences = [f"{waiting} still to be copied to an owner."]
     else:
         sentences = [f"{waiting} still short of a copy."]
         if not earlier.totals().unread_shards and all(file.health in AVAILABLE for file in earlier.files(1)):

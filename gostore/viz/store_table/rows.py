@@ -115,6 +115,8 @@ def _worst_chunks(file: File) -> list[Chunk]:
 def _file_lines(file: File, chunks: Sequence[Chunk], header: Line) -> list[Line]:
     size = format_bytes(file.size) + ("" if file.chunk_count else ", kept in its header")
     note = _FILE_TROUBLES.get(file.health, size)
+    if file.health == UNREACHABLE and all(chunk.health in AVAILABLE for chunk in file.chunks):
+        note = "unreadable: its header has no quorum"
     lines = [heading(file.path, note, follow=file.path, is_troubled=file.health in SHORT)]
     lines.append(header | {"label": "header", "note": f"in shard {file.shard}"})
     lines += [_chunk_line(chunk) for chunk in sorted(chunks, key=lambda chunk: chunk.number)]

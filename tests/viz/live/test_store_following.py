@@ -238,7 +238,7 @@ def test_chunks_that_move_to_a_new_node_lack_no_copy(view):
     view.cluster.wait_settled_sync()
     view.follow_repair()
     first = view.walkthrough["steps"][0]
-    assert "to a new owner" in first["caption"]
+    assert "to an owner" in first["caption"]
     assert "alarm" not in first["table"]["rows"]["files"]["ring"]
     assert not any(line.get("is_troubled") for line in lines(first, "heading"))
 
