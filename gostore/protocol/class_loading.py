@@ -261,6 +261,7 @@ class Program:
         outside.steps.allow()
         outside.is_loading = True
         outside.modules.known = self._code.modules
+        outside.modules.source = self._code.source.source
         try:
             node_builtins = outside.builtins()
             node_builtins[ORIGINALS] = self._originals

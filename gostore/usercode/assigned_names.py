@@ -50,6 +50,12 @@ def assigned_in_module(name: object) -> AssignedNames:
     return functools.reduce(AssignedNames.__or__, map(_assigned_in_functions, texts), AssignedNames())
 
 
+def rebound_by(source: str, modules: Iterable[str]) -> AssignedNames:
+    """Return the globals of other modules that a source or these modules may replace, as in ``engine.NAME = name``."""
+    assignments = [assigned_in_source(source), *map(assigned_in_module, modules)]
+    return AssignedNames(variables=frozenset(name for assigned in assignments for name in assigned.variables))
+
+
 @functools.lru_cache(maxsize=100)
 def _assigned_in_functions(text: str) -> AssignedNames:
     try:

@@ -63,13 +63,14 @@ def shared_in_source(definitions: Mapping[str, object], protocol: type, source: 
     return {path: value for path, value in found.items() if value in shared}
 
 
-def is_shared_in_module(cls: type) -> bool:
+def is_shared_in_module(cls: type, rebound: AssignedNames) -> bool:
     """Return whether nodes share a class that a module of protocol code defines.
 
     The methods of a shared class run without the step limit, and the model checker does not see their sets. So no
-    protocol class is shared, and no helper class that creates a set.
+    protocol class is shared, and no helper class that creates a set. Neither is a class that reads one of the globals
+    that are ``rebound`` on a node, because it would see the program's value.
     """
-    needed = _needed_classes(cls, AssignedNames(), ())
+    needed = _needed_classes(cls, rebound, ())
     if needed is None or any(map(is_protocol_class, needed)):
         return False
     return _is_class_of_values(cls) or not any(map(_creates_sets, needed))
@@ -89,13 +90,13 @@ def _instructions(code: types.CodeType) -> tuple[tuple[str, Any], ...]:
     return tuple((instruction.opname, instruction.argval) for instruction in dis.get_instructions(code))
 
 
-def reusable_classes(module: types.ModuleType) -> dict[str, object]:
+def reusable_classes(module: types.ModuleType, rebound: AssignedNames) -> dict[str, object]:
     """Return the shared classes of values in ``module`` whose definition a node can skip, by their dotted path."""
     return {
         path: cls
         for path, cls in with_nested(vars(module).items())
         if isinstance(cls, type) and (cls.__module__, cls.__qualname__) == (module.__name__, path)
-        if _is_class_of_values(cls) and _is_defined_without_hooks(cls) and is_shared_in_module(cls)
+        if _is_class_of_values(cls) and _is_defined_without_hooks(cls) and is_shared_in_module(cls, rebound)
     }
 
 

@@ -68,6 +68,8 @@ class IsolatedModules:
         self._note = note
         self.known: dict[str, ModuleTemplate] = {}
         """The template of each module. Nodes of the same class share them, as making one takes longer than using it."""
+        self.source = ""
+        """The source of the node's class, which may assign to the globals of the modules that it imports."""
         self._gateways: dict[str, _Gateway] = {}
         self._assigned: set[str] | None = None
         """The attribute names that the program's source assigns, computed when the first module needs them."""
@@ -177,7 +179,7 @@ class IsolatedModules:
 
             if self._assigned is None:
                 self._assigned = assigned_by_program()
-            self.known[original.__name__] = ModuleTemplate(original, self._assigned)
+            self.known[original.__name__] = ModuleTemplate(original, self._assigned, self.source, self.known)
         return self.known[original.__name__]
 
     def _assign_inside(self, scope: dict[str, Any], given: Mapping[str, Any]) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import functools
 import types
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from pathlib import PurePath
 
 from gostore.core.errors import PolicyError
+from gostore.usercode.assigned_names import AssignedNames, rebound_by
 from gostore.usercode.capture.module_assignments import assigned_in_module
 from gostore.usercode.capture.source_lookup import how_to_reload, module_text
 from gostore.usercode.module_origin import is_own
@@ -23,11 +24,14 @@ from gostore.usercode.syntax_trees import compile_tree, fill_locations, parse
 class ModuleTemplate:
     """The source of an imported module, and the parts that its copies take over from the user's program.
 
-    ``assigned`` has the qualified names of the attributes that the program assigns. Raises :class:`PolicyError` if the
+    ``assigned`` has the qualified names of the attributes that the program assigns. ``source`` is that of the node's
+    class, and ``importers`` names the modules that the node has begun to load. Raises :class:`PolicyError` if the
     module's file has changed and the loaded source is no longer available.
     """
 
-    def __init__(self, module: types.ModuleType, assigned: Collection[str]) -> None:
+    def __init__(
+        self, module: types.ModuleType, assigned: Collection[str], source: str, importers: Iterable[str]
+    ) -> None:
         text_and_changes = module_text(module)
         if text_and_changes is None:
             raise PolicyError(f"{module.__file__} {how_to_reload(module.__name__)}")
@@ -35,11 +39,12 @@ class ModuleTemplate:
         within_definitions = {path: value for path, value in changes.values.items() if "." in path}
         self.overrides = within_definitions | assigned_in_module(module, assigned)
         """The values that the program has changed since the import, by their dotted path."""
-        self.reusable = reusable_classes(module)
-        """The classes that a copy need not define. Defining a dataclass takes longer than a node's whole start."""
-        self.is_shared = functools.cache(is_shared_in_module)
-        self._file = str(module.__file__)
         self._is_own = is_own(module.__name__)
+        rebound = rebound_by(source, filter(is_own, importers)) if self._is_own else AssignedNames()
+        self.reusable = reusable_classes(module, rebound)
+        """The classes that a copy need not define. Defining a dataclass takes longer than a node's whole start."""
+        self.is_shared = functools.cache(functools.partial(is_shared_in_module, rebound=rebound))
+        self._file = str(module.__file__)
         self._loads = 0
 
     def code(self, *, has_hooks: bool) -> types.CodeType:

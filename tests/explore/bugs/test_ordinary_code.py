@@ -2,6 +2,7 @@
 
 import importlib
 import json
+import runpy
 import sys
 import threading
 import time
@@ -74,6 +75,21 @@ def test_a_module_with_a_decorator_gets_the_virtual_clock(wrap):
     assert not result.violation
     assert "replay" not in result.summary
     assert "share" not in result.summary
+
+
+@pytest.mark.parametrize("place", ["module", "cell"])
+def test_a_class_sees_the_global_that_the_adapter_assigns(tmp_path, monkeypatch, place):
+    (tmp_path / f"named_{place}.py").write_text("NAME = ''\nclass Core:\n    def name(self):\n        return NAME\n")
+    source = (
+        f"import named_{place} as engine\nclass Adapter:\n    def on_request(self, request):\n"
+        "        engine.NAME = self.me.name\n        return engine.Core().name()\n"
+    )
+    path = tmp_path / f"naming_{place}.py"
+    path.write_text(source)
+    monkeypatch.syspath_prepend(tmp_path)
+    names = vars(importlib.import_module(path.stem)) if place == "module" else runpy.run_path(str(path))
+    with gs.simulate(names["Adapter"], 2) as cluster:
+        assert [cluster.ask_sync(node, "name") for node in cluster.nodes] == ["n1", "n2"]
 
 
 def test_verdicts_name_a_module_that_the_nodes_share(wrap):
