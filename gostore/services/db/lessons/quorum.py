@@ -521,16 +521,17 @@ class Quorum:
     def _seems_handed_over(self, state: NodeState) -> bool:
         """Return whether an initial replica is in ``state`` with its disk, and too few are away to have all copies.
 
-        The owners do not count, this node included, because the view may not show yet that a disk was lost. The others
-        are asked instead.
+        The view may not show yet that a disk was lost. So the other owners are asked instead, and this node counts with
+        the disk that it really has.
         """
         view = self._group.view()
         away = len(view.members) - len(view.in_states(NodeState.ONLINE, NodeState.LEFT))
         if not view.founders or away >= view.rings[GLOBAL_RING].replicas:
             return False
-        owners = (*self._others, self._group.name)
-        disks = [view.members[name].replica for name in view.in_states(state) if name not in owners]
-        return any(founder in disks for founder in view.founders[self._group.shard])
+        disks = {name: view.members[name].replica for name in view.in_states(state) if name not in self._others}
+        if self._group.name in disks:
+            disks[self._group.name] = self._group.groups.replicas.me
+        return any(founder in disks.values() for founder in view.founders[self._group.shard])
 
     async def _compare(self) -> None:
         """Run one round of anti-entropy with the next online replica, round-robin."""
