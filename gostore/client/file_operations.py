@@ -46,7 +46,7 @@ from gostore.core.errors import (
     UnknownFunction,
     Unreachable,
 )
-from gostore.core.sync_wrappers import Runner, SyncTwins, sync_iterator_twin, sync_twin
+from gostore.core.sync_wrappers import Runner, SyncTwins, on_runner, steps_itself, sync_iterator_twin, sync_twin
 from gostore.system.files.local_paths import expand_home
 
 if TYPE_CHECKING:
@@ -726,6 +726,7 @@ class FileOperations(SyncTwins):
 
     write_many_sync = sync_twin(write_many)
 
+    @steps_itself
     async def read_many(
         self, paths: Iterable[str], *, in_flight: int = IN_FLIGHT
     ) -> AsyncIterator[tuple[str, bytes | GoStoreError]]:
@@ -756,7 +757,7 @@ class FileOperations(SyncTwins):
                 return error
 
         groups = batch_small_files(paths, folder_of)
-        async with aclosing(map_as_completed(groups, read, in_flight)) as done:
+        async with aclosing(on_runner(self._runner, map_as_completed(groups, read, in_flight))) as done:
             async for results in done:
                 for result in results:
                     yield result

@@ -16,13 +16,15 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import aclosing
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, cast
 
 from gostore.core.forgotten_await import explain_in_notebook
 
 P = ParamSpec("P")
 S = TypeVar("S", bound="SyncTwins")
+F = TypeVar("F")
 T = TypeVar("T")
 
 _END: Final = object()
@@ -141,15 +143,27 @@ def _argument_error(error: TypeError, function: Callable[..., Any], args: tuple[
 def _dispatch_iterator(function: Callable[..., Any]) -> Callable[..., AsyncIterator[Any]]:
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
-        iterator = function(self, *args, **kwargs)
-        try:
-            while (item := await self._runner.run(_step(iterator))) is not _END:
+        async with aclosing(on_runner(self._runner, function(self, *args, **kwargs))) as items:
+            async for item in items:
                 yield item
-        finally:
-            await self._runner.run(iterator.aclose())
 
     setattr(run, _DISPATCHED, True)
     return run
+
+
+def steps_itself(method: F) -> F:
+    """Leave an async generator method on its caller's thread. It gets its items in batches, with :func:`on_runner`."""
+    setattr(method, _DISPATCHED, True)
+    return method
+
+
+async def on_runner(runner: Runner, iterator: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:
+    """Yield the items of an async generator that the runner executes. Each item costs two changes of thread."""
+    try:
+        while (item := await runner.run(_step(iterator))) is not _END:
+            yield item
+    finally:
+        await runner.run(iterator.aclose())
 
 
 async def _step(iterator: Any) -> Any:
