@@ -397,6 +397,7 @@ class Node:
         self.endpoint.register(self.fs)
 
     is_linearizable = True
+    has_substitutes = False
 
     def may_hide_writes(self, nodes_away: int) -> bool:
         return False
