@@ -711,3 +711,18 @@ def test_a_first_attempt_that_its_retry_overtakes_leaves_no_intent(function, arg
 
     with simulate(3, fs={"inline_size_bytes_max": 256}, db={"shards": 2}) as cluster:
         cluster.run(main(cluster))
+
+
+def test_an_overtaken_attempt_leaves_no_intent_if_the_file_was_deleted_meanwhile():
+    async def main(cluster):
+        arguments = ("/f", "", None, None, ["writer", 1, 1])
+        await cluster.call("n2", "fs", "store", *arguments, True, data=blob(5_000))
+        await cluster.fs.delete("/f")
+        await cluster.wait_settled()
+        await cluster.call("n1", "fs", "store", *arguments, False, data=blob(5_000))
+        await cluster.wait_settled()
+        check = await cluster.fs.check()
+        assert (check["files"], check["intents"], check["orphans"]) == (0, 0, 0)
+
+    with simulate(3, fs={"inline_size_bytes_max": 256}, db={"shards": 1}) as cluster:
+        cluster.run(main(cluster))

@@ -292,9 +292,19 @@ class Writer:
             check_type(self._guessed_type), self._request,
         )  # fmt: skip
         if self._intent is not None:
+            if self._was_overtaken(self._intent):
+                self._context.collector.want()
             self._context.intents.consumed(self._intent)
             self._intent = None
         return headers
+
+    def _was_overtaken(self, intent: Intent) -> bool:
+        """Return whether the commit is older than the intent, so that it is a retry's and has left the intent behind.
+
+        The header cannot tell if the file has been deleted since. Versions are comparable only within one shard.
+        """
+        request = self._request
+        return request is not None and request.nearer is None and 0 < request.committed < intent.parts[0].version
 
     async def _consume(self) -> tuple[list[Read], list[Write]]:
         """Return the reads and writes with which the header's transaction deletes this write's intent, if any."""
