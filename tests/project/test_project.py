@@ -20,7 +20,7 @@ def test_environment_yml_agrees_with_pyproject() -> None:
     text = (ROOT / "environment.yml").read_text()
     python = re.search(r"- python(\S+)", text)
     assert python is not None
-    oldest, _ = python[1].split(",")  # tests/system/test_bytecode_self_tests.py checks the upper limit.
+    oldest, *_ = python[1].split(",")  # tests/system/test_bytecode_self_tests.py checks the other limits.
     assert oldest == PYPROJECT["project"]["requires-python"]
     installs = re.findall(r"- -e (\S+)", text)
     assert installs, "environment.yml installs the project"

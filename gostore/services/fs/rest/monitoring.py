@@ -46,6 +46,7 @@ ABOUT: Final[Mapping[str, str]] = {
     "fs_held_repair_missing": "Chunk copies that this node still has to re-replicate.",
     "fs_held_repair_copied": "Chunk copies re-replicated since the last membership change.",
     "fs_held_repair_lost": "Chunks that this node knows to have no intact copy anywhere.",
+    "fs_held_repair_unreachable": "Chunks that are damaged on this node, and intact on no online member.",
     "fs_held_repair_healed": "Damaged chunk copies on this node that were replaced by intact ones.",
     "fs_held_repair_damaged": "Damaged chunk copies that were found on this node.",
     "fs_held_disk_free_bytes": "Free bytes of the disk.",
