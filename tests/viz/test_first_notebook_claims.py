@@ -12,6 +12,7 @@ from types import SimpleNamespace
 import networkx as nx
 import pytest
 
+from gostore.config import FsConfig
 from gostore.viz.cluster.networkx_graph import turn_of
 
 CELLS = json.loads((Path(__file__).parents[2] / "notebooks" / "01_first_cluster.ipynb").read_text("utf-8"))["cells"]
@@ -102,9 +103,10 @@ def test_the_nodes_spread_over_the_ring_and_the_shown_file_is_repaired(seen):
 
 
 def test_each_file_has_one_chunk_which_is_a_dot(seen):
-    claim("cuts a file of more than 8 KiB into pieces, its *chunks*. Each file below needs only one.")
+    claim("a file of more than 8 KiB in *chunks* of up to 1 MiB. Each file below fits into one.")
     claim("Each chunk becomes a dot on the ring")
     assert seen.chunks_of_small_file == []
+    assert FsConfig().chunk_size_bytes == 1 << 20
     assert seen.written["chunks"] == sorted([dot_of(chunk), False] for (chunk,) in seen.chunks)
 
 
