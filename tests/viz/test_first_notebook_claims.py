@@ -83,7 +83,7 @@ def dot_of(chunk):
 @pytest.mark.slow
 def test_each_node_is_drawn_once_and_stays_in_place(seen):
     claim("The settings give each one a single place in the picture")
-    claim("the large circles are nodes")
+    claim("large circles are nodes")
     assert re.findall(r"<text[^>]*>(n\d)</text>", seen.still.partition("requests/s")[0]) == [
         "n1",
         "n2",
