@@ -70,11 +70,13 @@ def indented_too_far(cls: type, texts: tuple[str, ...], callbacks: Iterable[str]
 
 def _statements_in(block: ast.AST) -> Iterator[ast.stmt]:
     """Yield the statements of a block and of its branches and loops, but not those of an inner class or function."""
-    for child in ast.iter_child_nodes(block):
-        if isinstance(child, ast.stmt):
-            yield child
-        if not isinstance(child, ast.expr | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
-            yield from _statements_in(child)
+    blocks = [block]  # A long chain of elif branches is too deep for recursion.
+    while blocks:
+        for child in ast.iter_child_nodes(blocks.pop()):
+            if isinstance(child, ast.stmt):
+                yield child
+            if not isinstance(child, ast.expr | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+                blocks.append(child)
 
 
 def _is_plain_function(statement: ast.stmt) -> TypeGuard[ast.FunctionDef | ast.AsyncFunctionDef]:
