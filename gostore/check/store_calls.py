@@ -41,7 +41,7 @@ def prepare_store_calls(
         raise BadRequest('the load has made transactions or partial writes; use gs.check(history, "transactions")')
     for call in history:
         if call.argument.get(VERSIONS) is None:
-            raise BadRequest(f"{call.process}'s {call.kind} is no call of db, so it is no transaction; {_APART}")
+            raise BadRequest(f"{call.process}'s {call.kind} is not a transaction of db; {_APART}")
     transactions = (replace(call, argument=None, result=call.argument[VERSIONS]) for call in history)
     return history.derive(TRANSACTIONS, transactions)
 

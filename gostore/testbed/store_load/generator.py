@@ -162,7 +162,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
             if not self._deadlines.has_expired(task):
                 raise
             return "timeout", None
-        except TimeoutError:  # such as that of the user's asyncio.timeout
+        except TimeoutError:  # The user's function may call asyncio.timeout.
             return "timeout", None
         except _MISTAKES:
             raise
