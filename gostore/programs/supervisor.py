@@ -39,15 +39,25 @@ class ProgramSupervisor:
 
     def __init__(self) -> None:
         self._programs: dict[int, GuardedChild] = {}
-        self._root = Path(tempfile.mkdtemp(prefix="gostore-programs-"))
+        self._root: Path | None = None
+
+    def _temporary_path(self, name: str) -> str:
+        """Return a path in the temporary directory, which is created on first use.
+
+        A real node brings its own paths, and must get no such directory: its cluster kills it, and does not wait for
+        this process to clean up.
+        """
+        if self._root is None:
+            self._root = Path(tempfile.mkdtemp(prefix="gostore-programs-"))
+        return str(self._root / name)
 
     def start(self, number: int, command: list[str], directory: str, log: str) -> tuple[int, str, str, str]:
         """Start a program and return (process id, working directory, path of its stderr log, error message).
 
         If the program cannot be started, the process id is 0. Otherwise the error message is empty.
         """
-        working_dir = directory if directory and Path(directory).is_dir() else str(self._root / f"{number}")
-        log = log or str(self._root / f"{number}.log")
+        working_dir = directory if directory and Path(directory).is_dir() else self._temporary_path(f"{number}")
+        log = log or self._temporary_path(f"{number}.log")
         Path(working_dir).mkdir(parents=True, exist_ok=True)
         try:
             with open(log, "ab") as errors:
@@ -77,7 +87,8 @@ class ProgramSupervisor:
         """Kill all programs and delete the temporary files."""
         for number in list(self._programs):
             self.kill(number)
-        remove_tree(self._root)
+        if self._root is not None:
+            remove_tree(self._root)
 
 
 def _kill_orphans() -> None:

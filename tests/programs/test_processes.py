@@ -14,7 +14,8 @@ from tests.programs.test_simulated import NODE, alive
 pytestmark = pytest.mark.processes
 
 
-def test_a_program_runs_in_real_processes() -> None:
+def test_a_program_runs_in_real_processes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
     with gs.launch(2, protocol=gs.program([*NODE, "live"])) as cluster:
         assert cluster.ask_sync("n1", "echo", {"echo": "x"}) == {"type": "echo_ok", "echo": "x"}
         cluster.ask_sync("n1", "broadcast", {"message": 7})
@@ -28,6 +29,7 @@ def test_a_program_runs_in_real_processes() -> None:
         cluster.faults.restart_sync("n1")
         assert cluster.ask_sync("n1", "where")["directory"] == str(place)
         assert (place / "kept").exists()
+        assert list(tmp_path.glob("gostore-programs-*")) == [], "such a directory would outlive the cluster"
     assert alive("node.py live") == []
 
 
