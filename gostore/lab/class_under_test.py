@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
@@ -259,7 +260,7 @@ class ClassSubject(Subject):
     def policy(self, template: str) -> PolicySource:
         """Return the source of a store plug-in (policy) that forwards to the student's class.
 
-        Each real node runs the class in its own sandbox process.
+        Each real node runs the class in its own sandbox process, in which ``hash()`` gives other values.
 
         Args:
             template: The policy's source, in which ``remote(...)`` creates an instance of the student's class.
@@ -283,7 +284,10 @@ def remote_object(submission: str, *args: Any) -> RemoteObject:
             student.close()
         source = PolicySource.from_wire(json.loads(submission))
         begun_s = time.time()
-        student = _here[submission] = SandboxProcess(source, clock=lambda: time.time() - begun_s, begun_s=begun_s)
+        # The nodes of one launch share a hash seed, but those on different machines would not.
+        student = _here[submission] = SandboxProcess(
+            source, hash_seed=os.getpid(), clock=lambda: time.time() - begun_s, begun_s=begun_s
+        )
     return student.new(*args)
 
 

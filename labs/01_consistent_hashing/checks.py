@@ -17,6 +17,7 @@ HOSTS = ["db-1", "db-11", "db-111", "DB-1", "eu/west:7000", "eu/west:7001", "10.
 """Node names that share prefixes and suffixes, or contain separators."""
 
 LISTS = "owners() returns a tuple of names: as many as there are replicas, or nodes if those are fewer."
+OTHER_HASHES = "Python's hash() of strings and bytes differs between processes. Use hashlib."
 
 
 def lists(placement, sample, least=1):
@@ -127,7 +128,7 @@ def other_orders(ring, rng):
 @check(
     points=1,
     title="Every node computes the same lists",
-    hint="Python's hash() of strings and bytes differs between processes. Use hashlib.",
+    hint=OTHER_HASHES,
     starter_passes=True,
     directed=other_orders,
 )
@@ -335,6 +336,10 @@ def a_real_cluster_runs_on_it(ring, rng):
     import gostore as gs
 
     with gs.launch(4, placement=ring.policy(LIVE)) as cluster:
+        for key in keys(rng, 20):
+            answers = [cluster.call_sync(node, "admin", "locate", key.decode())["owners"] for node in cluster.nodes]
+            if any(owners != answers[0] for owners in answers):
+                raise Wrong("the nodes disagree about the owners of a key", hint=OTHER_HASHES)
         files = {f"/lab/{i}": rng.randbytes(rng.randrange(0, 20_000)) for i in range(20)}
         for path, data in files.items():
             cluster.fs.write_sync(path, data)

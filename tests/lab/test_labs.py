@@ -1,8 +1,7 @@
 """Every lab is sound: its solutions get full marks, and the start does not.
 
-That each classical mistake of every lab is caught as named, on many seeds, is what ``gostore lab prove NAME`` says. The
-continuous integration runs it for half of them with each commit. The labs that take the least time are tested here
-quickly, the others slowly.
+``gostore lab prove NAME`` checks on many seeds that each planted bug of a lab is caught by the intended check;
+``make proofs`` runs it for all labs. Here, only the tests of the quickest labs are not marked as slow.
 """
 
 from __future__ import annotations
@@ -59,6 +58,15 @@ def test_a_small_mistake_costs_a_part(name: str, mistake: str) -> None:
         lab.reference.read_text("utf-8")
     )
     assert lab.points_max / 3 < grade(lab, source, seeds=1, trusted=True).points < lab.points_max
+
+
+@pytest.mark.slow
+def test_real_nodes_disagree_on_a_ring_that_uses_the_built_in_hash() -> None:
+    lab = load_lab(LABS, "01")
+    mistake = next(one for one in proof.mistakes_of(lab) if one.name == "built-in hash()")
+    source = mistake.applied_to(lab.reference.read_text("utf-8"))
+    (result,) = grade(lab, source, seeds=1, only=["a_real_cluster_runs_on_it"]).checks
+    assert (result.points, result.hint) == (0, mistake.hint)
 
 
 @pytest.mark.slow
