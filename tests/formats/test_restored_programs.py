@@ -2,6 +2,7 @@
 
 import functools
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -98,6 +99,29 @@ def test_a_reader_that_unpacks_batches_gets_no_warning():
         assert max(len(batches.commands_in(entry.command)) for entry in log if entry.command) > 1
         assert cluster.graph().nodes["n2"]["window_size"] == 1
         assert cluster.graph(plain=True).nodes["n2"]["batches"] > 0
+
+
+def test_only_the_commands_in_of_the_library_silences_the_warning():
+    def unpacks(node):
+        return [gs.algorithms.batches.commands_in(entry.command) for entry in node.log if entry.command]
+
+    def imports_it_later(node):
+        log = node.log
+        from gostore.algorithms.batches import commands_in
+
+        return [commands_in(entry.command) for entry in log if entry.command]
+
+    def has_its_own(node):
+        own = SimpleNamespace(commands_in=len)
+        return own.commands_in(node.log)
+
+    with gs.simulate(gs.role(Raft, window=1), 3, seed=1) as cluster:
+        cluster.load_sync("n2", ("write", 1), clients=6, count=6)
+        cluster.sleep_sync(1)
+        node = cluster.instances()["n2"]
+        assert unpacks(node) == imports_it_later(node)
+        with pytest.warns(RuntimeWarning, match="This log holds batches"):
+            has_its_own(node)
 
 
 class Submits:
