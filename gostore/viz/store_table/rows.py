@@ -144,7 +144,7 @@ def _chunks_on_ring(index: StoreIndex) -> dict[str, Any]:
     per_dot = math.ceil(max((count for _, count, _ in bins), default=1) / STACK_MAX)
     dots = [[round(turn, 4), math.ceil(count / per_dot), math.ceil(lacking / per_dot)] for turn, count, lacking in bins]
     scale = "a dot each" if per_dot == 1 else f"≤ {per_dot:,} per dot"
-    noun = "chunk" if totals.chunks == 1 else "chunks"
+    noun, scale = ("chunk", "one dot") if totals.chunks == 1 else ("chunks", scale)
     ring = {"dots": dots, "total": [f"{totals.chunks:,}", f"{noun},\n{scale if index.is_complete else 'so far'}"]}
     if totals.short_chunks:
         words = "chunk lacks\na copy" if totals.short_chunks == 1 else "chunks\nlack a copy"
