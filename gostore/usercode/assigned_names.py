@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from gostore.usercode import module_bundle
 from gostore.usercode.program_snapshot import once_per_snapshot
 from gostore.usercode.protocol_code import is_protocol_code
 from gostore.usercode.syntax_trees import all_nodes, shared_nodes
@@ -51,9 +52,17 @@ def assigned_in_module(name: object) -> AssignedNames:
 
 
 def rebound_by(source: str, modules: Iterable[str]) -> AssignedNames:
-    """Return the globals of other modules that a source or these modules may replace, as in ``engine.NAME = name``."""
-    assignments = [assigned_in_source(source), *map(assigned_in_module, modules)]
+    """Return the globals of other modules that a node may replace, as in ``engine.NAME = name``.
+
+    The assignment may be in ``source``, in a module that is bundled with it, or in one of these ``modules``.
+    """
+    assignments = [assigned_in_source(source), *_assigned_in_bundle(source), *map(assigned_in_module, modules)]
     return AssignedNames(variables=frozenset(name for assigned in assignments for name in assigned.variables))
+
+
+@functools.lru_cache(maxsize=100)
+def _assigned_in_bundle(source: str) -> tuple[AssignedNames, ...]:
+    return tuple(_assigned_in_functions(module.text) for module in module_bundle.read(source))
 
 
 @functools.lru_cache(maxsize=100)
@@ -80,8 +89,11 @@ def _assigned(nodes: Iterable[ast.AST]) -> AssignedNames:
                 variables.update(() if name == "self" else (node.attr,))
             case ast.Attribute(ctx=ast.Store() | ast.Del(), value=ast.Call(func=ast.Name(id="type"))):
                 owners.add("")
-            case ast.Call(func=ast.Name(id="setattr" | "delattr"), args=[owner, *_]):
-                owners.add("self" if getattr(owner, "id", "") == "self" else "")
+            case ast.Call(func=ast.Name(id="setattr" | "delattr"), args=[owner, *others]):
+                is_self = getattr(owner, "id", "") == "self"
+                owners.add("self" if is_self else "")
+                if not is_self and others and isinstance(others[0], ast.Constant):
+                    variables.add(str(others[0].value))
             case ast.Global(names=names) | ast.Nonlocal(names=names):
                 variables.update(names)
             case ast.Name(id=name, ctx=ast.Load()) | ast.Attribute(attr=name) if node not in only_read:

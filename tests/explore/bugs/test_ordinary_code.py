@@ -78,13 +78,23 @@ def test_a_module_with_a_decorator_gets_the_virtual_clock(wrap):
 
 
 @pytest.mark.parametrize("place", ["module", "cell"])
-def test_a_class_sees_the_global_that_the_adapter_assigns(tmp_path, monkeypatch, place):
-    (tmp_path / f"named_{place}.py").write_text("NAME = ''\nclass Core:\n    def name(self):\n        return NAME\n")
+@pytest.mark.parametrize("way", ["assignment", "setattr", "helper"])
+def test_a_class_sees_the_global_that_the_adapter_assigns(tmp_path, monkeypatch, place, way):
+    statement = {
+        "assignment": "engine.NAME = self.me.name",
+        "setattr": "setattr(engine, 'NAME', self.me.name)",
+        "helper": "glue.set_up(self.me.name)",
+    }[way]
+    case = f"{place}_{way}"
+    imports = f"import named_{case} as engine\n"
+    (tmp_path / f"named_{case}.py").write_text("NAME = ''\nclass Core:\n    def name(self):\n        return NAME\n")
+    (tmp_path / f"glue_{case}.py").write_text(imports + "def set_up(name):\n    engine.NAME = name\n")
+    imports += f"import glue_{case} as glue\n" if way == "helper" else ""
     source = (
-        f"import named_{place} as engine\nclass Adapter:\n    def on_request(self, request):\n"
-        "        engine.NAME = self.me.name\n        return engine.Core().name()\n"
+        f"{imports}class Adapter:\n    def on_request(self, request):\n"
+        f"        {statement}\n        return engine.Core().name()\n"
     )
-    path = tmp_path / f"naming_{place}.py"
+    path = tmp_path / f"naming_{case}.py"
     path.write_text(source)
     monkeypatch.syspath_prepend(tmp_path)
     names = vars(importlib.import_module(path.stem)) if place == "module" else runpy.run_path(str(path))
