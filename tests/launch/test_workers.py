@@ -213,7 +213,7 @@ class TestRunningNodes:
     def test_the_nodes_of_a_lost_worker_return_only_without_their_disks(self, monkeypatch, method):
         if method == "fork" and sys.platform != "linux":
             pytest.skip("only Linux forks its nodes")
-        monkeypatch.setenv("GOSTORE_START_METHOD", method)
+        monkeypatch.setenv("GOSTORE_START", method)
         with (
             in_process_cluster(2) as workers,
             distributed.Client(workers, set_as_default=False) as client,

@@ -9,7 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError, Unavailable
-from tests.programs.test_simulated import NODE, alive
+from tests.programs.test_simulated import NODE, alive, wait_until_ended
 
 pytestmark = pytest.mark.processes
 
@@ -30,7 +30,8 @@ def test_a_program_runs_in_real_processes(tmp_path: Path, monkeypatch: pytest.Mo
         assert cluster.ask_sync("n1", "where")["directory"] == str(place)
         assert (place / "kept").exists()
         assert list(tmp_path.glob("gostore-programs-*")) == [], "such a directory would outlive the cluster"
-    assert alive("node.py live") == []
+        assert alive("node.py live")
+    wait_until_ended("node.py live")
 
 
 def test_services_need_a_simulation() -> None:

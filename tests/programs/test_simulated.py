@@ -34,6 +34,14 @@ def alive(text: str) -> list[str]:
     return found
 
 
+def wait_until_ended(text: str) -> None:
+    """Wait for the programs of a killed process, which end a moment after it."""
+    deadline = time.monotonic() + 30
+    while running := alive(text):
+        assert time.monotonic() < deadline, running
+        time.sleep(0.01)
+
+
 def test_a_program_is_a_protocol() -> None:
     traces = []
     for _ in range(2):
@@ -171,10 +179,7 @@ def test_programs_end_when_the_process_of_the_cluster_is_killed() -> None:
         "os.kill(os.getpid(), signal.SIGKILL)"
     )
     subprocess.run([sys.executable, "-c", code], check=False, timeout=60)
-    deadline = time.monotonic() + 30
-    while alive("node.py orphan") and time.monotonic() < deadline:
-        time.sleep(0.01)
-    assert alive("node.py orphan") == []
+    wait_until_ended("node.py orphan")
 
 
 def test_a_program_that_may_not_be_watched_is_tested_all_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
