@@ -83,13 +83,13 @@ def test_a_class_sees_the_global_that_the_adapter_assigns(tmp_path, monkeypatch,
     statement = {
         "assignment": "engine.NAME = self.me.name",
         "setattr": "setattr(engine, 'NAME', self.me.name)",
-        "helper": "glue.set_up(self.me.name)",
+        "helper": "wiring.set_up(self.me.name)",
     }[way]
     case = f"{place}_{way}"
     imports = f"import named_{case} as engine\n"
     (tmp_path / f"named_{case}.py").write_text("NAME = ''\nclass Core:\n    def name(self):\n        return NAME\n")
-    (tmp_path / f"glue_{case}.py").write_text(imports + "def set_up(name):\n    engine.NAME = name\n")
-    imports += f"import glue_{case} as glue\n" if way == "helper" else ""
+    (tmp_path / f"wiring_{case}.py").write_text(imports + "def set_up(name):\n    engine.NAME = name\n")
+    imports += f"import wiring_{case} as wiring\n" if way == "helper" else ""
     source = (
         f"{imports}class Adapter:\n    def on_request(self, request):\n"
         f"        {statement}\n        return engine.Core().name()\n"
