@@ -938,6 +938,7 @@ DEFINITIONS: Final[dict[str, str]] = {
     "gostore.services.db.service:POLICIES": "gostore.services.db.policy_selection:POLICIES",
     "gostore.services.db.service:holds": "gostore.services.db.policy_selection:holds",
     "gostore.services.db.service:policy_of": "gostore.services.db.policy_selection:policy_of",
+    "gostore.services.db.shard:EVENT_KEYS_MAX": "gostore.core.events:EVENT_KEYS_MAX",
     "gostore.services.db.shard:apart": "gostore.services.db.shard:split_conflicting_commits",
     "gostore.services.db.shard:succeed": "gostore.services.db.shard:unwrap_outcome",
     "gostore.services.db.transaction:Clash": "gostore.services.db.transaction_validation:ValidationConflict",
