@@ -528,9 +528,9 @@ def stale_ring() -> Any:
 def intents_ignored() -> Any:
     original = gc.Collector.scan
 
-    async def scan(self: gc.Collector, container: str, work: Any) -> Any:
+    async def scan(self: gc.Collector, container: str, *arguments: Any) -> Any:
         if container != tree.INTENTS:
-            async for entry in original(self, container, work):
+            async for entry in original(self, container, *arguments):
                 yield entry
 
     return patch.object(gc.Collector, "scan", scan)
