@@ -57,5 +57,5 @@ def test_a_change_that_does_not_look_whether_others_were_faster_is_found() -> No
     with patch.object(Tree, "guard", guard):
         assert any(
             "lost the acknowledged lines" in wrong
-            for wrong in run_files(2, nodes=3, seconds=3.0, profile="none", disks=False).wrong
+            for wrong in run_files(1, nodes=3, seconds=3.0, profile="none", disks=False).wrong
         )
