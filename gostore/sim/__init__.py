@@ -29,7 +29,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, overload
+from typing import TYPE_CHECKING, Any, Final, Literal, overload
 
 from gostore.system.lazy import lazy
 
@@ -66,7 +66,7 @@ def simulate(
     send_time: None = ...,
     regions: Regions = ..., bandwidth: Bandwidth | None = ...,
     placement: type | None = ..., policies: Mapping[str, type] | None = ...,
-    services: Sequence[type | str] | None = ..., **settings: Any,
+    services: Sequence[type | str] | None = ..., routing: Literal["launch", "connect"] | None = ..., **settings: Any,
 ) -> SimCluster: ...  # fmt: skip
 @overload
 def simulate(
@@ -122,6 +122,7 @@ def simulate(
     placement: type | None = None,
     policies: Mapping[str, type] | None = None,
     services: Sequence[type | str] | None = None,
+    routing: Literal["launch", "connect"] | None = None,
     timeout_s: float = 60.0,
     latency: Latency | None = None,
     regions: Regions = None,
@@ -183,6 +184,9 @@ def simulate(
         policies: For the store, classes that replace its pluggable parts, by the name of the part.
         services: For the store, your ``@gs.service`` classes that run on every node, or their names as
             ``"module:Class"``.
+        routing: For the store, the real client whose choice of nodes all calls follow. That of ``"launch"`` asks a
+            shard's leader first, and avoids the nodes that were killed or paused. That of ``"connect"`` has to detect
+            such nodes itself. By default, a load routes as with ``"launch"``, and other calls go to any running node.
         timeout_s: The time limit for the start of the cluster.
         actions_per_s_max: A guard against message storms. A protocol's node fails if it exceeds this many messages and
             timers in a virtual second without any client request. The default is 20,000, or 100 for each node of the
@@ -256,10 +260,10 @@ def simulate(
         if names:
             own, settings["services"] = _as_classes(own, names)
         slots = {**(policies or {}), **own, **({"placement": placement} if placement is not None else {})}
-        return SimCluster(count, options, slots, settings)
+        return SimCluster(count, options, slots, settings, routing)
     from gostore.protocol import refuse_store_options
 
-    refuse_store_options(placement=placement, policies=policies, services=services, **settings)
+    refuse_store_options(placement=placement, policies=policies, services=services, routing=routing, **settings)
     cluster = _protocol_cluster(given, options, channels, protocol, others)
     cluster.model_watch.note_latency(latency, cluster.sim.net.latency)
     cluster.model_watch.begin()

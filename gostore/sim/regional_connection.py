@@ -21,7 +21,7 @@ class RegionalConnection(Connection):
     """
 
     def __init__(self, shared: Connection, net: Network, region: str) -> None:
-        super().__init__(shared.env, cluster=shared.cluster, secret="", endpoint=shared.endpoint, direct=False)
+        super().__init__(shared.env, cluster=shared.cluster, secret="", endpoint=shared.endpoint)
         # The nodes see one client, whose request ids must not repeat.
         self.requests = shared.requests
         self.file_requests = shared.file_requests

@@ -80,8 +80,9 @@ def test_the_overloads_list_every_keyword(function):
     if function.__name__ == "launch":  # It refuses these for the store.
         of_protocols |= {"latency", "regions"}
     assert store == keywords_of(function) - of_protocols
+    of_the_store = {"placement", "policies", "services", "routing", "settings"}
     for keywords in protocols:
-        assert keywords | {"protocol"} == keywords_of(function) - {"placement", "policies", "services", "settings"}
+        assert keywords | {"protocol"} == keywords_of(function) - of_the_store
 
 
 @pytest.mark.parametrize("name", ["check", "lab"])

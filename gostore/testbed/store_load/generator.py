@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 INSERTS_IN_FLIGHT: Final = 250
 """The number of a workload's records that are inserted concurrently."""
 
-CLIENT_REGION: Final[ContextVar[tuple[Connection | None, str] | None]] = ContextVar("client region", default=None)
-"""The cluster's connection, and the region of the load's client that runs in the present task."""
+CLIENT_REGION: Final[ContextVar[tuple[Connection | None, str | None] | None]] = ContextVar("region", default=None)
+"""Within a load, the cluster's connection and the region of the present task's client, if it has one."""
 
 _MISTAKES: Final = (BadRequest, ConfigError, errors.NotSupported, errors.UnknownFunction, errors.UnknownService)
 """The errors that end a load, because its program is wrong."""
@@ -144,8 +144,8 @@ class StoreLoadGenerator(BaseLoadGenerator):
         node = drawn["node"]
         if node is not None and node not in self._cluster.nodes:  # it was removed
             return "unavailable", None
-        if drawn["region"] is not None:  # The task belongs to the load, so the variable needs no reset.
-            CLIENT_REGION.set((self._cluster._connection, self._cluster._client_region(drawn["region"])))
+        region = None if drawn["region"] is None else self._cluster._client_region(drawn["region"])
+        CLIENT_REGION.set((self._cluster._connection, region))  # The task belongs to the load, so it needs no reset.
         call = request[-1]
         if not isinstance(call, CoroutineType):
             method = self._methods[request[0]]
