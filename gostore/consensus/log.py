@@ -12,12 +12,17 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from typing import Final
 
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.messages import CONFIGURATION, LogEntry, Point, size_of
 from gostore.consensus.ready import RestoredState, Storage
 from gostore.consensus.tunables import RaftTunables
+
+OVERWRITTEN_MAX: Final = 16
+OVERWRITTEN_SIZE_BYTES_MAX: Final = 16 * 1024
+"""The number of entries that a log remembers of its latest truncation, and the size of each."""
 
 
 class RaftLog:
@@ -33,6 +38,7 @@ class RaftLog:
         self._tunables = tunables
         self._outstanding: deque[tuple[int, int]] = deque()  # (number of a Ready, its last index)
         self._truncated: int | None = None
+        self.overwritten: list[LogEntry] = []  # only for observers; the protocol never reads it
         self.committed = self.applied = 0
         self.durable = self.handed = 0
         self._restart(restored.start, restored.configuration)
@@ -74,6 +80,16 @@ class RaftLog:
             self._drop_cached(1)
 
     # queries
+
+    @property
+    def cached(self) -> Sequence[LogEntry]:
+        """The latest entries, which are in memory."""
+        return self._cached
+
+    @property
+    def runs(self) -> Sequence[tuple[int, int]]:
+        """The first index and the term of each run of entries with one term, from ``start`` on."""
+        return self._runs
 
     def configuration_at(self, index: int) -> Configuration:
         """Return the Raft membership in effect after the entry ``index``, which must not precede the log's start."""
@@ -178,6 +194,8 @@ class RaftLog:
         self._forget_durable(index - 1)
         keep_count = max(0, index - self._cached_from)
         self._cached_size -= size_of(self._cached[keep_count:])
+        discarded = self._cached[keep_count : keep_count + OVERWRITTEN_MAX]
+        self.overwritten = [entry for entry in discarded if len(entry.payload) <= OVERWRITTEN_SIZE_BYTES_MAX]
         del self._cached[keep_count:]
         self._cached_from = min(self._cached_from, index)
         while self._runs[-1][0] >= index:

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from gostore.client.connection import Connection
-from gostore.core.errors import GoStoreError, NotOwner, TooLarge, UnknownFunction
+from gostore.core.errors import GoStoreError, NotOwner, NotSupported, TooLarge, UnknownFunction
 from gostore.core.inventory_pages import HEADERS, PAGE_CHUNKS_MAX, InventoryPage, outline_header
 from gostore.core.ring_tokens import token_of
 
@@ -54,6 +54,8 @@ class _RemoteInventory:
                 return [shard["planned"] for shard in await self._call("db", "describe")]
             case "key":
                 return await self._find(argument)
+            case "replicas":
+                raise NotSupported(f"{self._node} cannot describe its replicas; upgrade it")
         arcs = await self._call("admin", "arcs")
         tokens = [(int(end, 16) - 1) % (1 << 64) for _, end, _ in arcs]
         owners = [names for _, _, names in arcs] or [[]]

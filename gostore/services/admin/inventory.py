@@ -16,6 +16,7 @@ from weakref import WeakKeyDictionary
 from gostore.cluster import View, arcs_of
 from gostore.core.errors import BadRequest
 from gostore.core.inventory_pages import HEADERS, PAGE_CHUNKS_MAX, InventoryPage, outline_header
+from gostore.core.replica_reports import REPORTED_KEYS_MAX
 from gostore.core.values import unpack
 from gostore.storage.blobs import BlobStore
 
@@ -68,12 +69,20 @@ class Inventory:
                 return [[arc.end - 1, arc.owners] for arc in arcs_of(self._view().ring())]
             case "key", str(key):
                 return self._find(key)
+            case "replicas", [*wanted] if len(wanted) <= REPORTED_KEYS_MAX and all(map(self._is_shard_keys, wanted)):
+                return [self._shards[shard].describe_keys(places) for shard, places in wanted]
         raise BadRequest(f"cannot answer {question!r:.40} with this argument; ask as gostore.testbed.index does")
 
     def _is_shard_cursor(self, item: Any) -> bool:
         match item:
             case [int(shard), None | [_, int(), str() | None]]:
                 return 0 <= shard < len(self._shards)
+        return False
+
+    def _is_shard_keys(self, item: Any) -> bool:
+        match item:
+            case [int(shard), [*places]] if 0 <= shard < len(self._shards) and len(places) <= REPORTED_KEYS_MAX:
+                return all(isinstance(place, list) and [*map(type, place)] == [str, str] for place in places)
         return False
 
     def _chunks(self, cursor: Any) -> InventoryPage:

@@ -94,6 +94,7 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
         "news": news_of(moment),
         "answers": build_explanations(moment),
         "walls": walls_of(moment, nodes),
+        "sides": {name: number for number, side in enumerate(moment.sides) for name in side.nodes},
         "disc": about.get("disc"),
         "can": ["kill", "restart", "cut", "heal"] if running else [],
         "status": "live" if running else "stopped",
