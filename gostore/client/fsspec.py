@@ -16,6 +16,7 @@ from __future__ import annotations
 import errno
 import io
 import os
+import shutil
 import tempfile
 import weakref
 from collections.abc import Iterator
@@ -428,10 +429,13 @@ class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
     def _store(self) -> None:
         self.seek(0)
         with _as_os_errors(self.path):
-            if self._mode == "ab":
-                self._fs.append_sync(self.path, cast(Any, self))
-            else:
-                self._fs.write_sync(self.path, cast(Any, self), if_none_match="*" if self._mode == "xb" else "")
+            self._fs.write_sync(self.path, cast(Any, self), if_none_match="*" if self._mode == "xb" else "")
+
+    def truncate(self, size: int | None = None) -> int:
+        self.rollover()  # A buffer in memory would not grow.
+        size = self.tell() if size is None else size
+        super().truncate(size)
+        return size
 
     def discard(self) -> None:
         """Close the file and drop its buffered content, so that nothing is stored in the cluster."""
@@ -440,40 +444,64 @@ class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
 
 
 class _Appender(_Writer):
-    """A file that is open for appending. It buffers only the new bytes, but its positions count the stored ones too."""
+    """A file that is open for appending. It buffers only the new bytes, but its positions count the stored ones too.
+
+    Unlike in a local file, the new bytes can be overwritten until the file is closed, as ``zipfile`` needs.
+    """
 
     def __init__(self, fs: FileOperations, path: str, *, deferred: bool) -> None:
         super().__init__(fs, path, "ab", deferred=deferred)
-        self._start = 0
+        self._stored_size = 0
         try:
             with _as_os_errors(path), suppress(NotFound):
-                self._start = fs.header_sync(path)["size"]
+                self._stored_size = fs.header_sync(path)["size"]
         except BaseException:
             self.discard()
             raise
+        self._start = self._stored_size
+        """The position in the file of the buffer's first byte."""
+
+    def fileno(self) -> int:
+        """Return the buffer's descriptor. Callers apply :meth:`tell` to it, so a hole stands for the stored bytes."""
+        descriptor = super().fileno()
+        if self._start:
+            position = self.tell()
+            with tempfile.TemporaryFile() as appended:
+                super().seek(0)
+                shutil.copyfileobj(self, appended)
+                appended.seek(0)
+                super().truncate(0)
+                super().truncate(self._start)
+                super().seek(self._start)
+                shutil.copyfileobj(appended, self)
+            self._start = 0
+            self.flush()
+            self.seek(position)
+        return descriptor
 
     def tell(self) -> int:
         return self._start + super().tell()
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
-        if whence != os.SEEK_SET:
-            super().seek(offset, whence)
-        elif offset >= self._start:
-            super().seek(offset - self._start)
-        else:  # As in a local file, the next write still appends.
-            super().seek(0, os.SEEK_END)
+        position = self.tell()
+        end = self._start + super().seek(0, os.SEEK_END)
+        target = offset + {os.SEEK_SET: 0, os.SEEK_CUR: position, os.SEEK_END: end}[whence]
+        if self._stored_size <= target < end:  # Elsewhere, the next write appends, as in a local file.
+            super().seek(target - self._start)
         return self.tell()
 
     def truncate(self, size: int | None = None) -> int:
         size = self.tell() if size is None else size
-        if size < self._start:
+        if size < self._stored_size:
             raise OSError(errno.EINVAL, "an append cannot remove stored bytes; open the file with 'wb'", self.path)
         super().truncate(size - self._start)
+        super().seek(0, os.SEEK_END)
         return size
 
     def _store(self) -> None:
-        self._start = 0  # The upload reads only the buffer.
-        super()._store()
+        self.seek(self._stored_size)
+        with _as_os_errors(self.path):
+            self._fs.append_sync(self.path, cast(Any, self))
 
 
 class _CompressedWriter(_DiscardOnError, io.BufferedIOBase):
