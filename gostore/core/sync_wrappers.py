@@ -113,14 +113,16 @@ def _describe(twin: Any, function: Any) -> Any:
     return twin
 
 
-def _dispatch(function: Callable[..., Coroutine[Any, Any, Any]]) -> Callable[..., Coroutine[Any, Any, Any]]:
+def _dispatch(
+    function: Callable[..., Coroutine[Any, Any, Any]], *, stays: bool = False
+) -> Callable[..., Coroutine[Any, Any, Any]]:
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> Any:
         try:
             coroutine = function(self, *args, **kwargs)
         except TypeError as error:
             raise _argument_error(error, function, args, kwargs) from None
-        return await self._runner.run(coroutine)
+        return await (coroutine if stays else self._runner.run(coroutine))
 
     _COROUTINE_NAMES.add(run.__qualname__)
     setattr(run, _DISPATCHED, True)
@@ -155,6 +157,11 @@ def steps_itself(method: F) -> F:
     """Leave an async generator method on its caller's thread. It gets its items in batches, with :func:`on_runner`."""
     setattr(method, _DISPATCHED, True)
     return method
+
+
+def dispatches_itself(method: F) -> F:
+    """Leave a coroutine method on its caller's event loop. It passes its work to the runner itself."""
+    return cast("F", _dispatch(cast("Any", method), stays=True))
 
 
 async def on_runner(runner: Runner, iterator: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:

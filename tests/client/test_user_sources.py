@@ -2,13 +2,16 @@
 
 import asyncio
 import io
+import queue
 import sqlite3
+import warnings
 from contextlib import closing
 from itertools import accumulate
 
 import pytest
 
 import gostore as gs
+from gostore.client import source_iteration
 from gostore.client.transfer.batch_write import write_as_yielded
 from gostore.core.errors import BadRequest, TooLarge
 
@@ -110,3 +113,94 @@ def test_a_file_that_cannot_fit_is_refused_before_its_upload(tmp_path):
 def test_a_call_without_its_container_shows_how_it_was_understood(cluster):
     with pytest.raises(TypeError, match=r"set\(container, key, value\).*container = 'alice'"):
         cluster.db.set_sync("alice", 100)
+
+
+async def read_all(cluster, paths):
+    return {path: content async for path, content in cluster.fs.read_many(paths)}
+
+
+def test_paths_can_come_from_a_cursor_or_from_the_store(cluster):
+    fs = cluster.fs
+    fs.write_sync("/listed", b"1")
+    with closing(sqlite3.connect(":memory:")) as database:
+
+        def select(path):
+            return (row[0] for row in database.execute("select ?", [path]))
+
+        assert dict(fs.read_many_sync(select("/listed"))) == {"/listed": b"1"}
+        assert asyncio.run(read_all(cluster, select("/listed"))) == {"/listed": b"1"}
+        fs.mkdir_many_sync(select("/made/a"))
+        asyncio.run(fs.mkdir_many(select("/made/b")))
+    assert [entry["name"] for entry in fs.list_sync("/made")] == ["a", "b"]
+    assert asyncio.run(read_all(cluster, filter(fs.exists_sync, ["/listed", "/absent"]))) == {"/listed": b"1"}
+
+
+def test_paths_may_wait_for_the_callers_loop_and_keep_their_thread(cluster):
+    def paths(loop):
+        with closing(sqlite3.connect(":memory:")) as database:
+            for number in range(3):
+                asyncio.run_coroutine_threadsafe(asyncio.sleep(0), loop).result(60)
+                yield from database.execute("select ?", [f"/fed/{number}/a"]).fetchone()
+
+    async def main():
+        await cluster.fs.mkdir_many(paths(asyncio.get_running_loop()))
+        return await read_all(cluster, paths(asyncio.get_running_loop()))
+
+    assert len(asyncio.run(main())) == len(cluster.fs.list_sync("/fed")) == 3
+
+
+def test_another_task_can_feed_an_asynchronous_iterator(cluster):
+    async def main(fs):
+        pending = asyncio.Queue(1)
+        sizes = [*range(1, 71), 2_200_000, 71]
+
+        async def produce():
+            for size in sizes:
+                await pending.put(size)
+
+        async def files():
+            buffer = bytearray()
+            for _ in sizes:
+                buffer[:] = bytes(await pending.get())
+                yield f"/awaited/{len(buffer)}", buffer
+
+        await asyncio.gather(fs.write_many(files()), produce())
+        assert {int(one["name"]): one["size"] for one in await fs.list("/awaited")} == {size: size for size in sizes}
+
+    asyncio.run(main(cluster.fs))
+    with gs.simulate(1, db={"shards": 1}) as simulated:
+        asyncio.run(main(simulated.fs))
+
+
+def test_an_iterator_that_blocks_the_loop_is_reported_while_it_does(cluster, monkeypatch):
+    monkeypatch.setattr(source_iteration, "BLOCKED_S", 0.01)
+    shown = queue.Queue()
+    with warnings.catch_warnings(action="always"):
+        warnings.showwarning = lambda message, kind, *_: kind is RuntimeWarning and shown.put(str(message))
+        asyncio.run(cluster.fs.write_many((path, shown.get(timeout=60)) for path in ["/warning"]))
+    assert b"asynchronous iterator" in cluster.fs.read_sync("/warning")
+
+
+@pytest.mark.parametrize(("mode", "buffering"), [("rb", -1), ("r+b", -1), ("rb", 0)])
+def test_small_open_files_share_a_batch(tmp_path, mode, buffering):
+    (tmp_path / "a").write_bytes(b"a")
+    batches = []
+
+    def files():
+        for _ in range(3):
+            with (tmp_path / "a").open(mode, buffering) as file:
+                yield "/a", file
+
+    async def write(batch):
+        batches.append(batch)
+
+    asyncio.run(write_as_yielded(files(), write, 4))
+    assert batches == [[("/a", b"a")] * 3]
+
+
+def test_the_tail_of_an_unchanged_log_is_appended_without_a_warning(cluster, tmp_path):
+    (tmp_path / "log").write_bytes(b"line")
+    with (tmp_path / "log").open("rb") as log:
+        cluster.fs.append_sync("/tail", log)
+        cluster.fs.append_sync("/tail", log)
+    assert cluster.fs.read_sync("/tail") == b"line"

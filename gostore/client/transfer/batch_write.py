@@ -8,11 +8,11 @@ from __future__ import annotations
 import asyncio
 import io
 import os
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, Self, TypeVar
 
-from gostore.client.caller_thread import run_source
+from gostore.client.source_iteration import is_lazy, read_batches
 from gostore.client.transfer.bounded_tasks import cancel_and_wait, check_in_flight
 from gostore.client.transfer.local_files import attributes
 from gostore.client.transfer.upload_sources import Content, known_rest, open_source
@@ -27,6 +27,11 @@ SIZE_BYTES_MAX: Final = 2 * 1024 * 1024
 
 SMALL_SIZE_BYTES: Final = 256 * 1024
 """The size up to which a file is batched. For a larger file, the commit is only a small part of the work."""
+
+_BLOCKED: Final = (
+    "the iterator of write_many is blocking the event loop that awaits the call, so no other task can feed it; "
+    "pass an asynchronous iterator, such as an 'async def' generator that awaits its files"
+)
 
 
 class LocalFileCopy(bytes):
@@ -108,8 +113,8 @@ def _is_immutable(content: Content) -> bool:
 
 def _frozen(path: str, content: Content) -> Content:
     """Return an immutable copy of a content that is known to be small, and otherwise the content itself."""
-    if type(content) is io.BytesIO and 0 < known_rest(content) <= SIZE_BYTES_MAX:
-        return content.read()
+    if isinstance(content, io.BytesIO | io.BufferedReader | io.BufferedRandom | io.FileIO):
+        return content.read() if 0 < known_rest(content) <= SIZE_BYTES_MAX else content
     if isinstance(content, memoryview) and _is_immutable(content):
         return memoryview(content)  # The source may release its own view.
     place = None if _is_immutable(content) else directory_and_size((path, content))
@@ -121,8 +126,28 @@ def _frozen(path: str, content: Content) -> Content:
     return copy
 
 
+async def _batch_as_awaited(
+    files: AsyncIterable[tuple[str, Content]],
+) -> AsyncGenerator[list[tuple[str, Content]], None]:
+    """Yield the batches of an asynchronous iterator."""
+    pending: list[tuple[str, Content]] = []
+    async for path, content in files:
+        frozen = _frozen(path, content)
+        batches = list(batch_small_files([*pending, (path, frozen)], directory_and_size))
+        pending = batches.pop() if _is_immutable(frozen) else []
+        for batch in batches:
+            yield batch
+    if pending:
+        yield pending
+
+
+def is_asynchronous(files: object) -> bool:
+    """Return whether only ``async for`` can iterate over ``files``."""
+    return isinstance(files, AsyncIterable) and not isinstance(files, Iterable)
+
+
 async def write_as_yielded(
-    files: Iterable[tuple[str, Content]],
+    files: Iterable[tuple[str, Content]] | AsyncIterable[tuple[str, Content]],
     write: Callable[[list[tuple[str, Content]]], Coroutine[Any, Any, None]],
     in_flight: int,
 ) -> None:
@@ -132,17 +157,13 @@ async def write_as_yielded(
     other that can change is written before the iterator continues.
     """
     check_in_flight(in_flight)
-    is_lazy = type(files) not in (list, tuple, type({}.items()))
 
-    def contents() -> Iterator[tuple[str, Content]]:
-        for path, content in files:
-            yield path, _frozen(path, content) if is_lazy else content
+    def split(pairs: Iterable[tuple[str, Content]]) -> Iterator[list[tuple[str, Content]]]:
+        frozen = ((path, _frozen(path, content) if is_lazy(files) else content) for path, content in pairs)
+        return batch_small_files(frozen, directory_and_size)
 
-    batches = batch_small_files(contents(), directory_and_size)
-
-    def advance() -> list[tuple[str, Content]]:
-        return next(batches, [])
-
+    source: Any = files
+    batches = _batch_as_awaited(source) if is_asynchronous(files) else read_batches(source, split, warning=_BLOCKED)
     running: list[asyncio.Task[None]] = []
 
     async def wait_for_one() -> None:
@@ -152,15 +173,16 @@ async def write_as_yielded(
             task.result()
 
     try:
-        while batch := (await run_source(advance, on_event_loop=True) if is_lazy else advance()):
+        async for batch in batches:
             if any(task.done() for task in running):
                 await wait_for_one()
             latest = asyncio.ensure_future(write(batch))
             running.append(latest)
-            may_change = is_lazy and not all(_is_immutable(content) for _, content in batch)
+            may_change = is_lazy(files) and not all(_is_immutable(content) for _, content in batch)
             while len(running) >= in_flight or (may_change and latest in running):
                 await wait_for_one()
         while running:
             await wait_for_one()
     finally:
+        await batches.aclose()
         await cancel_and_wait(running)

@@ -41,7 +41,7 @@ async def map_in_order(
 
 
 async def map_as_completed(
-    items: Iterable[T], work: Callable[[T], Coroutine[Any, Any, R]], in_flight: int
+    items: Iterable[T] | AsyncGenerator[T, None], work: Callable[[T], Coroutine[Any, Any, R]], in_flight: int
 ) -> AsyncGenerator[R, None]:
     """Yield the results of ``work`` in completion order, with at most ``in_flight`` tasks running.
 
@@ -49,12 +49,14 @@ async def map_as_completed(
     awaited.
     """
     check_in_flight(in_flight)
-    source = iter(items)
+    source = items if isinstance(items, AsyncGenerator) else _yield_each(items)
     running: dict[asyncio.Task[R], None] = {}
     try:
         while True:
-            for item in islice(source, in_flight - len(running)):
+            async for item in source:
                 running[asyncio.ensure_future(work(item))] = None
+                if len(running) >= in_flight:
+                    break
             if not running:
                 return
             await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
@@ -62,7 +64,13 @@ async def map_as_completed(
                 del running[task]
                 yield task.result()
     finally:
+        await source.aclose()
         await cancel_and_wait(running)
+
+
+async def _yield_each(items: Iterable[T]) -> AsyncGenerator[T, None]:
+    for item in items:
+        yield item
 
 
 async def cancel_and_wait(running: Collection[asyncio.Task[Any]]) -> None:
