@@ -15,22 +15,58 @@ import re
 from typing import Any, Final
 
 
-def _without_last_numbers(table: re.Match[str]) -> str:
-    """Return a table, as HTML or text, without the number that ends each row, or the spaces that align it."""
-    return re.sub(" +", " ", re.sub(r"(?m)[\d.e-]+(?=</td>\s*</tr>| *$)", "", table[0]))
+def _without_last_cells(table: re.Match[str]) -> str:
+    """Return an HTML table without the number that ends each row."""
+    return re.sub(r"[\d.e+-]+(?=</td>\s*</tr>)", "", table[0])
+
+
+def _without_last_column(text: re.Match[str]) -> str:
+    """Remove the column ``cpu_s`` from each table in a text. A table ends at the first line that breaks its columns."""
+    lines = []
+    header = ""
+    for line in text[0].split("\n"):
+        if line.rstrip().endswith(" cpu_s"):
+            header = line
+        elif not _is_row(line, header):
+            header = ""
+        lines.append(" ".join(re.sub(r" [\d.e+-]+ *$", "", line).split()) if header else line)
+    return "\n".join(lines)
+
+
+def _is_row(line: str, header: str) -> bool:
+    """Return whether a line is aligned with a table's header, and ends with a time or a placeholder for one."""
+    if not header or len(line) != len(header):
+        return False
+    is_aligned = all(line[name.end()] == " " for name in re.finditer(r"(?<= )\S+(?=  )", header))
+    other_names = header.rpartition(" cpu_s")[0].rstrip()
+    has_one_time = not other_names or len(line[len(other_names) :].split()) <= 1
+    return is_aligned and has_one_time and re.search(r" (\d+\.[\de+-]+|NaN|\.{3}|) *$", line) is not None
+
+
+def _without_saved_views(text: re.Match[str]) -> str:
+    """Remove each SVG element that is marked as a saved view, with the SVG elements inside it."""
+    kept = []
+    depth = 0
+    for part in re.split(r"(<svg\b[^>]*>|</svg>)", text[0]):
+        if depth or part.startswith('<svg data-saved-view=""'):
+            depth += part.startswith("<svg") - (part == "</svg>")
+        else:
+            kept.append(part)
+    return "".join(kept)
 
 
 PATTERNS: Final = {
-    r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_numbers,
-    r"(?m)^.* cpu_s *(?:\n.+)+": _without_last_numbers,
+    r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,
+    r"(?m)^.* cpu_s *(?:\n.+)+": _without_last_column,
     r"(?s)<!--gostore-volatile-->.*?<!--/gostore-volatile-->": "",
     # The live view in a notebook that an earlier release has saved:
     r"(?s)<gostore-view (?:(?!</gostore-view>).)*<p data-saved-view>.*?</gostore-view>": "",
-    r'(?s)<svg data-saved-view="".*</svg>': "",
+    r'(?s)<svg data-saved-view="".*</svg>': _without_saved_views,
     r"<ClusterView of [\d,]+ nodes?>": "LIVE VIEW",
     r'students join with gs\.join\("[^"]*"\)>': "CODE>",  # plain text cannot hold the marker
     r" at 0x[0-9A-Fa-f]+>": ">",  # a node's object, or a function in a specification
-    r"(?m)^.*\.py:\d+: (?=\w*Warning: )": "",  # the kernel runs each cell from a temporary file
+    # The kernel runs each cell from a temporary file. Only an absolute path may contain spaces.
+    r"(?<!\S)(?:(?:[A-Za-z]:|~)?[/\\]\S[^:\n]*|\S+)\.py:\d+: (?=\w*Warning: )": "",
 }
 
 

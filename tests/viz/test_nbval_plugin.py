@@ -1,0 +1,51 @@
+"""Each of nbval's sanitizers masks what differs between runs, and no result next to it."""
+
+import re
+
+import pandas as pd
+import pytest
+
+from gostore.viz.nbval_plugin import PATTERNS
+
+
+def table(run):
+    return pd.DataFrame({"nodes": [3, 5], "cpu_s": [0.12 * run, 0.31]})
+
+
+OUTPUTS = [
+    lambda run: table(run).to_html(),
+    lambda run: f"\n{table(run)}\n",
+    lambda run: f"\n{table(run * 1234.5).to_string(index=False)}\n",
+    lambda run: f"\n{table(run).set_index('nodes')}\n",
+    lambda run: f"\n{pd.concat([table(run)] * 50).reset_index(drop=True)}\n",
+    lambda run: f"\n{table(run).reindex([7, 0, 1])}\n",
+    lambda run: f"<!--gostore-volatile-->{run}<!--/gostore-volatile-->",
+    lambda run: f'<gostore-view id="{run}"><p data-saved-view></p></gostore-view>',
+    lambda run: f'<svg data-saved-view=""><svg>{run}</svg>{run}</svg>',
+    lambda run: f"<ClusterView of {run} nodes>",
+    lambda run: f'<Class: students join with gs.join("{run}")>',
+    lambda run: f"<Node at 0x{run}f>",
+    lambda run: f" /tmp/kernel {run}/{run}.py:3: RuntimeWarning: ",
+    lambda run: f"\nC:\\Users\\Ada {run}\\{run}.py:3: UserWarning: ",
+]
+
+
+def compared(text):
+    for pattern, replacement in PATTERNS.items():
+        text = re.sub(pattern, replacement, text)
+    return text
+
+
+@pytest.mark.parametrize("output", OUTPUTS)
+def test_only_the_varying_part_is_masked(output):
+    for result in ("lost writes: 1{}", "lost rate: 0.1{}", "{}", "2 lost in 0.{}", "<svg>{}</svg>"):
+
+        def cell(run, numbers, result=result):
+            return compared(output(run).join(map(result.format, numbers)))
+
+        assert cell(1, "000") == cell(2, "000")
+        assert len({cell(1, numbers) for numbers in ("000", "700", "070", "007")}) == 4
+
+
+def test_each_sanitizer_has_a_sample():
+    assert all(any(re.search(pattern, output(1)) for output in OUTPUTS) for pattern in PATTERNS)
