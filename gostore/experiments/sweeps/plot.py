@@ -214,14 +214,15 @@ def _new_axes(look: PlotDimensions) -> Axes:
 
 def _ensure_layout(ax: Axes) -> None:
     """Let a figure of plain subplots make room for captions and legends, unless the user has arranged it."""
-    from matplotlib.figure import SubplotParams
     from matplotlib.gridspec import GridSpec
 
+    from gostore.experiments.sweeps.default_layout import DefaultLayout
+
     figure: Any = ax.figure.figure  # The figure of a subfigure is its parent.
-    grids = [axes.get_gridspec() for axes in figure.axes]
-    is_plain = all(isinstance(grid, GridSpec) and not grid.locally_modified_subplot_params() for grid in grids)
-    if figure.get_layout_engine() is None and is_plain and vars(figure.subplotpars) == vars(SubplotParams()):
-        figure.set_layout_engine("tight")
+    is_plain = all(isinstance(axes.get_gridspec(), GridSpec) for axes in figure.axes)
+    layout = DefaultLayout()
+    if figure.get_layout_engine() is None and is_plain and layout.applies_to(figure):
+        figure.set_layout_engine(layout)
 
 
 def _columns_in(by: Any) -> list[str]:

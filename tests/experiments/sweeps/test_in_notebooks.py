@@ -41,3 +41,21 @@ def test_nbval_compares_a_table_without_its_cpu_times(show: Any) -> None:
         return text
 
     assert compared(1, 0.25) == compared(1, 12.123456) != compared(2, 0.25)
+
+
+@pytest.mark.parametrize(
+    "arrange",
+    [
+        lambda ax: ax.figure.subplots_adjust(bottom=0.35),
+        lambda ax: ax.set_position([0.1, 0.35, 0.3, 0.3]),
+        lambda ax: ax.get_gridspec().update(bottom=0.35),
+    ],
+)
+def test_a_later_arrangement_of_the_figure_stays(arrange):
+    figure, ax = plt.subplots()
+    gs.plot(pd.DataFrame({"x": [1, 1], "seed": [1, 2], "y": [1, 2]}), "x", "y", ax=ax)
+    figure.canvas.draw()
+    arrange(ax)
+    figure.canvas.draw()
+    plt.close(figure)
+    assert ax.get_position().y0 == pytest.approx(0.35)
