@@ -16,6 +16,8 @@ REFUSED = [
     "DELETE /f?part=versions&version=1", "DELETE /f?part=data&part=versions", "PUT /f?op=append", "POST /f?mv.from=/g",
     "PUT /f?offset=1", "PUT /f?version=1", "PUT /f?mode=384", "PUT /f?copy=/g&overwrite=1&off=end",
     "PUT /f?move=/g&overwrite=1&part=head", "PUT /f?restore=1&keep=9", "PUT /f?overwrite=never",
+    "PUT /f?size=1", "PUT /f?size=3&off=1", "PUT /f?charset=utf-16", "PUT /f?path=/g", "PUT /f?encoding=gzip",
+    "DELETE /f?part=versions&limit=1",
 ]  # fmt: skip
 UNMET = ["PUT /f?overwrite=0", "PUT /f?exist_ok=False", "PUT /f?if_none_match=*", "DELETE /f?if_match=old"]
 
@@ -40,6 +42,8 @@ def test_parameters_that_agree_with_the_request_are_accepted(kit):
         await http("PUT", "/d/f?overwrite=1&format=json", 200, data=b"two")
         await http("POST", "/e?move=/d&recursive=1&part=data", 200)
         await http("DELETE", "/e/f?version=2", 204)
+        await http("PUT", "/g?charset=UTF-8&size=3&limit=9&format=html&path=g&source=camera", 201, data=b"one")
+        await http("DELETE", "/g?charset=utf-16&timeout_s=5&via=n1", 204)
 
     rest(kit, main)
 
