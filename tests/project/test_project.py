@@ -33,6 +33,15 @@ def test_environment_yml_agrees_with_pyproject() -> None:
     assert re.findall(r"^  - (?!python|pip)(\S+)", text.split("dependencies:")[1], re.M) == []
 
 
+def test_the_users_environment_has_all_that_validates_a_tutorial():
+    project = PYPROJECT["project"]
+    installed = {
+        one.partition(">")[0] for one in project["dependencies"] + project["optional-dependencies"]["notebook"]
+    }
+    assert {"ipykernel", "ipywidgets", "networkx", "matplotlib", "uvloop", "msgpack"} <= installed
+    assert {"pytest", "nbval", "pytest-timeout"} <= installed
+
+
 def test_import_stays_light() -> None:
     """`import gostore` loads neither a node nor a notebook."""
     code = (
