@@ -15,7 +15,7 @@ import inspect
 import math
 import threading
 import weakref
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Final, NoReturn, TypeVar
 
 from gostore.client.interrupts import wake_on_signals
@@ -61,6 +61,27 @@ class SimRunner:
         """The number of awaited tasks that have ended."""
         self.over = False
         """Set by simulated code to have the simulation closed once the current run returns."""
+        self.observers: dict[Callable[[], None], float] = {}
+        """The functions that :meth:`observe_in` has yet to call, each with its virtual time."""
+        self._can_pause = False
+        self._is_observing = False
+
+    def observe_in(self, delay_s: float, observer: Callable[[], None]) -> None:
+        """Call ``observer`` once, between two callbacks, at most this virtual time from now. Nothing is scheduled."""
+        due_s = self._scheduler.now + delay_s
+        self.observers[observer] = min(due_s, self.observers.get(observer, math.inf))
+        if self._can_pause:
+            self._scheduler.pause_at = min(self._scheduler.pause_at, due_s)
+
+    def read(self, coroutine: Coroutine[Any, Any, T], /) -> T:
+        """Run a coroutine that never waits. It takes no task or callback, so it leaves no mark in the trace."""
+        with self._turn:
+            world = self._world()
+            if world is None or self._scheduler.dead or self._inside():
+                return _run_by_hand(coroutine)
+            with self._scheduler.stepping():
+                asyncio._set_running_loop(world.client().loop)  # The nodes' reports read its clock.
+                return _run_by_hand(coroutine)
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         """Run ``coroutine`` in the simulation and return its result, yielding to the outer event loop regularly.
@@ -153,7 +174,7 @@ class SimRunner:
             if task.done():
                 return
             before = scheduler.count
-            scheduler.drive(until=until_s, count_max=max(0, min(callbacks, count_max - before)))
+            self._advance(until_s, min(before + callbacks, count_max))
             if task.done():
                 return
             if scheduler.count >= count_max:
@@ -166,6 +187,28 @@ class SimRunner:
                 )
             if scheduler.count == before:
                 self._fail(task, "no events are left in the simulation, so it can never finish")
+
+    def _advance(self, until_s: float, count_max: int) -> None:
+        """Drive the simulation, with a pause whenever an observer is due."""
+        scheduler = self._scheduler
+        if self._is_observing:  # A user's handler of a picture calls the cluster.
+            scheduler.drive(until=until_s, count_max=count_max - scheduler.count)
+            return
+        while True:
+            due_s = min(self.observers.values(), default=math.inf)
+            self._can_pause = True
+            try:
+                scheduler.drive(until=until_s, pause_at=due_s, count_max=count_max - scheduler.count)
+                self._can_pause = False
+                self._is_observing = True
+                for observer in list(self.observers):
+                    if self.observers.get(observer, math.inf) <= scheduler.now:
+                        del self.observers[observer]
+                        observer()
+            finally:
+                self._can_pause = self._is_observing = False
+            if scheduler.halted or scheduler.count >= count_max or scheduler.pause_at >= until_s:
+                return
 
     def _too_long(self, task: SimTask, why: str, limit: str) -> NoReturn:
         self._fail(task, f"{why}; to allow a longer run, use simulate(..., {limit}=...)")
@@ -189,10 +232,11 @@ class SimRunner:
 
     def _end(self) -> None:
         world = self._world()
-        if world is not None and not self._scheduler.running and not self._scheduler.dead:
-            world.client().loop.sweep()
-            if self.over:
-                world.close()
+        with self._turn:
+            if world is not None and not self._scheduler.running and not self._scheduler.dead:
+                world.client().loop.sweep()
+                if self.over:
+                    world.close()
 
 
 def _run_by_hand(coroutine: Coroutine[Any, Any, T]) -> T:

@@ -94,6 +94,7 @@ class Scheduler:
         "now",
         "on_collect",
         "on_uncaught",
+        "pause_at",
         "predicate",
         "running",
         "seed",
@@ -106,6 +107,7 @@ class Scheduler:
         self.seed = seed
         self.now = 0.0
         self.until = math.inf
+        self.pause_at = math.inf  # unlike ``until``, the event loops do not see it, so a pause cannot change the run
         self.count = 0  # callbacks run so far; it is the event index for limits and breakpoints
         self.count_stop = 0
         self.break_at = sys.maxsize  # drive raises Stopped before the callback with this index
@@ -209,13 +211,14 @@ class Scheduler:
         self,
         *,
         until: float = math.inf,
+        pause_at: float = math.inf,
         count_max: int | None = None,
         predicate: Callable[[], bool] | None = None,
     ) -> None:
         """Advance the simulation until a stop condition is met.
 
-        It stops at virtual time ``until``, after ``count_max`` callbacks, when ``predicate()`` holds (it is evaluated
-        after every callback), after :meth:`halt`, or when no events are left, whichever comes first.
+        It stops at virtual time ``until`` or ``pause_at``, after ``count_max`` callbacks, when ``predicate()`` holds
+        (it is evaluated after every callback), after :meth:`halt`, or when no events are left, whichever comes first.
 
         Raises the error that was passed to :meth:`fail` (typically :class:`DeterminismError`),
         :class:`BreakpointReached` at ``break_at``, and :class:`SimulationError` if the simulation is closed or already
@@ -227,6 +230,7 @@ class Scheduler:
             raise SimulationError("the simulation is already running; await instead", seed=self.seed, time_s=self.now)
         self.halted = False
         self.until = until
+        self.pause_at = min(until, pause_at)
         self.predicate = predicate
         if predicate is not None and predicate():
             return
@@ -239,18 +243,18 @@ class Scheduler:
                     raise BreakpointReached(f"stopped at event {self.count:,}", seed=self.seed, time_s=self.now)
                 # The inner loop stops at the smallest of these counts, even if a node never becomes idle.
                 self.count_stop = min(limit, self._collect_at, self.break_at)
-                if not self._step(until):
+                if not self._step():
                     break
         self.predicate = None
         if self.failure is not None:
             failure = self.failure
             self.failure = None
             raise failure
-        if not self.halted and self.count < limit and until < math.inf:
-            self.now = max(self.now, until)
+        if not self.halted and self.count < limit and self.pause_at < math.inf:
+            self.now = max(self.now, self.pause_at)
 
-    def _step(self, until: float) -> bool:
-        """Run scheduled events in order. Return True at the callback limit, or False once none is due by ``until``."""
+    def _step(self) -> bool:
+        """Run scheduled events in order. Return True at the callback limit, or False once none is due by the pause."""
         heap = self.heap
         while True:  # unlike a loop with a condition, this one makes Python 3.11 specialize the running function
             if self.count >= self.count_stop:
@@ -258,7 +262,7 @@ class Scheduler:
             if not heap:
                 return False
             when, _, function, argument = entry = heappop(heap)
-            if when > until:
+            if when > self.pause_at:
                 heappush(heap, entry)
                 return False
             self.now = when

@@ -5,10 +5,11 @@ This is the first of the base classes of :class:`~gostore.testbed.base.Cluster`,
 
 from __future__ import annotations
 
+import threading
 import weakref
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Container, Coroutine, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
 
 from gostore.client.nodes import Nodes, ProcessState
@@ -47,11 +48,14 @@ class ClusterState(SyncTwins, ABC):
     """Where the nodes run: "processes", "simulation", "hosts" or "classroom"."""
     heard: ClassVar[Container[str]] = KINDS
     """The kinds of events that are passed to :meth:`_on_event`."""
+    _is_read_directly: ClassVar[bool] = False
+    """Whether snapshots and subscriptions never wait, so that :meth:`_read` needs no event loop."""
     faults: Faults
 
     def __init__(self, name: str, runner: Runner) -> None:
         self.name = name
         self._runner = runner
+        self._observing = threading.RLock()  # held while a store is polled and drawn; a simulated one stands still
         self._initial_nodes: frozenset[str] = frozenset()  # the nodes of the first start; empty until then
         self.nodes = Nodes()
         self.events = Journal(runner)
@@ -153,6 +157,10 @@ class ClusterState(SyncTwins, ABC):
             name: The name of the node.
         """
         return f"is {self.process_state(name)}"
+
+    def _read(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        """Run a coroutine that only takes a snapshot or subscribes to events."""
+        return self._runner.run_sync(coroutine)
 
     async def _came_up(self) -> None:
         """Hook for the last step of :meth:`start`, called when all nodes are ready for the first time."""

@@ -190,7 +190,7 @@ class ClusterViews(ClusterQueries):
         # watch() removes the filter of idle traffic, but a view needs one unless messages were collected before it.
         has_messages = "message" in categories_in(self._subscriptions)
         idle_filter = self.events.idle_filter if has_messages else IdleTrafficFilter()
-        self.watch_sync(*SEEN)
+        self._read(self.watch(*SEEN))
         self.events.idle_filter = idle_filter
         if self.backend == "simulation" and not (self._running or self._stopped):
             # Unlike real processes, a simulation that nobody stops costs nothing.

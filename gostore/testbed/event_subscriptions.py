@@ -77,7 +77,10 @@ async def add_subscription(
         return
     # A node that starts later gets the subscription then, with all the others.
     alive = [name for name in cluster.nodes if cluster.process_state(name).alive]
-    if alive:  # A stopped simulation has no event loop, which even an empty gather needs.
+    if cluster._is_read_directly:
+        for name in alive:
+            await _update_node(cluster, name, changed)
+    elif alive:  # A stopped simulation has no event loop, which even an empty gather needs.
         await asyncio.gather(*(_update_node(cluster, name, changed) for name in alive))
 
 

@@ -18,6 +18,7 @@ from gostore.core.health import (
     LOST,
     SHORT,
     STATES,
+    UNDER_REPLICATED,
     UNKNOWN,
     UNREACHABLE,
     chunk_health,
@@ -74,11 +75,6 @@ class StoreIndex:
 
     def follow(self) -> None:
         """Collect the steps of transactions from now on, if there are nodes to ask."""
-
-    def refresh(self, snapshot: Mapping[str, Any]) -> bool:
-        """Take a snapshot, and read the next pages of the inventories, if any. Return whether more are waiting."""
-        self.update(snapshot)
-        return False
 
     def find_key(self, key: str) -> list[KeyPlace]:
         """Return a key's shard in each of the user's containers, beginning with those that have the key."""
@@ -296,6 +292,12 @@ class StoreIndex:
         snapshot = self._snapshot
         up = {node["name"] for node in snapshot["nodes"] if reachability(node) == "up"}
         return {name: beliefs for name, beliefs in snapshot.get("beliefs", {}).items() if name in up}
+
+    def expects_repair(self) -> bool:
+        """Return whether enough nodes are up for all copies, and a chunk that lacks one can be copied."""
+        with self._lock:
+            up = {name for name, state in self._states.items() if state == "up"} - self._offline
+            return len(up) >= self._wanted and any(one.health == UNDER_REPLICATED for one in self._troubled.values())
 
     def is_mirrored(self) -> bool:
         """Return whether every node should hold every chunk, so that no copy ever moves."""

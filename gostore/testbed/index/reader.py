@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 import threading
+import time
 import weakref
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from gostore.core.errors import GoStoreError, Unavailable
+from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.core.health import AVAILABLE
 from gostore.core.inventory_pages import PAGE_CHUNKS_MAX, InventoryPage, is_users_container
-from gostore.core.ring_tokens import shard_of
+from gostore.core.ring_tokens import shard_location, shard_of, token_of
 from gostore.testbed.event_subscriptions import add_subscription
 from gostore.testbed.index.activity import EVENTS_MAX, SERVICE_OF
-from gostore.testbed.index.contents import chunks_named
+from gostore.testbed.index.contents import ROOT_ID, chunks_named
 from gostore.testbed.index.queries import StoreIndex, reachability
 from gostore.testbed.index.records import KeyPlace
 from gostore.testbed.store_cluster import Testbed
 
 STEPS_MAX: Final = 2500
 """The most pages that :meth:`ClusterIndex.read_all` requests from a node, enough for two million files."""
+POLL_ATTEMPTS_MAX: Final = 3
+"""How often a poll of real processes is made in all if faults or membership changes keep interrupting it."""
 
 _creating: Final = threading.Lock()
 _indexes: Final[weakref.WeakKeyDictionary[Testbed, ClusterIndex]] = weakref.WeakKeyDictionary()
@@ -53,25 +56,63 @@ class ClusterIndex(StoreIndex):
     def __init__(self, cluster: Testbed) -> None:
         super().__init__(shared_clock=cluster.shares_clock)
         self._cluster: Testbed = weakref.proxy(cluster)
-        self._reading = threading.Lock()  # Queries take only the other lock, so they never wait for a node.
+        self.polling = cluster._observing
+        """Hold this lock to keep the index, and a simulation, at one moment. Queries never wait for it."""
+        self.has_more = False
+        """Whether the latest poll has left pages of the inventories unread."""
+        self._polled: dict[str, Any] = {}
+        self._polled_s = 0.0
+        self._polled_conditions: object = None
         self._ring_version: object = None
         for event in cluster.events.recent(10 * EVENTS_MAX, kinds=SERVICE_OF, wait=False):
             self.activity.add(event)
         cluster.events.subscribe(self.activity.add, SERVICE_OF)
 
     def follow(self) -> None:
-        self._cluster.run(add_subscription(self._cluster, ["transaction"]))
+        self._cluster._read(add_subscription(self._cluster, ["transaction"]))
+
+    def poll(self, age_s_max: float = 0.0) -> dict[str, Any]:
+        """Take a snapshot, read the next pages of the inventories, and return the snapshot. Do not modify it.
+
+        Callers share polls: the latest one is returned if it began at most ``age_s_max`` ago, and :meth:`is_latest`.
+        """
+        since_s = time.monotonic() - age_s_max
+        with self.polling:
+            if self._polled_s > since_s and self.is_latest(self._polled):
+                return self._polled
+            for _ in range(POLL_ATTEMPTS_MAX):
+                begun_s = time.monotonic()
+                conditions = self._conditions()
+                snapshot = self._cluster.snapshot_sync()
+                self.has_more = self.refresh(snapshot)
+                if conditions == self._conditions():
+                    break
+            self._polled = snapshot
+            self._polled_s = begun_s
+            self._polled_conditions = conditions
+            return snapshot
+
+    def is_latest(self, snapshot: object) -> bool:
+        """Return whether a snapshot is of the latest poll, and no fault, epoch or simulated callback has followed."""
+        return snapshot is self._polled and self._polled_conditions == self._conditions()
+
+    def _conditions(self) -> object:
+        cluster: Any = self._cluster
+        processes = [cluster.process_state(name) for name in list(cluster.nodes)]
+        progress = (cluster.sim.callbacks, cluster.sim.now) if cluster._is_read_directly else cluster._opinions.epoch
+        return cluster._running, processes, cluster.faults.active, progress
 
     def read_all(self) -> Mapping[str, Any]:
         """Read the inventories to their ends, and return the last snapshot. Raises :class:`Unavailable`."""
         for _ in range(STEPS_MAX):
-            snapshot = self._cluster.snapshot_sync()
-            if not self.refresh(snapshot):
+            snapshot = self.poll()
+            if not self.has_more:
                 return snapshot
         raise Unavailable("the files change faster than they can be listed; try again with less load")
 
     def refresh(self, snapshot: Mapping[str, Any]) -> bool:
-        with self._reading:
+        """Take a snapshot, and read the next pages of the inventories. Return whether more are waiting."""
+        with self.polling:
             self.update(snapshot)
             if not snapshot.get("running", True):
                 return False
@@ -177,6 +218,32 @@ class ClusterIndex(StoreIndex):
             places |= {name: KeyPlace(name, shard, exists=True) for name in containers}
         users_places = (place for place in places.values() if is_users_container(place.container))
         return sorted(users_places, key=lambda place: (not place.exists, place.container))
+
+    def locate(self, key: str, container: str | None) -> dict[str, Any]:
+        """Answer as ``cluster.locate`` does, from the latest poll. Raises :class:`GoStoreError` if that cannot tell."""
+        if container is None:
+            (owners,) = self._ask_newest(self._snapshot, "owners", [key])
+            return {"key": key, "token": f"{token_of(key.encode()):016x}", "owners": owners}
+        for place in self.find_key(key):
+            if place.container == container:
+                return {"key": key, "container": container, **self.locate_shard(place.shard)}
+        raise NotFound("no reachable node has its container")
+
+    def locate_shard(self, shard: int) -> dict[str, Any]:
+        """Return a shard's token, owners, holders and leader at the latest poll."""
+        return shard_location(shard, self._snapshot["health"]["shards"][shard], self._planned.get(shard, ()))
+
+    def locate_file(self, path: str) -> dict[str, Any]:
+        """Answer as ``cluster.locate_file`` does, from the latest poll. Raises :class:`NotFound`."""
+        key = self._tree.key_of(path)
+        if key not in self._tree.files and not self.is_directory(path):
+            raise NotFound("no such file" if self.is_complete else "not found so far")
+        chunks = []
+        for chunk in self._tree.files[key].chunks if key in self._tree.files else ():
+            held = [name for name in self._holders(chunk) if self._states[name] == "up"]
+            token = f"{token_of(chunk.encode()):016x}"
+            chunks.append({"chunk": chunk, "token": token, "owners": self._owners.get(chunk, ()), "held": held})
+        return {"path": path, "chunks": chunks, **self.locate_shard(shard_of(key or ROOT_ID, "/", len(self._shards)))}
 
     def _ask_newest(self, snapshot: Mapping[str, Any], question: str, argument: Any) -> Any:
         """Ask the node with the newest membership view. Raises :class:`Unavailable`."""

@@ -8,6 +8,10 @@ attributes hold the whole state, so a page that is opened late or reloaded can s
 visible, nothing is sent. The view records a film (:mod:`gostore.viz.live.filming`), and sends the frames that a page
 has missed when it becomes visible, so that the user can rewind through them.
 
+A picture of a store shows one moment: it is drawn from one whole poll of the index, and events only trigger the next
+poll. A simulated store stands still meanwhile, and pauses for pictures while a call advances it
+(:mod:`gostore.viz.live.simulated_moments`).
+
 A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which the first thread advances. The third
 attribute, ``walkthrough``, holds a write or a rumour that is being followed (:mod:`gostore.viz.live.following`). For
 a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes' states to the picture. For the store,
@@ -22,13 +26,13 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from gostore.core.errors import NotSupported
+from gostore.core.errors import NotFound, NotSupported
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.view_arguments import Show
+from gostore.sim.base import SimulatedCluster
 from gostore.sim.rerun import Rerun
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
@@ -49,12 +53,14 @@ from gostore.viz.live.periodic import pump_of_view
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.run_navigator import RunNavigator
 from gostore.viz.live.service_watch import watch_of
+from gostore.viz.live.simulated_moments import RETRY_S, SimulatedMoments
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
 from gostore.viz.live.steering import OPEN_VIEWS
 from gostore.viz.live.store_following import StoreFollowing
 from gostore.viz.store_table.table import Selection
 
 if TYPE_CHECKING:
+    from gostore.testbed.index.reader import ClusterIndex
     from gostore.viz.live.cluster_interface import ViewSource
 
 QUIET_UPDATE_S: Final = 1.0
@@ -78,8 +84,8 @@ MARK_TEXT_MAX: Final = 1024
 """Maximum length, in characters, of a key or path that the front end may ask to locate."""
 VIEWS_MAX: Final = 64
 """Maximum number of displayed copies of a view whose visibility is tracked."""
-STATE_PICTURES_MAX: Final = 12
-"""The most pictures that one update of a simulated store draws of its changes."""
+POLL_WAIT_S: Final = 10.0
+"""How long a redrawing waits for a poll to end. That poll may itself be waiting for the caller's thread."""
 SIGHT_S: Final = 30.0
 """A page that has not reported its visibility for this many seconds counts as gone, for example because the browser was
 closed or the laptop is asleep.
@@ -113,6 +119,10 @@ class LiveViewController(StoreFollowing, Filming):
     _snapshot_s = -math.inf
     """When the snapshot that is drawn was requested."""
     _next_keep_s = -math.inf
+    _store: ClusterIndex | None = None
+    """The index of a store's cluster, whose polls all its views share."""
+    _polled: object = None
+    _moments: SimulatedMoments | None = None
 
     def _prepare(self, source: ViewSource, update_s: float, show: Show = None, **encodings: Any) -> None:
         """Initialize the live view's controller and take the first cluster snapshot.
@@ -156,25 +166,40 @@ class LiveViewController(StoreFollowing, Filming):
         self._snapshots = pump_of_view(
             self._refresh, interval_s=SNAPSHOT_S, rest_s=SNAPSHOT_REST_S, name="gostore-view-snapshots"
         )
-        self._protocol = watch_of(source, {"show": show, **encodings})
+        self._open_source(source, {"show": show, **encodings})
+
+    def _open_source(self, source: ViewSource, arguments: Mapping[str, Any]) -> None:
+        self._protocol = watch_of(source, arguments)
         if isinstance(source, UserCodeCluster):
             self._navigator = RunNavigator(source, self._attach)
             self._sampler.ticker.digits = 3
-        self._snapshot = self._take_snapshot()
-        if self._protocol is not None:
-            self._protocol.check_encodings()
-        elif self._snapshot.get("kind", "store") == "store":
-            self._open_index()
-            self._snapshot = self._with_inventory(self._snapshot)
+        elif hasattr(source, "_ask_inventories"):
+            from gostore.testbed.index import cluster_index  # the view of a protocol loads no store
+
+            self._store = cluster_index(cast("Any", source))
+        with self._one_moment():
+            self._snapshot = self._take_snapshot()
+            if self._protocol is not None:
+                self._protocol.check_encodings()
+            elif self._snapshot.get("kind", "store") == "store":
+                self._open_index()
+                self._snapshot = self._with_inventory(self._snapshot)
         self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
         self._gauges.add(self._snapshot)
         self._cells = CellTracker(self._on_cell)
         self._director = DemoRunner(source, self._draw)
         self._create_clock()
 
+    def _one_moment(self) -> contextlib.AbstractContextManager[Any]:
+        """Keep other threads from polling or advancing a store within a block. Enter it before ``_drawing``."""
+        store = self._store
+        return contextlib.nullcontext() if store is None else store.polling
+
     def _create_clock(self) -> None:
         sleep = getattr(self._source, "sleep_sync", None) if self._snapshot.get("world") == "simulation" else None
         self._clock = None if sleep is None else SimulationClock(sleep, self._is_cell_active)
+        if self._clock is not None and self._store is not None:
+            self._clock.lock = self._store.polling  # An observer of the picture holds this, and may pause the clock.
         if self._protocol is not None and self._protocol.control is not None:
             self._clock = SimulationClock(self._sleep, self._is_cell_active, self._advance_in_slow_motion)
             if len(self._snapshot["nodes"]) <= AUTO_NODES_MAX or not self._protocol.motion()["timers"]:
@@ -187,6 +212,8 @@ class LiveViewController(StoreFollowing, Filming):
         self._draw()
         self._kept = frame_signature(self.picture)
         self._kept_s = self.picture["time_s"]
+        if self._store is not None and isinstance(self._source, SimulatedCluster):
+            self._moments = SimulatedMoments(self._source, self._draw_moment, lambda: self._selection.places)
         self._ticks.start()
         self._snapshots.start()
         if self._navigator is not None:
@@ -259,7 +286,13 @@ class LiveViewController(StoreFollowing, Filming):
             container: The container of the object. Without one, the mark does not say where any data is.
         """
         options = {} if container is None else {"container": container}
-        self._track_location(lambda: self._source.locate_sync(key, **options), partial(key_mark, key))
+
+        def read(store: ClusterIndex, found: Location) -> Location:
+            if "shard" in found:  # It stays known while the catalogue of containers is down.
+                return {**found, **store.locate_shard(found["shard"])}
+            return store.locate(found.get("key", key), container)
+
+        self._track_location(key, lambda: self._source.locate_sync(key, **options), read, key_mark)
 
     def show_file(self, path: str) -> None:
         """Mark where a file is stored on the live view's token ring, and highlight its replicas.
@@ -269,7 +302,9 @@ class LiveViewController(StoreFollowing, Filming):
         Args:
             path: The file's path in the cluster.
         """
-        self._track_location(lambda: self._source.locate_file_sync(path), partial(file_mark, path))
+        self._track_location(
+            path, lambda: self._source.locate_file_sync(path), lambda store, _: store.locate_file(str(path)), file_mark
+        )
         self._select(Selection(path, "files"))
 
     def show_nothing(self) -> None:
@@ -363,6 +398,7 @@ class LiveViewController(StoreFollowing, Filming):
             self._is_closed = True
             self._source = cast("ViewSource", None)
             self._protocol = self._navigator = self._failed_check = self._clock = self._locator = self._index = None
+            self._store = self._moments = None
             del self._unsubscribe, self._director
 
     # -- in the client thread
@@ -417,7 +453,8 @@ class LiveViewController(StoreFollowing, Filming):
             time_s = self._sampler.time_s
             pulses, lines, states = self._sampler.take()
         if states:
-            self._draw_states(states)
+            if self._store is None:
+                self._draw_states(states)
             self._snapshots.nudge()
             if any(event.kind == "member" for event in states):
                 self._extend_rumour()
@@ -436,32 +473,34 @@ class LiveViewController(StoreFollowing, Filming):
             self._was_seen = False
 
     def _draw_states(self, events: list[Event]) -> None:
-        """Draw changes of the cluster's state before the next snapshot confirms them.
-
-        A simulation makes many changes between two updates, so each gets a picture of its own for the film.
-        """
-        is_detailed = self._clock is not None and self._protocol is None
-        count = math.ceil(len(events) / STATE_PICTURES_MAX) if is_detailed else len(events)
+        """Draw the changes of a protocol's cluster, or of a user's source, before the next snapshot confirms them."""
         with self._drawing:
-            for start in range(0, len(events), count):
-                batch = events[start : start + count]
-                before = self._snapshot
-                snapshot = apply_states(before, batch)
-                if snapshot is before:
-                    continue
-                time_s = (stamp_wall_ms(batch[-1].stamp) - (before.get("started_ms") or math.inf)) / 1000
+            before = self._snapshot
+            snapshot = apply_states(before, events)
+            if snapshot is not before:
+                time_s = (stamp_wall_ms(events[-1].stamp) - (before.get("started_ms") or math.inf)) / 1000
                 self._snapshot = {**snapshot, "time_s": max(before.get("time_s", 0.0), time_s)}
-                self._draw()
+                self._publish_picture()
 
-    def _take_snapshot(self) -> dict[str, Any]:
+    def _draw_moment(self) -> None:
+        self._send_tick(at_once=True)  # the messages that have led to this moment precede it in the film
+        self._draw_snapshot(math.inf)
+
+    def _take_snapshot(self, age_s_max: float = 0.0) -> dict[str, Any]:
         """Return a cluster snapshot with each node's process state (stopped, killed, ...) from the testbed."""
-        snapshot = self._source.snapshot_sync() if self._protocol is None else self._protocol.snapshot()
+        if self._protocol is not None:
+            snapshot = self._protocol.snapshot()
+        elif self._store is not None:
+            self._polled = snapshot = self._store.poll(age_s_max)
+            if self._store.has_more:
+                self._snapshots.nudge()
+        else:
+            snapshot = self._source.snapshot_sync()
         return with_process_states(snapshot, self._source)
 
     def _with_inventory(self, snapshot: dict[str, Any]) -> dict[str, Any]:
-        """Bring the store's index up to date, and give the snapshot its health, so that headline and table agree."""
-        if self._read_index(snapshot):
-            self._snapshots.nudge()
+        """Read the followed keys, and give the snapshot the index's health, so that headline and table agree."""
+        self._read_index(snapshot)
         return snapshot if self._index is None else self._index.with_chunk_health(snapshot)
 
     def _refresh(self) -> None:
@@ -472,14 +511,21 @@ class LiveViewController(StoreFollowing, Filming):
             self._snapshots.stop()
 
     def _update_snapshot(self) -> dict[str, Any]:
-        """Take a snapshot, draw it, and return it."""
+        """Take a snapshot, draw it, and return it. The notebook's stored image and the traits follow."""
+        self._asked_s = time.monotonic()
+        with self._one_moment():
+            self._draw_snapshot()
+        with self._drawing:
+            if not self._ended:
+                self._keep_if_changed()
+        self._update_traits()
+        return self._snapshot
+
+    def _draw_snapshot(self, age_s_max: float = 0.0) -> None:
         watch = self._protocol
-        self._asked_s = asked_s = time.monotonic()
+        asked_s = time.monotonic()
         try:
-            snapshot = self._take_snapshot()
-            if self._clock is not None and self._protocol is None and self._sampler.has_states:
-                self._send_tick(at_once=True)  # the changes that have led to this snapshot precede it in the film
-            snapshot = self._with_inventory(snapshot)
+            snapshot = self._with_inventory(self._take_snapshot(age_s_max))
             note = ""
         except Exception as error:  # show any error in the view, and retry at the next refresh
             with self._drawing:
@@ -487,24 +533,21 @@ class LiveViewController(StoreFollowing, Filming):
                 note = f"no answer: {str(error) or type(error).__name__}"
         self._asked_s = None
         locate = self._locator
-        if locate is not None and _data_placement(snapshot) != _data_placement(self._snapshot):
+        if locate is not None and (self._store or _data_placement(snapshot) != _data_placement(self._snapshot)):
             with contextlib.suppress(*FAILS):
                 mark = locate()
                 with self._drawing:
                     self._mark = mark if self._locator is locate else self._mark
         with self._drawing:
             if watch is not self._protocol or self._ended:  # the snapshot is of a cluster that is no longer shown
-                return self._snapshot
-            if asked_s < self._snapshot_s:  # another thread has drawn a newer one
-                return self._snapshot
+                return
+            if asked_s < self._snapshot_s and self._store is None:  # another thread has drawn a newer one
+                return
             self._snapshot_s = asked_s
             self._gauges.add(snapshot)
             self._snapshot = snapshot
             self._note = note
-            self._draw()
-            self._keep_if_changed()
-        self._update_traits()
-        return snapshot
+            self._publish_picture()
 
     def _keep_if_changed(self) -> None:
         summary = frame_signature(self.picture)
@@ -528,6 +571,9 @@ class LiveViewController(StoreFollowing, Filming):
             self._keep()
         self._cells.close()
         self._unsubscribe()
+        if self._moments is not None:
+            with self._one_moment():
+                self._moments.close()
         if self._protocol is not None:
             self._protocol.close()
         if self._navigator is not None:
@@ -593,10 +639,28 @@ class LiveViewController(StoreFollowing, Filming):
         return self._last_ring | ring
 
     def _draw(self) -> None:
+        """Draw the view again, from a new poll if the store has moved on. Do not hold ``_drawing``."""
+        store = self._store
+        if store is None or self._ended:
+            self._publish_picture()
+        elif store.polling.acquire(timeout=POLL_WAIT_S):
+            try:
+                if store.is_latest(self._polled):
+                    self._publish_picture()
+                else:
+                    self._draw_snapshot(math.inf)
+            finally:
+                store.polling.release()
+        else:
+            self._snapshots.nudge()
+
+    def _publish_picture(self) -> None:
         """Rebuild the live view's drawing data for the nodes and the token ring.
 
         A lock keeps old data from replacing new.
         """
+        if self._moments is not None and self._selection.places and not self._ended:
+            self._moments.request("look", RETRY_S)
         with self._drawing:
             picture, ring = self._drawn()
             if ring != self.ring:
@@ -735,27 +799,40 @@ class LiveViewController(StoreFollowing, Filming):
             self._locator = None
             self._set_mark({"name": text, "error": str(error)})
 
-    def _track_location(self, ask: Callable[[], Location], mark_of: Callable[[Location], Mark]) -> None:
-        # The view of a protocol loads no store.
-        from gostore.sim.cluster import SimCluster
-        from gostore.viz.live.simulated_locations import relocate
-
+    def _track_location(
+        self,
+        name: str,
+        ask: Callable[[], Location],
+        read: Callable[[ClusterIndex, Location], Location],
+        mark_of: Callable[[str, Location], Mark],
+    ) -> None:
+        """Keep a marker up to date. A store's index is ``read``, so that the marker agrees with the table."""
         self._check_open()
-        source: object = self._source
-        found = ask()
+        store = self._store
+        found: Location = {}
+        if store is not None and isinstance(name, str):
+            with store.polling, contextlib.suppress(*FAILS):
+                store.poll()
+                found = read(store, found)
+        found = found or ask()  # The cluster has the precise error.
 
         def locate() -> Mark:
-            nonlocal found
-            found = source.run(relocate(source, found)) if isinstance(source, SimCluster) else ask()
-            return mark_of(found)
+            if store is None:
+                return mark_of(name, ask())
+            if self._index is None:  # The view of a service does not poll by itself.
+                store.poll(SNAPSHOT_S)
+            try:
+                return mark_of(name, read(store, found))
+            except NotFound as error:
+                return {"name": name, "error": str(error)}
 
         self._locator = locate
-        self._set_mark(mark_of(found))
+        self._set_mark(mark_of(name, found))
 
     def _set_mark(self, mark: dict[str, Any] | None) -> None:
         with self._drawing:
             self._mark = mark
-            self._draw()
+        self._draw()
 
 
 def _data_placement(snapshot: Mapping[str, Any]) -> list[Any]:

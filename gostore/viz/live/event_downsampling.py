@@ -32,6 +32,12 @@ RATE_S_MIN: Final = 0.1
 """The shortest time over which a rate is averaged. One write in a paused simulation would otherwise look like a flood.
 """
 
+STATE_KINDS: Final = frozenset({
+    "member", "suspect", "refute", "master", "view", "node_started", "node_stopping",
+    "raft_leader", "raft_snapshot", "raft_configuration", "fault",
+})  # fmt: skip
+"""The events that can change the cluster's state, and so trigger an immediate snapshot."""
+
 # The remote functions that replicate data between nodes, by service.
 _REPLICATION: Final = {"db": ("replicate",), "chunks": ("put", "put_all", "get")}
 # The service of the store as whose message a frame is drawn. A protocol in the store replicates its shards.
@@ -65,11 +71,7 @@ class Sampler:
                 self._count(event.node, data["peer"], "drop", at_s)
             case "chunk_copied":
                 self._count(data["source"], event.node, "chunk", at_s, "fs")
-            # These events can change the cluster's state, so they trigger an immediate snapshot.
-            case (
-                "member" | "suspect" | "refute" | "master" | "view" | "node_started" | "node_stopping"
-                | "raft_leader" | "raft_snapshot" | "raft_configuration" | "fault"
-            ):  # fmt: skip
+            case kind if kind in STATE_KINDS:
                 self._states.append(event)
         self.ticker.add(event)
 
@@ -78,11 +80,6 @@ class Sampler:
         if key in self._links or len(self._links) < LINKS_MAX:
             count, first_s = self._links.get(key, (0, round(at_s, 3)))
             self._links[key] = (count + 1, first_s)
-
-    @property
-    def has_states(self) -> bool:
-        """Whether the cluster's state has changed since the last :meth:`take`."""
-        return bool(self._states)
 
     @property
     def quiet(self) -> bool:
@@ -201,7 +198,7 @@ def _counts(snapshot: Mapping[str, Any]) -> dict[tuple[str, int, str], int]:
 def apply_states(snapshot: dict[str, Any], events: list[Event]) -> dict[str, Any]:
     """Return the cluster snapshot updated with the state changes in ``events``, or the same object if nothing changed.
 
-    This lets the view react immediately; the next snapshot then confirms the change.
+    It serves journals, protocols and users' sources. Links, health and beliefs stay, so a store is polled instead.
     """
     nodes: dict[str, dict[str, Any]] = {node["name"]: dict(node) for node in snapshot["nodes"]}
     master = snapshot.get("master")

@@ -90,7 +90,8 @@ class SimulationClock:
 
         The clock waits while no page is ``visible``. An error, such as a violated invariant, pauses it.
         """
-        if not self.playing:
+        if not self.playing or self._is_held():  # A running cell may have the lock for long.
+            self._advanced_s = time.monotonic()
             return False
         with self.lock:
             now_s = time.monotonic()

@@ -163,7 +163,7 @@ class StoreFollowing(Following):
         with self._drawing:
             self._selection = selection
             self._row.follow(selection.row)
-            self._draw()
+        self._draw()
         self._update_traits()
 
     def _choose_row(self, row: object) -> None:
@@ -173,7 +173,7 @@ class StoreFollowing(Following):
         self._close_walkthrough()
         with self._drawing:
             self._row.choose(row)
-            self._draw()
+        self._draw()
         self._update_traits()
 
     def _update_traits(self) -> None:
@@ -191,14 +191,14 @@ class StoreFollowing(Following):
         self._read_counts: Mapping[str, int] = {}
         self._short_chunks = 0
 
-    def _read_index(self, snapshot: dict[str, Any]) -> bool:
-        """Read the nodes' changes and the followed keys. Return whether more of the inventory is waiting."""
+    def _read_index(self, snapshot: dict[str, Any]) -> None:
+        """Read the followed keys, at the moment of a poll."""
         if (index := self._index) is None:
-            return False
+            return
         counts = dict(index.activity.counts)
         has_changed = counts != self._read_counts
         self._read_counts = counts
-        has_more = index.refresh(snapshot)
+        index.update(snapshot)
         selection = self._selection
         is_found = all(places and places[0].exists for places in selection.places.values())
         if selection.places and (has_changed or not is_found):
@@ -206,7 +206,6 @@ class StoreFollowing(Following):
                 renewed = self._look_up_keys(selection.text, selection.container)
                 with self._drawing:
                     self._selection = renewed if self._selection is selection else self._selection
-        return has_more
 
     def _is_table_outdated(self) -> bool:
         index = self._index
@@ -225,11 +224,12 @@ class StoreFollowing(Following):
         active = [service for service, count in counts.items() if count != self._drawn_counts.get(service, 0)]
         active.sort(key=lambda service: service == index.activity.latest)
         short_chunks = index.totals().short_chunks
-        # Missing copies matter more than the news of the failure behind them. A cluster's start is no news.
-        if short_chunks or self._short_chunks or not self._drawn_counts:
+        if not self._drawn_counts:  # A cluster's start is no news.
             active = [service for service in active if service != "cls"]
-        if short_chunks != self._short_chunks:
-            active.append("fs")
+        # A repair matters more than the news of the failure behind it, and than a write that still awaits its turn.
+        is_repairing = short_chunks != self._short_chunks or (short_chunks and "cls" in active)
+        if is_repairing or (short_chunks and index.expects_repair()):
+            active = ["fs"]
         self._drawn_counts = counts
         self._short_chunks = short_chunks
         return [_ROW_OF[service] for service in active]

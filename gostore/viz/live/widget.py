@@ -13,7 +13,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import time
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -158,8 +158,20 @@ class ClusterView(PictureView, LiveViewController):
             raise BadRequest(f"selected_node = {node!r:.40}: expected None or one of {names_of(names)}")
         return node
 
+    @contextlib.contextmanager
+    def hold_trait_notifications(self) -> Iterator[None]:
+        """Set several traits at once, as in traitlets. The row that is set stays open, whatever is selected."""
+        row_before = self.open_row
+        with super().hold_trait_notifications():
+            yield
+            row = self.open_row
+        if row not in (None, row_before):
+            self._choose_row(row)
+        self._update_traits()
+
     def _update_traits(self) -> None:
-        if self._index is not None:
+        # While traits are held, they have values that are not validated yet, which a report would overwrite.
+        if self._index is not None and not self._cross_validation_lock:
             self.open_row = _Reported(self._row.name)
             self.selection = _Reported(self._selection.text)
 
