@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, cast
 
 from gostore.cluster.member_state import LIVE, NodeState
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.health import AVAILABLE, HEALTHY, ReplicaReport, shard_health
 from gostore.core.ring_tokens import shard_location
 from gostore.services.db.replication import gather_tasks
@@ -36,9 +36,9 @@ def _replica_report(status: Mapping[str, Any]) -> ReplicaReport:
 class ReportingShardHost(ShardHost):
     """A host of shard replicas that reports their status and statistics."""
 
-    def own_shards(self) -> list[dict[str, Any]]:
-        """Return the status of this node's replica of each shard: role, primary, generation, replicas and more."""
-        statuses = [shard.status() for shard in self._shards]
+    def own_shards(self, numbers: Sequence[int] | None = None) -> list[dict[str, Any]]:
+        """Return the status of this node's replica of each shard, or of some: role, primary, generation and more."""
+        statuses = [shard.status() for shard in self._shards if numbers is None or shard.number in numbers]
         return [{**status.to_wire(), "node": self._env.name} for status in statuses]
 
     async def all_shards(self) -> list[dict[str, Any]]:
@@ -65,21 +65,23 @@ class ReportingShardHost(ShardHost):
         health = self._health(number, await self._survey([number]))
         return shard_location(number, health, self._owners(self._cls.view, number))
 
-    async def _survey(self, numbers: Sequence[int]) -> dict[str, list[Any]]:
+    async def _survey(self, numbers: Sequence[int]) -> dict[str, dict[int, Any]]:
         """Return the statuses of shards by node. All members are asked unless the owners prove these shards healthy."""
         live = self._cls.view.in_states(*LIVE)
         candidates = {name for number in numbers for name in self._candidates(number)}
         likely = [name for name in live if name in candidates]
         others = [name for name in live if name not in candidates]
-        answers: dict[str, list[Any]] = {}
+        answers: dict[str, dict[int, Any]] = {}
         for names in (likely, others):
-            replies = await gather_tasks(self._env, "db-describe", map(self._ask, names))
-            answers |= {name: reply for name, reply in zip(names, replies, strict=True) if reply}
+            replies = await gather_tasks(self._env, "db-describe", (self._ask(name, numbers) for name in names))
+            for name, reply in zip(names, replies, strict=True):
+                if reply:
+                    answers[name] = {status["shard"]: status for status in reply}
             if all(self._health(number, answers)["state"] == HEALTHY for number in numbers):
                 break
         return answers
 
-    def _health(self, number: int, answers: Mapping[str, list[Any]]) -> dict[str, Any]:
+    def _health(self, number: int, answers: Mapping[str, dict[int, Any]]) -> dict[str, Any]:
         view = self._cls.view
         members = [name for name, member in view.members.items() if member.state != NodeState.LEFT]
         away = [name for name in members if name not in answers or name not in view.online]
@@ -102,12 +104,15 @@ class ReportingShardHost(ShardHost):
             "node": None,
         }
 
-    async def _ask(self, name: str) -> list[Any]:
-        """Return the status of each shard at the node ``name``, or an empty list if that node does not answer."""
+    async def _ask(self, name: str, numbers: Sequence[int]) -> list[Any]:
+        """Return the status of at least these shards at the node ``name``, or an empty list if it does not answer."""
         if name == self._env.name:
-            return self.own_shards()
+            return self.own_shards(numbers)
+        args = [list(numbers)] if len(numbers) < len(self._shards) else []
         try:
-            reply = await self._endpoint.call(name, "db", "describe", timeout_s=DESCRIBE_TIMEOUT_S)
+            reply = await self._endpoint.call(name, "db", "describe", *args, timeout_s=DESCRIBE_TIMEOUT_S)
+        except BadRequest:  # An earlier release describes only all shards.
+            return await self._ask(name, range(len(self._shards))) if args else []
         except GoStoreError:
             return []
         return cast(list[Any], reply.value)
