@@ -21,6 +21,7 @@ the object overwrote, or the current value if there is none.
 from __future__ import annotations
 
 import heapq
+import weakref
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
@@ -84,6 +85,24 @@ class Row(NamedTuple):
     packed: bytes
 
 
+class FrozenStore:
+    """A store's objects at one moment, by copy-on-write: the store calls :meth:`save` before each change."""
+
+    def __init__(self, containers: dict[str, SortedDict]) -> None:
+        self._containers = dict(containers)
+        self.keys = {name: list(containers[name]) for name in sorted(containers)}
+        self._saved: dict[tuple[str, str], StoredValue] = {}
+
+    def rows(self, container: str) -> Iterator[Row]:
+        for key in self.keys[container]:
+            yield Row(key, *(self._saved.get((container, key)) or self._containers[container][key]))
+
+    def save(self, container: str, key: str) -> None:
+        """Keep an object's value before its first change. The entries of a dropped container never change."""
+        if stored := self._containers.get(container, {}).get(key):
+            self._saved.setdefault((container, key), stored)
+
+
 class Store:
     """The in-memory, multi-version objects of one shard. It is deterministic and performs no I/O."""
 
@@ -91,6 +110,7 @@ class Store:
         self._containers: dict[str, SortedDict] = {}  # container -> key -> StoredValue; no container is empty
         self._changes: deque[Change] = deque()  # the history, oldest first
         self._changes_size = 0  # the sum of _change_size over the history
+        self._frozen: list[weakref.ref[FrozenStore]] = []  # weak, because a snapshot may be abandoned at any time
         self.floor = 0
         """The oldest index at which a snapshot can be read."""
         self.history_floor = 0
@@ -133,6 +153,12 @@ class Store:
         entries = self._containers.get(container, {})
         return [Row(key, stored.version, stored.packed) for key, stored in entries.items()]
 
+    def freeze(self) -> FrozenStore:
+        """Return all current objects, unaffected by later changes. This copies only the lists of keys."""
+        frozen = FrozenStore(self._containers)
+        self._frozen.append(weakref.ref(frozen, self._frozen.remove))
+        return frozen
+
     def columns(self, container: str) -> tuple[list[str], list[StoredValue]]:
         """Return the keys and values of a container (key-value collection) as two parallel lists.
 
@@ -165,6 +191,9 @@ class Store:
                 return
             entries = self._containers[container] = SortedDict()
         previous: StoredValue | None = entries.get(key)
+        for reference in tuple(self._frozen):  # a copy, because Python's collector may remove one meanwhile
+            if (frozen := reference()) is not None:
+                frozen.save(container, key)
         if packed is None:  # a deletion
             if previous is None:
                 return

@@ -598,8 +598,9 @@ class ShardMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """Serialize the whole state as a stream of chunks of bounded size. Later changes do not affect the stream."""
-        # This is not a generator: the state is copied now, and only serialized as the stream is read.
-        rows = {container: self.store.rows(container) for container in self.store.containers()}
+        # This is not a generator: the state is frozen now, and only serialized as the stream is read.
+        frozen = self.store.freeze()
+        rows = {container: frozen.rows(container) for container in frozen.keys}
         header = ["header", SNAPSHOT_FORMAT, self.shard, self.applied, self._sessions_dropped]
         return _pieces(header, rows, self._metadata_records())
 
@@ -627,7 +628,7 @@ class ShardMachine:
         return hasher.hexdigest()
 
 
-def _pieces(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any]]) -> Iterator[bytes]:
+def _pieces(header: list[Any], rows: dict[str, Iterator[Row]], small: list[list[Any]]) -> Iterator[bytes]:
     """Serialize a snapshot's records into chunks of about ``SNAPSHOT_PIECE_SIZE_BYTES``.
 
     ``small`` holds the records other than objects. The last record gives the number of those before it, so that a
@@ -649,7 +650,7 @@ def _pieces(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any]
     yield b"".join(parts)
 
 
-def _records(header: list[Any], rows: dict[str, list[Row]], small: list[list[Any]]) -> Iterator[list[Any]]:
+def _records(header: list[Any], rows: dict[str, Iterator[Row]], small: list[list[Any]]) -> Iterator[list[Any]]:
     """Yield a snapshot's records: the header, the ``small`` ones, and each container's objects in batches."""
     yield header
     yield from small

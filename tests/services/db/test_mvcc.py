@@ -311,3 +311,26 @@ def test_trimming_keeps_the_floor_of_a_dropped_container() -> None:
     store.drop("two", 3)
     store.trim_history(1, 0)
     assert (store.floor, store.history_floor) == (3, 1)
+
+
+OPERATIONS = st.lists(
+    st.tuples(st.sampled_from(["set", "set", "delete", "drop", "freeze"]), *[st.sampled_from("ab")] * 2), min_size=15
+)
+
+
+@given(OPERATIONS)
+def test_a_frozen_store_keeps_its_rows_through_all_later_changes(operations) -> None:
+    store = Store()
+    snapshots = []
+    for index, (operation, container, key) in enumerate(operations, 1):
+        if operation == "freeze":
+            snapshots.append((store.freeze(), {name: store.rows(name) for name in store.containers()}))
+        elif operation == "drop":
+            store.drop(container, index)
+        else:
+            store.write(container, key, b"%d" % index if operation == "set" else None, index)
+    assert [{name: list(frozen.rows(name)) for name in frozen.keys} for frozen, _ in snapshots] == [
+        rows for _, rows in snapshots
+    ]
+    snapshots.clear()
+    assert not store._frozen
