@@ -32,7 +32,7 @@ from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, LogEntry, M
 from gostore.consensus.persistent_state import TAIL_SIZE_BYTES_MAX, ReplicaJournal
 from gostore.consensus.raft import Raft
 from gostore.consensus.ready import FOLLOWER, LEADER, HardState, ReadState, Ready, Snapshot, Status
-from gostore.consensus.snapshot_fragments import fragments
+from gostore.consensus.snapshot_fragments import add_fragment, fragments
 from gostore.core.errors import GoStoreError, NotOwner, Timeout, Unavailable
 
 if TYPE_CHECKING:
@@ -83,7 +83,9 @@ class Compaction:
 class StateMachine(Protocol):
     """The replicated state machine that executes committed log entries.
 
-    All methods are synchronous, so nothing else runs during a call.
+    All methods are synchronous, so nothing else runs during a call. A large state would therefore block the node in
+    :meth:`restore`. Its machine may have ``begin_restore()``, which returns a function that is given each piece of a
+    leader's snapshot as it arrives. The state must not change before :meth:`restore`.
     """
 
     @property
@@ -144,6 +146,8 @@ class Group:
         self._compacting = False  # whether a task is writing a snapshot
         self._installing_term = 0  # the term in which the latest snapshot from a leader began to arrive
         self._early: dict[str, Vote] = {}  # vote requests that arrived before this node joined, by sender
+        self._preload: Callable[[bytes], None] | None = None  # takes the pieces of the snapshot that is arriving
+        self._partial_piece = bytearray()
         self.snapshots_installed = 0
         if state := self.journal.take_state():  # the latest snapshot in the log, if there is one
             machine.restore(state)
@@ -611,10 +615,15 @@ class Group:
             if chunk.number == 0:
                 self._installing_term = chunk.term
                 journal.begin_installation(chunk.point, chunk.configuration)
+                self._preload = getattr(self.machine, "begin_restore", lambda: None)()
+                self._partial_piece.clear()
             if chunk.done:  # The last chunk has no data.
                 self._install(chunk.point)
             else:
                 journal.add_part(chunk.data)
+                if self._preload is not None:
+                    for piece in add_fragment(self._partial_piece, chunk.data):
+                        self._preload(piece)
         if ready.truncate_from is not None:
             journal.truncate(ready.truncate_from)
         if ready.entries:
@@ -623,6 +632,7 @@ class Group:
     def _install(self, point: Point) -> None:
         """Complete the leader's snapshot, which covers the log up to ``point``, and load it into the state machine."""
         pieces = self.journal.end_installation()
+        self._preload = None
         self.machine.restore(pieces)
         self.applied = point.index
         self.snapshots_installed += 1

@@ -29,14 +29,19 @@ def fragments(pieces: Iterable[bytes], size_bytes_max: int = FRAGMENT_SIZE_BYTES
 
 def join_fragments(found: Iterable[bytes]) -> list[bytes]:
     """Reassemble the byte strings that were passed to :func:`fragments`. Raises ``Corrupt`` if one is truncated."""
-    stream = memoryview(b"".join(found))
+    buffer = bytearray()
+    pieces = [piece for fragment in found for piece in add_fragment(buffer, fragment)]
+    if buffer:
+        offset = sum(_LENGTH.size + len(piece) for piece in pieces)
+        raise Corrupt(f"a snapshot of {offset + len(buffer)} bytes is truncated: it ends within its piece at {offset}")
+    return pieces
+
+
+def add_fragment(buffer: bytearray, fragment: bytes) -> list[bytes]:
+    """Append a fragment to ``buffer``, and take out the byte strings that it completes."""
+    buffer += fragment
     pieces = []
-    offset = 0
-    while offset < len(stream):
-        end = offset + _LENGTH.size
-        size = _LENGTH.unpack_from(stream, offset)[0] if end <= len(stream) else len(stream)
-        if end + size > len(stream):
-            raise Corrupt(f"a snapshot of {len(stream)} bytes is truncated: it ends within its piece at {offset}")
-        pieces.append(bytes(stream[end : end + size]))
-        offset = end + size
+    while len(buffer) >= _LENGTH.size and (end := _LENGTH.size + _LENGTH.unpack_from(buffer)[0]) <= len(buffer):
+        pieces.append(bytes(buffer[_LENGTH.size : end]))
+        del buffer[:end]
     return pieces

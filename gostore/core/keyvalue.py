@@ -378,6 +378,17 @@ ReadAhead = dict[tuple[str, int], list[Any]]
 """The latest reply of each shard to a scan of several pages, by (internal name of the container, shard)."""
 
 
+class Projection(NamedTuple):
+    """The part of its objects that a scan needs. A shard whose leader runs an earlier release returns them whole.
+
+    Byte strings in fields named ``omitted``, at any depth, are replaced by their lengths. If ``wanted`` names a field,
+    an object that has such a byte string and lacks that field may be skipped. A transaction cannot validate that scan.
+    """
+
+    omitted: str
+    wanted: str = ""
+
+
 class LocalKeyValue(KeyValue, Protocol):
     """The key-value interface with the extra methods that the database offers to services on its own node."""
 
@@ -393,6 +404,7 @@ class LocalKeyValue(KeyValue, Protocol):
         timeout_s: float | None = None,
         read_ahead: ReadAhead | None = None,
         skipped_shards: Sequence[int] = (),
+        projection: Projection | None = None,
     ) -> Page:
         """Scan like :meth:`KeyValue.scan`. Pass one ``read_ahead``, at first empty, for all pages of a long scan.
 
@@ -402,7 +414,12 @@ class LocalKeyValue(KeyValue, Protocol):
         ...
 
     async def scan_each(
-        self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX
+        self,
+        container: str,
+        places: Sequence[tuple[str, str]],
+        *,
+        limit: int = SCAN_LIMIT_MAX,
+        projection: Projection | None = None,
     ) -> list[Rows | None]:
         """Scan several ``(prefix, start)`` ranges with one message per shard, and return a page for each.
 

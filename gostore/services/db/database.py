@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 from gostore.cluster.view import View
@@ -21,6 +22,7 @@ from gostore.core.keyvalue import (
     Page,
     Path,
     PointRead,
+    Projection,
     Read,
     ReadAhead,
     RequestId,
@@ -184,6 +186,7 @@ class Database:
         timeout_s: float | None = None,
         read_ahead: ReadAhead | None = None,
         skipped_shards: Sequence[int] = (),
+        projection: Projection | None = None,
     ) -> Page:
         """Return one page of the objects whose keys begin with ``prefix`` and lie in [start, end); see ``KeyValue``.
 
@@ -215,7 +218,7 @@ class Database:
 
             async def read(shard: int, first: str, count: int) -> Any:
                 args = [record.physical, first, stop, count, None if snapshot is None else snapshot.get(shard)]
-                return await self._router.read(shard, "scan", args, deadline_s)
+                return await self._scan_shard(shard, args, projection, deadline_s)
 
             async def scan_shard(shard: int) -> Any:
                 if read_ahead and (rest := rest_of(read_ahead.get((record.physical, shard)), start)):
@@ -232,6 +235,12 @@ class Database:
             return merge_pages(container, start, stop, limit, answers)
 
         return await self._read_with(container, run)
+
+    async def _scan_shard(self, shard: int, args: list[Any], projection: Projection | None, deadline_s: float) -> Any:
+        if projection is not None:
+            with suppress(BadRequest):  # A leader of an earlier release knows no projections.
+                return await self._router.read(shard, "scan", [*args, projection._asdict()], deadline_s)
+        return await self._router.read(shard, "scan", args, deadline_s)
 
     async def _fill_page(
         self, answers: dict[int, Any], read: Callable[[int, str, int], Awaitable[Any]], start: str, limit: int
@@ -254,7 +263,12 @@ class Database:
             await self._router.each(exhausted, extend)
 
     async def scan_each(
-        self, container: str, places: Sequence[tuple[str, str]], *, limit: int = SCAN_LIMIT_MAX
+        self,
+        container: str,
+        places: Sequence[tuple[str, str]],
+        *,
+        limit: int = SCAN_LIMIT_MAX,
+        projection: Projection | None = None,
     ) -> list[Rows | None]:
         """Scan several (prefix, start) key ranges with one request per shard; see ``LocalKeyValue``.
 
@@ -281,7 +295,7 @@ class Database:
                 shard_ranges = [ranges[position] for position in positions]
                 args: list[Any] = [record.physical, shard_ranges, limit_per_shard]
                 try:
-                    answers = await self._router.read(shard, "scan", args, deadline_s)
+                    answers = await self._scan_shard(shard, args, projection, deadline_s)
                 except BadRequest:  # The shard's leader runs an earlier release, which scans only one range.
                     args = [record.physical, *shard_ranges[0], limit_per_shard, None]
                     answers = [await self._router.read(shard, "scan", args, deadline_s)]

@@ -6,7 +6,13 @@ These rules only express a preference. Any voter may still win an election, so t
 from __future__ import annotations
 
 import math
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Final, Literal
+
+from gostore.cluster.member_state import NodeState
+from gostore.cluster.view import View
+from gostore.services.db.rebalance import KEPT
 
 FLAPPING_S: Final = 60.0
 """A node is *flapping* if it fails twice within this many seconds."""
@@ -36,3 +42,60 @@ class FlapDamper:
     def withheld_s(self, name: str, now_s: float) -> float:
         """Return the seconds until a node may be handed the leadership, or 0."""
         return max(self._trusted_s.get(name, now_s) - now_s, 0.0)
+
+
+class LeaderBalancer:
+    """Chooses the leaders for ``db.leaders="balanced"``. All nodes with the same view choose the same."""
+
+    def __init__(self, shards: int, view: Callable[[], View], owners: Callable[[View, int], Sequence[str]]) -> None:
+        self._shards = range(shards)
+        self._view = view
+        self._owners = owners
+        self._planned_for: View | None = None
+        self._leaders: dict[int, str] = {}
+
+    def leader(self, shard: int) -> str | None:
+        """Return the node that should lead a shard, or None if the shard has no owners."""
+        view = self._view()
+        if view is not self._planned_for:
+            self._planned_for = view
+            self._leaders = self._plan(view)
+        return self._leaders.get(shard)
+
+    def _plan(self, view: View) -> dict[int, str]:
+        """Balance as if no member were away, and then only the shards of those that are. Other leaders stay."""
+        returned = {name: replace(view.members[name], state=NodeState.ONLINE) for name in view.in_states(*KEPT)}
+        complete = replace(view, members={**view.members, **returned})
+        usual = balance_leaders([self._owners(complete, shard) for shard in self._shards])
+        owners = [self._owners(view, shard) for shard in self._shards]
+        return balance_leaders([[usual[n]] if usual.get(n) in owners[n] else owners[n] for n in self._shards])
+
+
+def balance_leaders(candidates: Sequence[Sequence[str]]) -> dict[int, str]:
+    """Assign each shard to one of its candidates, so that the nodes lead as equally many as possible.
+
+    As in bipartite matching, each shard is added along an augmenting path: a breadth-first search finds the least
+    loaded node that can take it, or can take another shard from a node that takes it, and so on.
+    """
+    led: dict[str, list[int]] = {name: [] for names in candidates for name in names}
+    leaders: dict[int, str] = {}
+    for shard, names in enumerate(candidates):
+        takes = dict.fromkeys(names, shard)  # for each node reached, the shard that it would take
+        fewest = min(map(len, led.values()), default=0)
+        queue = list(names)
+        for name in queue:
+            if len(led[name]) == fewest:
+                break
+            found = {other: held for held in led[name] for other in candidates[held] if other not in takes}
+            takes |= found
+            queue += found
+        taker = min(queue, key=lambda name: len(led[name]), default=None)
+        while taker is not None:
+            moved = takes[taker]
+            giver = leaders.get(moved)
+            leaders[moved] = taker
+            led[taker].append(moved)
+            if giver is not None:
+                led[giver].remove(moved)
+            taker = giver
+    return leaders

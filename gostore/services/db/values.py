@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
+
+import msgpack
 
 from gostore.core.errors import TooLarge
-from gostore.core.keyvalue import Operation, Path, Value
+from gostore.core.keyvalue import Operation, Path, Projection, Value
+from gostore.core.packing import pack
 from gostore.core.values import (
     MISSING,
     add_at,
@@ -55,6 +58,27 @@ def read_packed(packed: bytes | None, path: Path) -> tuple[Value, bool]:
         return None, False
     value = get_at(unpack(packed), path)
     return (None, False) if value is MISSING else (value, True)
+
+
+def project_rows(rows: list[list[Any]], projection: Projection) -> list[list[Any]]:
+    """Apply a projection to a scan's rows of [key, version, packed value]. The last stays, as the next page's bound."""
+    wanted = projection.wanted.encode()
+
+    def omit(fields: dict[str, Any]) -> dict[str, Any]:
+        nonlocal has_omitted
+        if isinstance(fields.get(projection.omitted), bytes):
+            fields[projection.omitted] = len(fields[projection.omitted])
+            has_omitted = True
+        return fields
+
+    projected = []
+    for count, (key, version, packed) in enumerate(rows, 1):
+        has_omitted = False
+        rest = pack(msgpack.unpackb(packed, object_hook=omit))
+        # The name of a field appears verbatim in its object. Any other match only keeps a needless row.
+        if not has_omitted or wanted in rest or count == len(rows):
+            projected.append([key, version, rest])
+    return projected
 
 
 def replace(operation: Operation, operand: bytes, size_bytes_max: int) -> bytes | None:

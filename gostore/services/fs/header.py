@@ -36,11 +36,17 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest, Corrupt
 from gostore.core.hlc import stamp_wall_ms
+from gostore.core.keyvalue import Projection
 from gostore.services.fs.attributes import ALWAYS, NONE_SET, Attributes, Condition
 
 DIRECTORY_TYPE: Final = "inode/directory"
 LINK_TYPE: Final = "inode/symlink"
 DEFAULT_TYPE: Final = "application/octet-stream"
+
+WITHOUT_DATA: Final = Projection("data")
+"""Makes a scan of headers omit the contents of small files."""
+WITH_CHUNKS: Final = Projection("data", wanted="chunks")
+"""Like ``WITHOUT_DATA``, but may also skip the files of which no version has chunks."""
 
 TYPE_SIZE_BYTES_MAX: Final = 255
 CHUNKS_MAX: Final = 24_000
@@ -180,10 +186,11 @@ class Header:
         return value
 
     @classmethod
-    def from_value(cls, path: str, value: Any) -> Header:
+    def from_value(cls, path: str, value: Any, *, projected: bool = False) -> Header:
         """Parse the metadata of a file or directory from its value in the database.
 
-        Raises ``Corrupt`` if it is not valid output of :meth:`to_value`.
+        Raises ``Corrupt`` if it is not valid output of :meth:`to_value`. A ``projected`` value comes from a scan
+        :data:`WITHOUT_DATA`. Its header only describes the file, and must not be used to read or store it.
         """
         match value:
             case {"kind": "dir", "id": str(directory_id), "mtime": int(mtime)}:
@@ -198,12 +205,12 @@ class Header:
                 "write": str(write_id),
                 "mtime": int(mtime),
             }:
-                content = _content(path, value, size, checksum.hex())
+                content = _content(path, value, size, checksum.hex(), projected=projected)
                 attributes = Attributes.from_value(path, value)
                 former = value.get("past", [])
                 if not isinstance(former, list):
                     raise Corrupt(f"{path}: its former versions are not an array: {former!r:.100}")
-                past = tuple(cls.from_value(path, version_value) for version_value in former)
+                past = tuple(cls.from_value(path, version_value, projected=projected) for version_value in former)
                 return cls(path, mtime, type_, version, write_id, content, attributes=attributes, past=past)
         raise Corrupt(f"{path}: its entry in db is not a header (valid file metadata): {value!r:.200}")
 
@@ -248,10 +255,12 @@ class Header:
         return wire
 
 
-def _content(path: str, value: Any, size: int, checksum: str) -> Content:
+def _content(path: str, value: Any, size: int, checksum: str, *, projected: bool) -> Content:
     match value:
         case {"data": bytes(inline)} if len(inline) == size:
             return Content(size, checksum, inline)
+        case {"data": int(length)} if projected and length == size:
+            return Content(size, checksum)
         case {"chunks": list(listed)}:
             chunks = chunks_from_value(path, listed)
             if sum(chunk.size for chunk in chunks) == size:

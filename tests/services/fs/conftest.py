@@ -163,7 +163,9 @@ class FakeKeyValue:
         ranges = [RangeRead(container, low, stop, shard, *self._print(container, low, stop, shard)) for shard in shards]
         return Page(tuple(entries), next_start, tuple(ranges))
 
-    async def scan_each(self, container: str, places: Any, *, limit: int = SCAN_LIMIT_MAX) -> list[Rows | None]:
+    async def scan_each(
+        self, container: str, places: Any, *, limit: int = SCAN_LIMIT_MAX, **_: Any
+    ) -> list[Rows | None]:
         """As db does it: each shard gives the first of its places, and others only whole."""
         await self._turns()
         await self._hook("scan", (container, places))

@@ -27,6 +27,7 @@ from gostore.core.health import LOST, chunk_health
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded
 from gostore.services.fs.content.chunks import LocalChunks
+from gostore.services.fs.header import WITH_CHUNKS
 from gostore.services.fs.maintenance.gc import COLLECT_SHARE, NODE_TIMEOUT_S, Collector, References, WorkTimer
 from gostore.services.fs.maintenance.lost_files import LostFile, lost_files
 from gostore.services.fs.maintenance.repair import Repair
@@ -241,7 +242,7 @@ class Census:
             if away:
                 damaged = {key: holders for key, holders in damaged.items() if len(holders) >= copies[key]}
             damaged |= {key: [] for key in await self._collector.confirm_absent(references, copies, nodes, work)}
-        return await lost_files(self._collector.scan(ENTRIES, work), damaged) if damaged else []
+        return await lost_files(self._collector.scan(ENTRIES, work, projection=WITH_CHUNKS), damaged) if damaged else []
 
     async def damaged_copies(self, nodes: Iterable[str], *, away: bool) -> dict[str, list[str]]:
         """Return the holders of the corrupt copies that cannot be healed; with ``away``, of all corrupt copies."""

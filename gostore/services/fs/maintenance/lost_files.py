@@ -59,7 +59,7 @@ def damaged_file_error(path: str, error: Corrupt) -> Corrupt:
 async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequence[str]]) -> list[LostFile]:
     """Return the file versions that need lost chunks, sorted by path.
 
-    ``entries`` yields the metadata of all files. ``chunks`` maps each lost chunk to the nodes that have a corrupt copy.
+    ``entries`` yields all directories and chunked files. ``chunks`` maps each lost chunk to its corrupt copies' nodes.
     """
     parents: dict[str, tuple[str, str]] = {}
     affected: list[tuple[str, str, int, tuple[str, ...]]] = []
@@ -67,7 +67,7 @@ async def lost_files(entries: AsyncIterator[Entry], chunks: Mapping[str, Sequenc
         directory_id, _, name = entry.key.partition("/")
         if not name:
             continue
-        header = Header.from_value(entry.key, entry.value)
+        header = Header.from_value(entry.key, entry.value, projected=True)
         if header.is_directory:
             parents[header.directory_id] = (directory_id, name)
         for revision in (header, *header.past):

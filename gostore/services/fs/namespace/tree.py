@@ -58,7 +58,7 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import LocalKeyValue, PointRead, Read, VersionedValue, Write
 from gostore.services.fs import path as paths
 from gostore.services.fs.attributes import ALWAYS, NONE_SET, Attributes, Condition
-from gostore.services.fs.header import DEFAULT_TYPE, Content, Header, check
+from gostore.services.fs.header import DEFAULT_TYPE, WITHOUT_DATA, Content, Header, check
 from gostore.services.fs.namespace.lookup import PathResolver, PendingDirectories
 from gostore.services.fs.namespace.removal import REMOVE_PAGE, RemovalProgress, remove
 from gostore.services.fs.namespace.sharding import ENTRIES, INTENTS, ROOT_ID, SEPARATOR, entry_key, own_key
@@ -229,8 +229,8 @@ class Tree:
     async def children(self, path: str, start: str = "", limit: int = LIST_LIMIT_MAX) -> Listing:
         """Return one page of a directory's entries, sorted by name. ``start`` is the previous page's ``next_start``.
 
-        A page has fewer than ``limit`` entries if their metadata is large. Raises ``NotFound``, ``NotADirectory``, or
-        ``BadRequest`` unless ``limit`` is between 1 and :data:`LIST_LIMIT_MAX`.
+        The headers lack the contents of small files. A page has fewer than ``limit`` entries if they are large. Raises
+        ``NotFound``, ``NotADirectory``, or ``BadRequest`` unless ``limit`` is between 1 and :data:`LIST_LIMIT_MAX`.
         """
         if not 1 <= limit <= LIST_LIMIT_MAX:
             raise BadRequest(f"limit must be between 1 and {LIST_LIMIT_MAX}, got {limit}")
@@ -256,7 +256,9 @@ class Tree:
         while True:
             try:
                 # Request one extra row on the first page, which begins with the directory's own object.
-                page = await self.kv.scan(ENTRIES, prefix, start=prefix + start, limit=most + (not start))
+                page = await self.kv.scan(
+                    ENTRIES, prefix, start=prefix + start, limit=most + (not start), projection=WITHOUT_DATA
+                )
                 break
             except TooLarge:
                 if most == 1:
@@ -265,7 +267,7 @@ class Tree:
         if not page.entries:
             return None
         children = tuple(
-            Header.from_value(paths.child(where, name), entry.value)
+            Header.from_value(paths.child(where, name), entry.value, projected=True)
             for entry in page.entries
             if (name := entry.key[len(prefix) :])
         )

@@ -21,7 +21,7 @@ from gostore.core.hlc import stamp_wall_ms
 from gostore.core.keyvalue import Rows
 from gostore.core.values import unpack
 from gostore.services.fs.cluster_interfaces import gather_bounded
-from gostore.services.fs.header import LINK_TYPE, Header, check_type
+from gostore.services.fs.header import LINK_TYPE, WITHOUT_DATA, Header, check_type
 from gostore.services.fs.mime import guess_type
 from gostore.services.fs.namespace.sharding import ENTRIES, own_key
 from gostore.services.fs.namespace.tree import Tree
@@ -154,7 +154,7 @@ async def _scan(tree: Tree, directories: Sequence[PendingListing], limit: int) -
     keys = [(prefix := own_key(directory.directory_id), prefix + directory.start) for directory in directories]
     while True:
         try:
-            return await tree.kv.scan_each(ENTRIES, keys, limit=limit)
+            return await tree.kv.scan_each(ENTRIES, keys, limit=limit, projection=WITHOUT_DATA)
         except TooLarge:
             if limit == 1:
                 raise
