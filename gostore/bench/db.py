@@ -1,5 +1,8 @@
 """``gostore bench db``: the throughput of majority-synced writes and linearizable reads, compared with other stores.
 
+:mod:`gostore.bench.db_defaults` has the cases that await ``cluster.db`` with default settings. The cases of this
+module measure one Raft group, without the client's background thread.
+
 Each replicated store has three members and one consensus group, and values have 64 bytes. Clients run in separate
 processes and talk to the leader (:mod:`gostore.bench.load`), first 64 clients in two processes and then a single
 client. Rounds alternate between the stores, so that all see the same noise. The syncs per write are taken from each
@@ -23,10 +26,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
+from gostore.bench.db_defaults import bench_defaults
 from gostore.bench.processes import read_line, run_module
 from gostore.bench.replica_restart import recovery_s
 from gostore.bench.result_format import Case, case, check_peers
-from gostore.bench.store_adapters import OPERATIONS, PEERS, BenchStore, GoStore
+from gostore.bench.store_adapters import OPERATIONS, PEERS, BenchStore, Etcd, GoStore
 from gostore.core.errors import NotSupported
 
 CLIENTS: Final = (64, 1)
@@ -80,7 +84,9 @@ def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
     progress(f"measuring the recovery of {ENTRIES:,} entries")
     seconds = recovery_s(ENTRIES)
     name = f"recovery, {ENTRIES:,} entries"
-    return [*cases, case(name, "s", seconds, RECOVERY_S_MAX, "target", digits=1, less_is_better=True)]
+    cases.append(case(name, "s", seconds, RECOVERY_S_MAX, "target", digits=1, less_is_better=True))
+    with_etcd = any(store.name == Etcd.name for store in stores)
+    return cases + bench_defaults(with_etcd=with_etcd, rounds=rounds, progress=progress)
 
 
 def _case(rates: dict[tuple[str, int, str], list[float]], peer: str, clients: int, operation: str) -> Case:

@@ -9,10 +9,12 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
+
+import psutil
 
 from gostore.core.errors import NotSupported, Timeout, Unavailable
 from gostore.system.extras import how_to_install
@@ -43,6 +45,11 @@ def run_module(module: str, *arguments: str) -> Iterator[subprocess.Popen[str]]:
     finally:
         process.kill()
         process.communicate()
+
+
+def cpu_s(pids: Iterable[int | None]) -> float:
+    """Return the user and system time of some processes, with all their threads."""
+    return float(sum(sum(psutil.Process(pid).cpu_times()[:2]) for pid in pids))
 
 
 def need_program(name: str, how: str) -> None:

@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import statistics
 import tempfile
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 from typing import Any, Final
 
-import psutil
-
 import gostore as gs
 from gostore.bench import db
+from gostore.bench.processes import cpu_s
 from gostore.bench.result_format import Case, case, check_peers
 from gostore.bench.store_adapters import MEMBERS, Etcd
 from gostore.core.errors import NotSupported
@@ -53,11 +52,6 @@ def _efficiency_case(has_peer: bool, rounds: int, progress: Callable[[str], None
     return case(name, "1/CPU s", statistics.median(ours), statistics.median(theirs), Etcd.name)
 
 
-def _cpu_s(pids: Iterable[int | None]) -> float:
-    """Return the user and system time of some processes, with all their threads."""
-    return float(sum(sum(psutil.Process(pid).cpu_times()[:2]) for pid in pids))
-
-
 def _write(key: int, rng: Random) -> tuple[str, str, bytes]:
     return "write", f"key{key}", rng.randbytes(db.VALUE_SIZE_BYTES)
 
@@ -66,18 +60,18 @@ def _raft_writes_per_cpu_s() -> float:
     with gs.launch(gs.role(gs.algorithms.Raft, leader="n1"), MEMBERS) as cluster:
         cluster.load_sync("n1", _write, clients=CLIENTS, count=CLIENTS, timeout_s=60)
         pids = [cluster.pid_of(name) for name in cluster.nodes]
-        before_s = _cpu_s(pids)
+        before_s = cpu_s(pids)
         table = cluster.load_sync("n1", _write, clients=CLIENTS, seconds=db.SECONDS, keys=db.KEYS)
-        return int((table["outcome"] == "ok").sum()) / (_cpu_s(pids) - before_s)
+        return int((table["outcome"] == "ok").sum()) / (cpu_s(pids) - before_s)
 
 
 def _etcd_writes_per_cpu_s() -> float:
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory, ExitStack() as stack:
         etcd = Etcd(Path(directory), stack)
         with db._loads(etcd, "put", CLIENTS, etcd.processes) as processes:
-            before_s = _cpu_s(etcd.pids)
+            before_s = cpu_s(etcd.pids)
             writes = sum(result["operations"] for result in db._run_loads(processes))
-            return int(writes) / (_cpu_s(etcd.pids) - before_s)
+            return int(writes) / (cpu_s(etcd.pids) - before_s)
 
 
 def _region_cases(rounds: int, progress: Callable[[str], None]) -> list[Case]:

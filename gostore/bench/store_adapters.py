@@ -15,6 +15,8 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 from gostore.bench.processes import NO_PROXY, free_ports, need_module, need_program, run_program, wait_until
+from gostore.core.errors import Conflict
+from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX
 
 Spec = dict[str, Any]
 
@@ -23,6 +25,8 @@ PROCESSES: Final = 2
 """Default number of processes among which many clients are divided. :class:`PySyncObj` overrides it."""
 OPERATIONS: Final = ("put", "get")
 CONTAINER: Final = "bench"
+ETCD_MOD_REVISION: Final = 2
+"""The target of a comparison in etcd that means the revision of a key's last write."""
 
 
 class BenchStore(Protocol):
@@ -181,6 +185,7 @@ class EtcdClient:
         self._channel = grpc.aio.insecure_channel(spec["at"], options=NO_PROXY)
         self._put = self._channel.unary_unary("/etcdserverpb.KV/Put")
         self._range = self._channel.unary_unary("/etcdserverpb.KV/Range")
+        self._txn = self._channel.unary_unary("/etcdserverpb.KV/Txn")
 
     async def open(self) -> None:
         await self._channel.channel_ready()
@@ -191,6 +196,39 @@ class EtcdClient:
     async def get(self, key: str) -> bytes:
         answer = dict(decode_protobuf_fields(await self._range(encode_protobuf_field(1, key.encode()))))
         return bytes(dict(decode_protobuf_fields(answer[2]))[5])
+
+    async def _balance(self, key: str, revision: int = 0) -> tuple[int, int, int]:
+        """Return a key's number, the revision that wrote it, and the store's revision.
+
+        As in etcd's own transaction library, a read at a given ``revision`` is serializable, and so needs no quorum.
+        """
+        field = encode_protobuf_field
+        request = field(1, key.encode()) + field(4, revision) + field(7, revision > 0)
+        answer = dict(decode_protobuf_fields(await self._range(request)))
+        header, pair = (dict(decode_protobuf_fields(answer[number])) for number in (1, 2))
+        return int(pair[5]), pair[3], header[3]
+
+    async def total(self, first: str, second: str) -> int:
+        """Return the sum of two accounts at one revision."""
+        one, _, revision = await self._balance(first)
+        other, _, _ = await self._balance(second, revision)
+        return one + other
+
+    async def transfer(self, source: str, target: str) -> None:
+        """Read two accounts, and move one unit between them if neither has changed. Otherwise start again."""
+        field = encode_protobuf_field
+        for _ in range(TRANSACTION_ATTEMPTS_MAX):
+            request = b""
+            revision = 0
+            for key, amount in ((source, -1), (target, 1)):
+                balance, written, revision = await self._balance(key, revision)
+                is_unchanged = field(2, ETCD_MOD_REVISION) + field(3, key.encode()) + field(6, written)
+                put = field(1, key.encode()) + field(2, b"%d" % (balance + amount))
+                request += field(1, is_unchanged) + field(2, field(2, put))
+            has_succeeded = dict(decode_protobuf_fields(await self._txn(request))).get(2)
+            if has_succeeded:
+                return
+        raise Conflict(f"etcd refused a transfer {TRANSACTION_ATTEMPTS_MAX} times")
 
     async def close(self) -> None:
         await self._channel.close()
@@ -311,8 +349,11 @@ class PySyncObjClient:
         self._node.destroy()
 
 
-def encode_protobuf_field(number: int, content: bytes) -> bytes:
-    """Encode ``content``, which must be under 128 bytes, as the length-delimited protobuf field ``number``."""
+def encode_protobuf_field(number: int, content: bytes | int) -> bytes:
+    """Encode a natural number, or fewer than 128 bytes, as the protobuf field ``number``."""
+    if isinstance(content, int):
+        *low, high = (content >> shift & 127 for shift in range(0, content.bit_length() or 1, 7))
+        return bytes((number << 3, *(digit | 128 for digit in low), high))
     assert len(content) < 128
     return bytes((number << 3 | 2, len(content))) + content
 
