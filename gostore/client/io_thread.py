@@ -13,7 +13,8 @@ import importlib
 import os
 import threading
 from collections.abc import Callable, Coroutine
-from contextvars import copy_context
+from contextlib import suppress
+from dataclasses import dataclass, field
 from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
@@ -49,6 +50,7 @@ class ClientThread:
         self._pid = os.getpid()
         self._started = threading.Event()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._ended: dict[asyncio.AbstractEventLoop, list[asyncio.Future[None]]] = {}  # by the callers' loop
         self.finished_calls = 0
         """The number of coroutines that other threads have run here."""
         self._thread = threading.Thread(target=self._main, name="gostore-client", daemon=True)
@@ -91,20 +93,36 @@ class ClientThread:
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         """Run a coroutine on the background loop and await it from any loop. Cancelling the caller cancels it."""
         self._check(coroutine)
-        if asyncio.get_running_loop() is self.loop:
+        loop = asyncio.get_running_loop()
+        own_loop = self.loop
+        if loop is own_loop:
             return await coroutine
         wake_on_signals()
-        caller = CallerThread(self.loop, asyncio.get_running_loop().call_soon_threadsafe, is_blocked=False)
-        context = copy_context()
-        context.run(current_caller.set, caller)
+        caller = CallerThread(own_loop, loop.call_soon_threadsafe, is_blocked=False)
+        call = _AwaitedCall(coroutine, caller, loop.create_future(), self._report)
+        own_loop.call_soon_threadsafe(call.start)
         try:
-            return await asyncio.wrap_future(context.run(asyncio.run_coroutine_threadsafe, coroutine, self.loop))
+            await call.ended
+            return call.task.result()
         except asyncio.CancelledError as error:
+            own_loop.call_soon_threadsafe(call.cancel)
             explain(error, getattr(coroutine, "__qualname__", "the call"))
             raise
         finally:
             caller.submit = None
             self.finished_calls += 1
+
+    def _report(self, ended: asyncio.Future[None]) -> None:
+        """Tell a caller that its call has ended. The calls that end together, as a batch does, share one wake-up."""
+        if not self._ended:
+            self.loop.call_soon(self._wake_callers)
+        self._ended.setdefault(ended.get_loop(), []).append(ended)
+
+    def _wake_callers(self) -> None:
+        while self._ended:
+            loop, futures = self._ended.popitem()
+            with suppress(RuntimeError):  # The callers' loop is closed.
+                loop.call_soon_threadsafe(_complete, futures)
 
     def run_sync(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         """Run a coroutine on the background loop and block until it finishes.
@@ -126,6 +144,36 @@ class ClientThread:
             raise
         self.finished_calls += 1
         return waiting.result()
+
+
+def _complete(futures: list[asyncio.Future[None]]) -> None:
+    for future in futures:
+        if not future.done():
+            future.set_result(None)
+
+
+@dataclass(slots=True)
+class _AwaitedCall(Generic[T]):
+    """A coroutine that runs on the client thread, as do these methods, while a task of another loop awaits ``ended``."""
+
+    coroutine: Coroutine[Any, Any, T]
+    caller: CallerThread
+    ended: asyncio.Future[None]
+    report: Callable[[asyncio.Future[None]], None]
+    task: asyncio.Task[T] = field(init=False)
+
+    def start(self) -> None:
+        current_caller.set(self.caller)  # This callback has a copy of the caller's context, which the task inherits.
+        self.task = self.caller.client_loop.create_task(self.coroutine)
+        self.task.add_done_callback(self._finish)
+
+    def _finish(self, task: asyncio.Task[T]) -> None:
+        if not task.cancelled():
+            task.exception()  # A cancelled caller does not retrieve it, which asyncio would log.
+        self.report(self.ended)
+
+    def cancel(self) -> None:
+        self.task.cancel()
 
 
 class _BlockingCall(Generic[T]):

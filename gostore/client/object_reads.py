@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing
 from typing import NamedTuple
 
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, Entry, Path, Value, VersionedValue
-from gostore.core.sync_wrappers import SyncTwins, sync_iterator_twin, sync_twin
+from gostore.core.sync_wrappers import SyncTwins, on_runner, steps_itself, sync_iterator_twin, sync_twin
 
 Step = str | int
 
@@ -160,6 +161,15 @@ class ObjectReader(SyncTwins, ABC):
 
     scan_page_sync = sync_twin(scan_page)
 
+    async def _key_pages(
+        self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, via: str | None = None
+    ) -> AsyncGenerator[list[str], None]:
+        cursor: str | None = _checked_start(start)
+        while cursor is not None:
+            entries, cursor = await self._read_range(KeyRange(container, prefix, cursor, end), None, via)
+            yield [entry.key for entry in entries]
+
+    @steps_itself
     async def keys(
         self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, via: str | None = None
     ) -> AsyncIterator[str]:
@@ -172,13 +182,13 @@ class ObjectReader(SyncTwins, ABC):
             end: The first key that is no longer included, or None for no limit.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        cursor: str | None = _checked_start(start)
-        while cursor is not None:
-            entries, cursor = await self._read_range(KeyRange(container, prefix, cursor, end), None, via)
-            for entry in entries:
-                yield entry.key
+        source = self._key_pages(container, prefix, start=start, end=end, via=via)
+        async with aclosing(on_runner(self._runner, source)) as pages:
+            async for page in pages:
+                for key in page:
+                    yield key
 
-    keys_sync = sync_iterator_twin(keys)
+    keys_sync = sync_iterator_twin(keys, pages=_key_pages)
 
 
 def _check_limit(limit: object, least: int) -> None:

@@ -85,14 +85,20 @@ def sync_twin(
 
 def sync_iterator_twin(
     function: Callable[Concatenate[S, P], AsyncIterator[T]],
+    pages: Callable[..., AsyncIterator[list[T]]] | None = None,
 ) -> Callable[Concatenate[S, P], Iterator[T]]:
-    """Return a blocking generator method that wraps the async generator method ``function``."""
+    """Return a blocking generator method that wraps the async generator method ``function``.
+
+    ``pages`` is a method with the same parameters that yields the items in lists, which saves changes of thread.
+    """
 
     def twin(self: S, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
-        iterator = getattr(self, function.__name__)(*args, **kwargs)
+        method = getattr(self, function.__name__)
+        paged = pages if getattr(method, "__func__", None) is function else None  # A subclass may have overridden it.
+        iterator: Any = paged(self, *args, **kwargs) if paged else method(*args, **kwargs)
         try:
             while (item := self._runner.run_sync(_step(iterator))) is not _END:
-                yield cast(T, item)
+                yield from item if paged else (item,)
         finally:
             self._runner.run_sync(iterator.aclose())
 
