@@ -139,7 +139,7 @@ async def _measure(store: _Store, operation: str, tasks: int, rng: Random) -> _S
     calls: dict[str, Callable[[], Awaitable[object]]] = {
         "put": lambda: client.put(rng.choice(KEYS), rng.randbytes(VALUE_SIZE_BYTES)),
         "get": lambda: client.get(rng.choice(KEYS)),
-        "mixed": lambda: calls[rng.choice(("put", "get"))](),
+        "mixed": lambda: calls["put"]() if rng.getrandbits(1) else calls["get"](),
         "transfer": lambda: client.transfer(*rng.sample(ACCOUNTS, 2)),
         "read-only transaction": lambda: client.total(*rng.sample(ACCOUNTS, 2)),
     }

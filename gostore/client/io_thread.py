@@ -154,7 +154,7 @@ def _complete(futures: list[asyncio.Future[None]]) -> None:
 
 @dataclass(slots=True)
 class _AwaitedCall(Generic[T]):
-    """A coroutine that runs on the client thread, as do these methods, while a task of another loop awaits ``ended``."""
+    """A coroutine that runs on the client thread, like these methods, while a task of another loop awaits ``ended``."""
 
     coroutine: Coroutine[Any, Any, T]
     caller: CallerThread
