@@ -17,7 +17,7 @@ from gostore.comm.peers import Peer
 from gostore.comm.send_path import Outbox
 from gostore.comm.service_decorators import Reply
 from gostore.comm.wire import HELLO, POKE, REQUEST, RESPONSE, Frame, Origin, ProtocolError
-from gostore.core.adaptive_timeouts import ADVICE, Pace
+from gostore.core.adaptive_timeouts import Pace
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Timeout, error_from_wire
 from gostore.core.events import current_cause
 from gostore.env import Env
@@ -118,10 +118,10 @@ class RpcClient:
         elif action == calls.HELLO:
             self._hello(call.payload.peer, call)
         elif action == calls.TIMEOUT:
-            happened = "it may have happened" if call.bound else "it was never sent, as the peer did not say hello"
+            happened = "it may have happened" if call.bound else "the peer is silent, so this attempt was never sent"
             why = self.pace.explain()
             if call.at_work and not why:
-                why = f"; {call.payload.peer.name} is still at work on it, so it or its disk is overloaded: {ADVICE}"
+                why = f"; {call.payload.peer.name} was still at work on it, and may wait for other nodes or its disk"
             message = f"{self.describe(call)}: no answer in time ({call.sends} sends); {happened}{why}"
             self.fail(call, Timeout(message, definite=not call.bound))
 

@@ -277,8 +277,12 @@ def losses(files: Sequence[Mapping[str, Any]]) -> list[Problem]:
 
 
 def notes(answers: Mapping[str, Status]) -> list[str]:
-    """Return non-urgent warnings about a cluster: settings that differ between nodes, and disks that corrupt data."""
-    warnings = []
+    """Return non-urgent warnings about a cluster: cut links, differing settings, and disks that corrupt data."""
+    links = {tuple(sorted((name, other))) for name, status in answers.items() for other in status.get("cut_links", ())}
+    warnings = [
+        f"the link between {one} and {other} is cut, so other nodes relay their requests: check the network"
+        for one, other in sorted(links)
+    ]
     if newest_census(answers) is None and any("census" not in status for status in answers.values()):
         warnings.append("missing chunks are not counted until all nodes are upgraded; fs.check() finds them")
     for name, status in answers.items():

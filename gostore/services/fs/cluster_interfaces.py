@@ -10,6 +10,7 @@ from gostore.cluster.member_state import NodeState
 from gostore.cluster.view import View
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Reply
+from gostore.comm.calls import Leave
 
 PEERS_ASKED_AT_ONCE: Final = 16
 
@@ -39,6 +40,7 @@ class Peers(Protocol):
         timeout_s: float | None = None,
         patience_s: float | None = None,
         repeatable: bool = False,
+        leave: Leave | None = None,
     ) -> Reply: ...
     def is_transferring(self, name: str) -> bool: ...
     def cast(self, to: str, service: str, function: str, *args: Any) -> None: ...

@@ -217,6 +217,8 @@ class DetectorDriver:
                     target = (message.target,) if message.kind == swim.PING_REQ else ()
                     if message.kind == swim.PING:
                         self._pinged.setdefault(to, (message.seq, state.now_s()))
+                    elif message.kind == swim.PING_REQ:  # The direct ping has failed, so the link may be cut.
+                        state.endpoint.presence.doubt(message.target)
                     self._cast(to, message.kind, message.seq, state.view.epoch, rumours, *target)
                 case swim.MemberSuspected(name, incarnation, first_hand):
                     events.publish("suspect", member=name, incarnation=incarnation)

@@ -1,0 +1,77 @@
+"""A client's request across its attempts: when it may leave a node, and which error it ends with.
+
+The rule is explained in :mod:`gostore.comm.failover`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from gostore.comm.calls import Leave
+from gostore.core.errors import Forgotten, GoStoreError, Timeout, Unavailable, Unreachable, error_from_wire
+
+RETRIED: Final = (Unreachable, Unavailable, Timeout, Forgotten)
+"""The errors after which another node may succeed."""
+
+SCANS: Final = frozenset(("fs", name) for name in ("check", "lost", "collect", "flush"))
+"""The calls whose duration grows with the store. They are harmless to repeat, and wait while their node is there."""
+
+READS: Final = SCANS.union(
+    (("db", name) for name in ("get", "scan", "containers", "route", "watch")),
+    (("fs", name) for name in ("read", "read_chunks", "read_together", "header", "exists", "stat", "list", "versions")),
+)
+"""The calls that do no harm at any later time, so that they need not expire at a failed node."""
+
+IF_GONE: Final = Leave.PINGED | Leave.GONE
+IF_FAILED: Final = IF_GONE | Leave.CUT_OFF
+
+
+@dataclass(slots=True)
+class Request:
+    """A request to a cluster, and how its attempts have ended. :meth:`.Connection.call` describes the first fields."""
+
+    service: str
+    function: str
+    args: tuple[Any, ...]
+    data: bytes | memoryview = b""
+    repeatable: bool = True
+    tells_repeats: bool = False
+    via: str | None = None
+    first: str | None = None
+    alive: str = ""
+    trial: Sequence[Any] = ()
+    node: str = ""  # the node of the latest attempt
+    late: int = 0  # the number of late attempts
+    may_have_run: bool = False
+    last_error: GoStoreError | None = None
+    refusal: str = ""  # the latest reason that a node has given, which a later timeout must not hide
+
+    def record(self, error: GoStoreError) -> None:
+        """Record the error of an attempt."""
+        self.last_error = error
+        self.may_have_run = self.may_have_run or not error.definite
+        if self.node and (isinstance(error, Unavailable) or error.details.get("no_leader")):
+            self.refusal = error.message
+
+    def final_error(self, silent: Sequence[str], members: int) -> GoStoreError:
+        """Return the error to raise once all attempts have failed. Its text begins with the cause.
+
+        It has the class of the last error, or is a ``Timeout`` if only an earlier attempt may have taken effect.
+        ``silent`` are those of the ``members`` that do not answer.
+        """
+        last = self.last_error
+        if last is None:
+            return Unreachable("no member of the cluster is known")
+        reasons = [self.refusal or last.message]
+        if len(silent) == members > 0:
+            reasons.insert(0, f"no node is reachable: no answer from {', '.join(silent)}")
+        elif 2 * len(silent) >= members > 0:
+            reasons.insert(0, f"no majority of the nodes is reachable: no answer from {', '.join(silent)}")
+        if not last.definite and last.message not in reasons:
+            reasons.append(last.message)
+        message = "; ".join(reasons)
+        if last.definite and self.may_have_run:
+            return Timeout(f"{message} (an earlier attempt may have succeeded)")
+        return error_from_wire([last.code, message, last.definite, last.details])
