@@ -189,7 +189,7 @@ class ViewRecording:
     def __init__(self, cluster: Any) -> None:
         cluster.watch_sync(*SEEN)
         self.cluster, self.updates, self._start_s = cluster, [], time.monotonic()
-        self.view = PageController(cluster, self._add)
+        self.view = PageController(cluster, self._add, show_values=True)
         self.traits = json.loads(json.dumps(traits_of(self.view)))
 
     def _add(self, update: dict[str, Any]) -> None:

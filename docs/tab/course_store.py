@@ -27,6 +27,6 @@ def serve(post: Callable[[str], None]) -> Callable[[str], None]:
     """Run the store's live view. It sends JSON with ``post``, and receives JSON through the returned function."""
     cluster = start_store()
     cluster.watch_sync(*SEEN)
-    view = PageController(cluster, lambda update: post(json.dumps(update)))
+    view = PageController(cluster, lambda update: post(json.dumps(update)), show_values=True)
     view.play()
     return lambda message: view.receive(json.loads(message))

@@ -76,9 +76,14 @@ def demo(nodes: int, path: Path | None, kill: str | None) -> None:
 @click.option(
     "--service", "services", multiple=True, metavar="MODULE:CLASS", help="A user-defined service; may be repeated."
 )
+@click.option(
+    "--show-values", is_flag=True, help="Show the values of followed keys on the page, to anyone who has its address."
+)
 @set_option
 @command
-def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[str, ...]) -> None:
+def up(
+    nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[str, ...], show_values: bool = False
+) -> None:
     """Run a local cluster until Ctrl-C, with a REST interface and a web page that shows it live.
 
     If --nodes is larger than the number of nodes in PATH, new nodes join the cluster.
@@ -107,7 +112,7 @@ def up(nodes: int | None, path: Path, services: tuple[str, ...], pairs: tuple[st
         cluster = gs.launch(initial_nodes, path=path, services=services, **settings)
         if wants_json():
             cluster.printed = sys.maxsize  # The services' output stays in the nodes' logs.
-        async with cluster, LiveViewServer(cluster) as page:
+        async with cluster, LiveViewServer(cluster, show_values=show_values) as page:
             while nodes is not None and len(cluster.nodes) < nodes:
                 say(f"{(await cluster.add_node()).name} has joined the cluster")
             rest = await cluster.rest_url()

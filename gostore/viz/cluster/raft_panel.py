@@ -1,26 +1,25 @@
 """Builds the live view's Raft panel: the leader and term of each group, and the log position of each replica.
 
 The functions are pure: they convert a snapshot's ``groups`` to labels and numbers that are ready to draw. Each row is a
-group, and each cell in it is a replica. A cell's bar is full when the replica has all committed entries. The bar
-shrinks with the logarithm of the lag, so that a lag of one entry and a lag of ten thousand are both visible.
+group, and each cell in it is a replica.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from gostore.core.plural import plural
+
 GROUPS_MAX: Final = 128
 """Maximum number of Raft groups that the panel shows. Further groups are only counted."""
-LAG_FULL: Final = 10_000
-"""The lag, in log entries, at which a replica's bar is empty."""
 NAMED_MAX: Final = 3
 """Maximum number of unhealthy groups that the panel's headline lists by name."""
 
 _WORDS: Final = {"election": "election", "leaderless": "no leader", "no quorum": "no quorum", "unknown": "unknown"}
 LEADERLESS: Final = ("no quorum", "election", "leaderless")
 _STANDING: Final = ("pre-candidate", "candidate")
+_RAFT_ROLES: Final = {"leader": "leader", "follower": "follower"}
 
 Group = Mapping[str, Any]
 
@@ -28,26 +27,31 @@ Group = Mapping[str, Any]
 def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str, Any]:
     """Return the data of the live view's table of Raft groups, for the cluster snapshot ``about``.
 
-    The result is ``{"words", "trouble", "note", "rows"}``, with a row for each group and a cell for each replica.
-    ``nodes`` lists the node names in launch order.
+    The result is ``{"words", "trouble", "note", "roles", "rows"}``, with a row for each group and a cell for each
+    replica. ``roles`` has the shards' words for a ``follower`` and, if they have one, a ``leader``. ``nodes`` lists the
+    node names in launch order.
 
     A row is ``{"id", "look", "word", "leader", "term", "commit", "committed", "last", "title", "cells"}``. ``look`` is
     the group's state, ``word`` is the leader's name or a label that replaces it, and ``committed`` and ``last`` are log
     indices.
 
-    A cell is ``{"id", "look", "member", "fill", "text", "installed", "last", "vote", "timer", "title"}``. ``look`` is
-    ``leader``, ``follower``, ``probe``, ``snapshot`` (``fill`` is then the fraction transferred), ``stands`` (a
-    candidate), ``deposed`` or ``gone``. ``member`` is ``voter``, ``learner`` or ``leaving``.
+    A cell is ``{"id", "look", "member", "last", "vote", "timer", "title"}``. ``look`` is ``leader``, ``follower``,
+    ``probe``, ``snapshot``, ``stands`` (a candidate), ``deposed`` or ``gone``. ``member`` is ``voter``, ``learner`` or
+    ``leaving``.
     """
     groups: Sequence[Group] = about.get("groups") or ()
+    roles = _roles(about)
     if not groups:
-        return {"words": "", "trouble": "", "note": "no data on consensus groups", "rows": []}
+        return {"words": "", "trouble": "", "note": "no data on consensus groups", "roles": roles, "rows": []}
     order = {name: i for i, name in enumerate(nodes)}
     return {
         "words": _headline(groups),
         "trouble": _trouble(groups, single_voter_groups(about, len(nodes))),
-        "note": _note(about, groups),
-        "rows": [_row(group, order) for group in groups[:GROUPS_MAX]],
+        "note": _note(about, groups, roles),
+        "roles": roles,
+        "rows": [
+            _row(group, order, _RAFT_ROLES if group["name"] == "masters" else roles) for group in groups[:GROUPS_MAX]
+        ],
     }
 
 
@@ -88,7 +92,7 @@ def _headline(groups: Sequence[Group]) -> str:
     words = [f"{len(groups)} groups" if len(groups) != 1 else "1 group"]
     if quiet := sum(group["quiet"] for group in groups):
         words.append(f"{quiet} idle")
-    snapshots = sum(_transfer(replica) is not None for group in groups for replica in group["replicas"].values())
+    snapshots = sum(_receives_snapshot(replica) for group in groups for replica in group["replicas"].values())
     if snapshots:
         words.append(f"{snapshots} snapshot{'s' if snapshots > 1 else ''} in transfer")
     if len(groups) > GROUPS_MAX:
@@ -108,19 +112,25 @@ def format_group_names(names: Sequence[str]) -> str:
     return _named(names[:NAMED_MAX]) + more
 
 
-def _note(about: Mapping[str, Any], groups: Sequence[Group]) -> str:
+def _roles(about: Mapping[str, Any]) -> dict[str, str]:
+    if any(shard.get("leaderless") for shard in (about.get("health") or {}).get("shards", ())):
+        return {"follower": "replica"}
+    return _RAFT_ROLES if about.get("replication") in (None, "raft") else {"leader": "primary", "follower": "backup"}
+
+
+def _note(about: Mapping[str, Any], groups: Sequence[Group], roles: Mapping[str, str]) -> str:
     kinds = {group["kind"] for group in groups if group["name"] != "masters"}
     policy = about.get("replication")
     if policy is None or policy == "raft":
         return ""
     if policy == "primary_backup":
         return "shards: primary_backup, which reads without checking a quorum"
-    if policy in kinds:
+    if policy in kinds and "leader" in roles:
         return f"shards: {policy}; the generations of its primaries are shown as terms"
     return f"shards: {policy}, which has no leaders and no terms"
 
 
-def _row(group: Group, order: Mapping[str, int]) -> dict[str, Any]:
+def _row(group: Group, order: Mapping[str, int], roles: Mapping[str, str]) -> dict[str, Any]:
     names = sorted(group["replicas"], key=lambda name: (order.get(name, len(order)), name))
     leader = group["leader"]
     return {
@@ -132,13 +142,15 @@ def _row(group: Group, order: Mapping[str, int]) -> dict[str, Any]:
         "commit": f"{group['committed']:,}",
         "committed": group["committed"],
         "last": group["last"],
-        "title": _about(group),
-        "cells": [_cell(name, group["replicas"][name], group) for name in names],
+        "title": _about(group, roles),
+        "cells": [_cell(name, group["replicas"][name], group, roles) for name in names],
     }
 
 
-def _about(group: Group) -> str:
-    who = f"leader {group['leader']}" if group["leader"] else _WORDS.get(group["state"], "")
+def _about(group: Group, roles: Mapping[str, str]) -> str:
+    if "leader" not in roles:
+        return f"{group['name']}: {_WORDS.get(group['state'], 'every replica serves requests')}"
+    who = f"{roles['leader']} {group['leader']}" if group["leader"] else _WORDS.get(group["state"], "")
     words = [f"{group['name']}: {who}, term {group['term']}", f"committed {group['committed']:,} of {group['last']:,}"]
     if group["quiet"]:
         words.append("idle")
@@ -147,48 +159,23 @@ def _about(group: Group) -> str:
     return " · ".join(words)
 
 
-def _cell(name: str, replica: Mapping[str, Any], group: Group) -> dict[str, Any]:
+def _cell(name: str, replica: Mapping[str, Any], group: Group, roles: Mapping[str, str]) -> dict[str, Any]:
     look = _look(name, replica, group)
     last = replica["last"]
-    transfer = _transfer(replica)
     lag = None if last is None else max(group["committed"] - last, 0)
-    fill = 0.0 if lag is None else max(1 - math.log1p(lag) / math.log1p(LAG_FULL), 0.0)
-    if lag is None:
-        text = "?"
-    elif lag:
-        text = f"\u2212{_short(lag)}"
-    else:
-        text = ""
-    if look == "leader" and group["last"] > group["committed"]:
-        text = f"+{_short(group['last'] - group['committed'])}"
-    elif look == "stands":
-        text = "stands"
-    elif look == "deposed":
-        text = f"t{replica['term']}"
-    elif look == "snapshot":
-        fill = transfer or 0.0
-        text = f"{fill * 100:.0f} %"
-    return {
+    cell = {
         "id": name,
         "look": look,
         "member": _member(name, replica, group),
-        "fill": round(fill, 3),
-        "text": text,
-        "installed": replica.get("installed", 0),
         "last": last,
         "vote": replica.get("vote") if replica.get("term") == group["term"] else None,
         "timer": replica.get("timer"),
         "title": _about_cell(name, replica, look, lag),
     }
-
-
-def _short(count: float) -> str:
-    """Format a count in at most four characters, to fit on a bar: ``812``, ``1.2k``, ``34M``."""
-    for unit in ("", "k", "M"):
-        if count < 1000:
-            return f"{int(count)}{unit}" if not unit or count >= 10 else f"{int(count * 10) / 10}{unit}"
-        count /= 1000
-    return "999M"
+    if "leader" not in roles:  # Such a replica does not vote, and its positions are timestamps.
+        state = _LOOKS["gone"] if look == "gone" or last is None else f"has {plural(last, 'command')}"
+        cell |= {"member": "replica", "title": f"{name} {state}"}
+    return cell
 
 
 def _look(name: str, replica: Mapping[str, Any], group: Group) -> str:
@@ -197,7 +184,7 @@ def _look(name: str, replica: Mapping[str, Any], group: Group) -> str:
         return "gone"
     if name == group["leader"]:
         return "leader"
-    if _transfer(replica) is not None:
+    if _receives_snapshot(replica):
         return "snapshot"  # even if the replica times out and becomes a candidate during the transfer
     if role in _STANDING and not replica["stale"]:
         return "stands"
@@ -213,11 +200,8 @@ def _member(name: str, replica: Mapping[str, Any], group: Group) -> str:
     return "voter" if replica["member"] and name in group["voters"] else "leaving"
 
 
-def _transfer(replica: Mapping[str, Any]) -> float | None:
-    """Return the fraction (0 to 1) of a Raft snapshot sent to a replica, or None if no transfer is running."""
-    if "sent_bytes" not in replica or replica["down"]:
-        return None
-    return float(min(replica["sent_bytes"] / max(replica["size_bytes"], 1), 1.0))
+def _receives_snapshot(replica: Mapping[str, Any]) -> bool:
+    return "sent_bytes" in replica and not replica["down"]
 
 
 _LOOKS: Final = {

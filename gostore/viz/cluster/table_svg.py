@@ -15,8 +15,11 @@ from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
 
 TABLE_PX: Final = 430
 LABEL_PX: Final = 154
+LOG_LABEL_PX: Final = 90
+LETTER_PX: Final = 6.2
 LINE_PX: Final = 15
 LINES_MAX: Final = 18
+LOG_INDEXES_MAX: Final = 4
 DOT_PX: Final = 4.5
 WORD_COLUMNS_MAX: Final = 6
 
@@ -28,28 +31,48 @@ _SYMBOLS: Final = {"suspect": "?", "unknown": "?", "down": "\u00d7", "not yet": 
 
 def draw_table(table: Mapping[str, Any], colors: Mapping[str, str], left: float, top: float) -> list[str]:
     """Return the three summaries, and the first lines of the open row."""
-    pitch = (TABLE_PX - LABEL_PX) / max(len(table["columns"]), 1)
-    xs = {node: left + LABEL_PX + pitch * (number + 0.5) for number, node in enumerate(table["columns"])}
+    holders = table["rows"][table["open"]].get("columns")
+    columns, label_px = (holders, LOG_LABEL_PX) if holders else (table["columns"], LABEL_PX)
+    pitch = (TABLE_PX - label_px) / max(len(columns), 1)
+    xs = {node: left + label_px + pitch * (number + 0.5) for number, node in enumerate(columns)}
     parts = _texts({node: node for node in xs}, xs, top)
     y = top + 6
     for name, row in table["rows"].items():
         parts.append(f'<path d="M{left:g} {y:g}h{TABLE_PX}v19h-{TABLE_PX}z" fill="{LINE}" opacity=".6"/>')
-        parts.append(text_at(left + 3, y + 14, f"{row['title']}: {row['unit']}", size=11, weight=600))
+        title = row["title"] if holders else f"{row['title']}: {row['unit']}"
+        parts.append(text_at(left + 3, y + 14, title, size=11, weight=600))
         counts = {node: str(cell.get("word", cell.get("count"))) for node, cell in row["summary"].items()}
-        parts += _texts(counts, xs, y + 14)
+        parts += [] if holders else _texts(counts, xs, y + 14)
         y += 21
         if name != table["open"]:
             continue
-        lines = row["lines"]
+        lines = _split_words(row["lines"], int(pitch / LETTER_PX)) if holders else row["lines"]
         if len(lines) > LINES_MAX:
             lines = [*lines[: LINES_MAX - 1], {"kind": "heading", "label": "…"}]
         for line in lines:
             parts += _line(line, xs, colors, left + 3, y + 11)
             y += LINE_PX
-        key = "● copy   ★ leader   ■ follower   ◌ missing   \u00d7 down"
+        roles = table["roles"] if name != "members" else {"leader": "leader", "follower": "follower"}
+        star = f"★ {roles['leader']}   " if "leader" in roles else ""
+        key = f"● copy   {star}■ {roles['follower']}   ◌ missing   \u00d7 down"
         parts.append(text_at(left + 3, y + 12, key, size=11, color=MUTED))
         y += LINE_PX + 4
     return parts
+
+
+def _split_words(lines: list[Any], letters: int) -> list[Any]:
+    """Give the values, roles and entries of a followed key a second line, for their terms and states."""
+    split = []
+    for line in lines:
+        if "looks" not in line:
+            split.append(line | {"note": ""} if line["kind"] == "shard" else line)
+        elif line.get("rank", 0) < LOG_INDEXES_MAX:
+            states = line["looks"] if line["kind"] == "entry" else {}
+            notes = {node: ", ".join(filter(None, [states.get(node), note])) for node, note in line["notes"].items()}
+            for label, words, color in ((line["label"], line["cells"], INK), (line.get("note", ""), notes, MUTED)):
+                cells = {node: short(text, letters) for node, text in words.items()}
+                split += [{"kind": "words", "label": label, "cells": cells, "color": color}] if cells else []
+    return split
 
 
 def _texts(words: Mapping[str, str], xs: Mapping[str, float], y: float) -> list[str]:
@@ -66,6 +89,9 @@ def _line(line: Mapping[str, Any], xs: Mapping[str, float], colors: Mapping[str,
     parts = [text_at(x, y, short(words, 24), size=11, weight=600 if line.get("is_chosen") else 400)]
     for node in filter(line["cells"].__contains__, xs):
         state = line["cells"][node]
+        if kind == "words":
+            parts.append(text_at(xs[node], y, state, size=11, color=line["color"], anchor="middle"))
+            continue
         if kind not in ("chunk", "shard") or node not in colors or state == "unknown":
             parts += _texts({node: state}, xs, y)
             continue

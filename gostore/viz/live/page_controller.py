@@ -11,9 +11,15 @@ from gostore.viz.live.controller import TRAITS, LiveViewController
 
 
 class PageController(LiveViewController):
-    """A live view controller that passes ``{"traits": {name: value}}`` and ``{"message": content}`` to a callback."""
+    """A live view controller that passes ``{"traits": {name: value}}`` and ``{"message": content}`` to a callback.
 
-    def __init__(self, source: ViewSource, publish: Callable[[dict[str, Any]], None]) -> None:
+    A page's readers need not have the cluster's secret, so the nodes are asked for values only with ``show_values``.
+    """
+
+    def __init__(
+        self, source: ViewSource, publish: Callable[[dict[str, Any]], None], *, show_values: bool = False
+    ) -> None:
+        self._shows_values = show_values
         self._publish = publish
         self._prepare(source, UPDATE_S)
         self.walkthrough = {}

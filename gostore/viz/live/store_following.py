@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
@@ -36,9 +37,12 @@ class StoreFollowing(Following):
     _unmark: Callable[..., None]
     _index: StoreIndex | None = None
     _selection = Selection()
+    _shows_values = True
 
     def follow(self, target: str, *, container: str | None = None) -> None:
         """Show a file, a key or a node in the store's table, and keep it up to date. Nothing is written.
+
+        A key shows each replica's value, role and log. Saved films and notebooks then contain these values.
 
         Args:
             target: A path that starts with ``/``, the name of a node, or else a key. Several keys are separated by
@@ -142,7 +146,13 @@ class StoreFollowing(Following):
                 return Selection(text, "files")
         if container is None and any(node["id"] == text for node in self.picture["nodes"]):
             return Selection(text, "members")
-        return self._look_up_keys(text, container)
+        return self._with_replicas(self._look_up_keys(text, container))
+
+    def _with_replicas(self, selection: Selection) -> Selection:
+        from gostore.testbed.index.replicas import read_replicas  # the view of a protocol loads no store
+
+        replicas = read_replicas(self._store_index(), selection.places) if self._shows_values else None
+        return replace(selection, replicas=replicas)
 
     def _look_up_keys(self, text: str, container: str | None) -> Selection:
         places = {text: self._places_of(text, container)}
@@ -199,17 +209,26 @@ class StoreFollowing(Following):
         has_changed = counts != self._read_counts
         self._read_counts = counts
         index.update(snapshot)
-        selection = self._selection
-        is_found = all(places and places[0].exists for places in selection.places.values())
-        if selection.places and (has_changed or not is_found):
+        if self._selection.places:
+            self._renew_keys(has_changed=has_changed)
+
+    def _renew_keys(self, *, has_changed: bool) -> None:
+        renewed = selection = self._selection
+        if has_changed or not all(places and places[0].exists for places in selection.places.values()):
             with contextlib.suppress(GoStoreError):  # the shard's line tells why it does not answer
                 renewed = self._look_up_keys(selection.text, selection.container)
-                with self._drawing:
-                    self._selection = renewed if self._selection is selection else self._selection
+        renewed = self._with_replicas(renewed)
+        with self._drawing:
+            self._selection = renewed if self._selection is selection else self._selection
 
     def _is_table_outdated(self) -> bool:
-        index = self._index
-        return index is not None and (index.activity.counts != self._read_counts or self._row.is_due(time.monotonic()))
+        if (index := self._index) is None:
+            return False
+        # No event tells that a follower has caught up, or that a leader without a majority has stored an entry.
+        for shard in (self._selection.replicas or {}).values():
+            if self.picture["links"] or len({(report.applied, report.last) for report in shard.reports.values()}) > 1:
+                return True
+        return index.activity.counts != self._read_counts or self._row.is_due(time.monotonic())
 
     def _add_table(self, index: StoreIndex, picture: Picture, ring: Mapping[str, Any]) -> None:
         clock = picture["clock"]

@@ -73,10 +73,12 @@ connect();
 class LiveViewServer:
     """An HTTP server for the live view: ``async with LiveViewServer(cluster) as server: server.url``.
 
-    The server runs on the event loop that enters the context.
+    The server runs on the event loop that enters the context. With ``show_values``, anyone who has the address can
+    follow any key, and so read its value.
     """
 
-    def __init__(self, source: Testbed) -> None:
+    def __init__(self, source: Testbed, *, show_values: bool = False) -> None:
+        self._shows_values = show_values
         self._source = source
         self._secret = secrets.token_urlsafe(12)
         self._readers: dict[asyncio.Queue[str | None], None] = {}
@@ -85,7 +87,9 @@ class LiveViewServer:
     async def __aenter__(self) -> Self:
         self._loop = asyncio.get_running_loop()
         await self._source.watch(*SEEN)
-        self._view = await asyncio.to_thread(PageController, self._source, self._publish)
+        self._view = await asyncio.to_thread(
+            PageController, self._source, self._publish, show_values=self._shows_values
+        )
         app = web.Application(client_max_size=BODY_SIZE_BYTES_MAX)
         base = f"/{self._secret}"
         app.add_routes(

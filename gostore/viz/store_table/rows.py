@@ -199,14 +199,12 @@ def database_row(
     if is_stopped:
         absence = "the cluster has stopped"
     for key, found in places.items():
-        lines += [_key_heading(key, place) for place in found] or [heading(key, absence, is_troubled=True)]
+        lines += [key_heading(key, place) for place in found] or [heading(key, absence, is_troubled=True)]
         if found and found[0].exists:
             words = _describe_place(key, shard_line(shards[found[0].shard], groups))
-    if latest is not None and (not places or latest.outcome == "pending"):
+    if latest is not None and (not places or latest.outcome != "commit"):
         chosen += latest.keys
-        keys = key_names(key for keys in latest.keys.values() for key in keys)
-        outcome = _OUTCOMES[latest.outcome]
-        lines.append(heading(f"Transaction on {keys}", outcome, is_troubled=latest.outcome != "commit"))
+        lines.append(transaction_heading(latest))
     # Only a followed or failed shard moves to the top, so that the lines stay in place under load.
     urgent = [shard for shard in shards if (places and shard.number in chosen) or shard.health in (UNREACHABLE, LOST)]
     for shard in list({shard.number: shard for shard in [*urgent, *shards]}.values())[:GROUPS_MAX]:
@@ -216,6 +214,13 @@ def database_row(
     return {"lines": lines, "ring": shards_on_ring(shards, chosen), "words": words}
 
 
+def transaction_heading(transaction: Transaction) -> Line:
+    keys = key_names(key for keys in transaction.keys.values() for key in keys)
+    return heading(
+        f"Transaction on {keys}", _OUTCOMES[transaction.outcome], is_troubled=transaction.outcome != "commit"
+    )
+
+
 def key_names(keys: Iterable[str]) -> str:
     names = [short(key, NAME_MAX) for key in keys]
     if len(names) >= EVENT_KEYS_MAX:  # An event may have omitted further keys, so their number is unknown.
@@ -223,7 +228,7 @@ def key_names(keys: Iterable[str]) -> str:
     return names_of(names, 2) if names else "no key"
 
 
-def _key_heading(key: str, place: KeyPlace) -> Line:
+def key_heading(key: str, place: KeyPlace) -> Line:
     container = short(place.container, NAME_MAX)
     notes = {True: f"in {container}", False: f"no such key in {container}", None: "the shard does not answer"}
     return heading(f"{key} → shard {place.shard}", notes[place.exists], is_troubled=not place.exists)

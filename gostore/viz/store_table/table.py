@@ -8,13 +8,25 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.health import HEALTHY
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.store_table.rows import Groups, Line, Row, database_row, files_row, heading, members_row
+from gostore.viz.store_table.key_lines import followed_keys
+from gostore.viz.store_table.rows import (
+    Groups,
+    Line,
+    Row,
+    database_row,
+    files_row,
+    heading,
+    members_row,
+    transaction_heading,
+)
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
     from gostore.testbed.index.records import KeyPlace
+    from gostore.testbed.index.replicas import ShardReplicas
 
 COLUMNS_MAX: Final = 12
+FIXED_SUBJECTS_MAX: Final = 7
 ROWS: Final = {
     "files": {"title": "Files", "service": "fs", "unit": "chunks held"},
     "database": {"title": "Database", "service": "db", "unit": "shards held"},
@@ -33,6 +45,8 @@ class Selection:
     row: str | None = None
     container: str | None = None
     places: Mapping[str, Sequence[KeyPlace]] = field(default_factory=dict)
+    replicas: Mapping[int, ShardReplicas] | None = field(default_factory=dict)
+    """What the nodes hold of these keys, by shard, or None if this view may not show values."""
 
     def text_in(self, row: str) -> str:
         return self.text if row == self.row else ""
@@ -54,15 +68,23 @@ def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_r
         "files": files_row(index, groups, selection.text_in("files")),
         "database": database_row(index, groups, transaction, selection.places, is_stopped=is_stopped),
     }
+    database = rows["database"]
+    if selection.replicas is None:
+        database["lines"].insert(1, heading("Values are hidden", "see gostore up --show-values"))
+    elif selection.replicas and not is_stopped:
+        database |= followed_keys(index, picture, groups, selection.replicas)
+        if transaction and (transaction.id or transaction.outcome != "commit"):
+            database["lines"].append(transaction_heading(transaction))
     wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]
     columns = _choose_columns(picture, wanted)
-    rows["members"] = members_row(index, groups, columns, rumour, node)
+    rows["members"] = members_row(index, groups, _order_subjects(picture, columns), rumour, node)
     rows["files"]["replay"] = "repair" if activity.repair() else ""
     rows["database"]["replay"] = "transaction" if transaction else ""
     rows["members"]["replay"] = "rumour" if rumour else ""
     is_calm = all(look in ("ok", "busy") for look, _ in picture["chips"]) and not picture["links"]
     is_calm &= not is_stopped and all(shard.health == HEALTHY for shard in index.shards())
-    return _table(index, picture, rows, columns) | {"open": open_row, "selection": selection.text, "is_calm": is_calm}
+    state = {"open": open_row, "selection": selection.text, "is_calm": is_calm, "sides": picture["sides"]}
+    return _table(index, picture, rows, columns) | state
 
 
 def step_table(index: StoreIndex, picture: Picture, name: str, row: Row) -> Table:
@@ -73,7 +95,7 @@ def step_table(index: StoreIndex, picture: Picture, name: str, row: Row) -> Tabl
 def unobserved_table(present: Table) -> Table:
     """Return the table for a moment before the view was opened."""
     unknown = _EMPTY_ROW | {"lines": [heading("Not recorded", "the view was opened later")]}
-    return present | {"rows": {name: titles | unknown for name, titles in ROWS.items()}}
+    return present | {"sides": {}, "rows": {name: titles | unknown for name, titles in ROWS.items()}}
 
 
 def _table(index: StoreIndex, picture: Picture, rows: Mapping[str, Row], columns: list[str]) -> Table:
@@ -83,7 +105,12 @@ def _table(index: StoreIndex, picture: Picture, rows: Mapping[str, Row], columns
         rest = f"+{hidden}"
         whole = {name: _summarized(row, columns, rest) for name, row in whole.items()}
         columns = [*columns, rest]
-    return {"columns": columns, "rows": whole}
+    lines = whole["database"]["lines"]
+    if any(line["kind"] == "value" for line in lines):  # Words need the room of the nodes that hold nothing.
+        whole["database"]["columns"] = [
+            node for node in columns if any(node in line.get("cells", ()) for line in lines)
+        ]
+    return {"columns": columns, "rows": whole, "roles": picture["consensus"]["roles"]}
 
 
 def _summaries(index: StoreIndex, picture: Picture) -> dict[str, dict[str, Any]]:
@@ -114,6 +141,12 @@ def _choose_columns(picture: Picture, wanted: Sequence[str]) -> list[str]:
     count = len(nodes) if len(nodes) <= COLUMNS_MAX else COLUMNS_MAX - 1
     chosen = {node["id"] for node in ranked[:count]}
     return [node["id"] for node in nodes if node["id"] in chosen]
+
+
+def _order_subjects(picture: Picture, columns: list[str]) -> list[str]:
+    """Return the subjects of the beliefs. If their lines may have to be scrolled, the nodes in trouble come first."""
+    well = {node["id"] for node in picture["nodes"] if node["look"] == "ok"}
+    return columns if len(columns) <= FIXED_SUBJECTS_MAX else sorted(columns, key=well.__contains__)
 
 
 def _summarized(row: Row, columns: Sequence[str], rest: str) -> Row:

@@ -8,8 +8,6 @@ from types import ModuleType
 from typing import Any
 
 import pytest
-from hypothesis import example, given
-from hypothesis import strategies as st
 
 import gostore as gs
 from gostore.sim.cluster import SimCluster
@@ -24,16 +22,16 @@ def panel(groups: list[dict[str, Any]], replication: str = "raft") -> dict[str, 
     return json.loads(json.dumps(consensus_panel({"groups": groups, "replication": replication}, NODES)))  # type: ignore[no-any-return]
 
 
-def cells(row: dict[str, Any]) -> dict[str, tuple[str, str, str]]:
-    return {cell["id"]: (cell["look"], cell["member"], cell["text"]) for cell in row["cells"]}
+def cells(row: dict[str, Any]) -> dict[str, tuple[str, str]]:
+    return {cell["id"]: (cell["look"], cell["member"]) for cell in row["cells"]}
 
 
-def test_when_all_is_well_every_bar_is_full(feed: ModuleType) -> None:
+def test_when_all_is_well_no_replica_is_behind(feed: ModuleType) -> None:
     found = panel(feed.groups())
     assert found["words"] == "17 groups · 17 idle"
     assert (found["trouble"], found["note"]) == ("", "")
     assert [row["id"] for row in found["rows"]] == ["masters", *(f"shard {i}" for i in range(16))]
-    assert {cell["fill"] for row in found["rows"] for cell in row["cells"]} == {1.0}
+    assert not any("behind" in cell["title"] for row in found["rows"] for cell in row["cells"])
     shard = found["rows"][4]
     assert (shard["word"], shard["leader"], shard["term"], shard["commit"]) == ("n4", "n4", 4, "811")
     # In launch order, whoever leads: a change of the leader moves nothing.
@@ -46,41 +44,22 @@ def test_every_trouble_has_its_look(feed: ModuleType) -> None:
     assert found["words"] == "17 groups · 3 idle · 1 snapshot in transfer"
     assert found["trouble"] == "no quorum: shard 4 · election: shard 0 · no leader: shards 9, 14"
     assert [rows[f"shard {i}"]["word"] for i in (0, 4, 9)] == ["election", "no quorum", "no leader"]
-    assert cells(rows["shard 0"])["n1"] == ("stands", "voter", "stands")
-    assert cells(rows["shard 1"])["n3"] == ("snapshot", "voter", "37 %")
-    assert cells(rows["shard 2"])["n1"] == ("probe", "learner", "?")
-    assert cells(rows["shard 2"])["n4"] == ("follower", "voter", "\u22121")
-    assert cells(rows["shard 3"])["n4"] == ("leader", "voter", "+7")
-    assert cells(rows["shard 3"])["n5"] == ("gone", "voter", "\u221212")
-    assert cells(rows["shard 5"])["n1"] == ("deposed", "voter", "t3")
-    assert cells(rows["shard 6"])["n4"][:2] == ("follower", "leaving")
-    assert cells(rows["shard 6"])["n1"][:2] == ("follower", "voter")
+    assert cells(rows["shard 0"])["n1"] == ("stands", "voter")
+    assert cells(rows["shard 1"])["n3"] == ("snapshot", "voter")
+    assert cells(rows["shard 2"])["n1"] == ("probe", "learner")
+    assert cells(rows["shard 2"])["n4"] == ("follower", "voter")
+    assert cells(rows["shard 3"])["n4"] == ("leader", "voter")
+    assert cells(rows["shard 3"])["n5"] == ("gone", "voter")
+    assert cells(rows["shard 5"])["n1"] == ("deposed", "voter")
+    assert cells(rows["shard 6"])["n4"] == ("follower", "leaving")
+    assert cells(rows["shard 6"])["n1"] == ("follower", "voter")
 
 
 def test_a_snapshot_on_its_way_is_seen_although_its_receiver_loses_patience(feed: ModuleType) -> None:
     group = feed.group("shard 0", ["n1", "n2", "n3"])
     group["replicas"]["n2"].update(role="pre-candidate", state="snapshot", last=1, sent_bytes=50, size_bytes=100)
     (cell,) = (cell for cell in panel([group])["rows"][0]["cells"] if cell["id"] == "n2")
-    assert (cell["look"], cell["fill"], cell["text"]) == ("snapshot", 0.5, "50 %")
-
-
-@given(st.integers(0, 10**12), st.integers(0, 10**12))
-@example(0, 999_500_000)
-def test_a_bar_is_shorter_the_more_is_missing_and_its_words_fit(a: int, b: int) -> None:
-    def cell(lag: int) -> dict[str, Any]:
-        replica = {"role": "follower", "last": 10**12 - lag, "state": "replicate", "stale": False, "down": False}
-        group = {
-            "name": "shard 0", "kind": "raft", "state": "led", "leader": "n1", "term": 1, "quiet": False,
-            "last": 10**12, "committed": 10**12, "voters": ["n2"], "learners": [], "outgoing": [],
-            "replicas": {"n2": {**replica, "member": True}},
-        }  # fmt: skip
-        found: dict[str, Any] = panel([group])["rows"][0]["cells"][0]
-        return found
-
-    less, more = cell(min(a, b)), cell(max(a, b))
-    assert 0 <= more["fill"] <= less["fill"] <= 1
-    assert all(len(one["text"]) <= 5 for one in (less, more))
-    assert (less["text"] == "") == (min(a, b) == 0)
+    assert cell["look"] == "snapshot"
 
 
 def test_many_groups_are_counted_and_the_first_are_shown(feed: ModuleType) -> None:
@@ -104,7 +83,7 @@ def test_a_policy_without_consensus_is_named(feed: ModuleType, replication: str,
 
 
 def test_nothing_known_is_said() -> None:
-    assert panel([]) == {"words": "", "trouble": "", "note": "no data on consensus groups", "rows": []}
+    assert (panel([])["note"], panel([])["rows"]) == ("no data on consensus groups", [])
 
 
 def test_a_node_tells_what_it_leads_in_which_terms(feed: ModuleType) -> None:
@@ -194,13 +173,10 @@ def test_a_node_that_lags_behind_the_log_is_sent_a_snapshot_before_ones_eyes(sim
     def cell(row: dict[str, Any]) -> dict[str, Any]:
         return next(one for one in row["cells"] if one["id"] == late)  # type: ignore[no-any-return]
 
-    rows = until(simulated, "its installation", lambda row: cell(row)["installed"] == 1)
-    fills = [cell(row)["fill"] for row in rows if cell(row)["look"] == "snapshot"]
-    assert fills == sorted(fills)
-    assert len({*fills}) >= 4, "its progress is seen"
-    assert all(fill <= 1 for fill in fills)
+    rows = until(simulated, "its installation", lambda row: "latest snapshot" in cell(row)["title"])
+    assert len({cell(row)["title"] for row in rows if cell(row)["look"] == "snapshot"}) >= 4, "its progress is seen"
     simulated.faults.heal_sync(slow)
-    until(simulated, "a full bar", lambda row: (cell(row)["look"], cell(row)["text"]) == ("follower", ""))
+    until(simulated, "a whole log", lambda row: (cell(row)["look"], cell(row)["last"]) == ("follower", row["last"]))
 
 
 @pytest.mark.parametrize("simulated", [{"replication": "primary_backup"}], indirect=True)

@@ -10,11 +10,14 @@ const WORD_COLUMN_PX = 48; // a narrower column has symbols instead of words
 const LETTER_PX = 7;
 /** @type {Record<string, string>} */
 const SYMBOLS = {
-  unknown: "·", up: "", suspect: "?", down: "×", joining: "+", leaving: "−",
-  "not yet": "no", decided: "self",
+  unknown: "·", up: "✓", suspect: "?", down: "×", joining: "+", leaving: "−",
+  "not yet": "no", decided: "self", "former replica": "former", "pre-candidate": "pre-vote",
 };
 /** @type {Record<string, string>} */
 const KEY_WORDS = { "chunk held": "copy", "shard held": "follower" };
+const TERM_COLORS = ["#8c6d31", "#667085", "#7a4fd0"];
+const ENTRY_STATES = ["stored", "committed", "applied"];
+const LARGE_VALUE = 1.36; // the font size of a short value, in em
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 0 });
 
 /** @param {Element} parent @param {number} count @param {() => HTMLElement} create */
@@ -32,6 +35,11 @@ function partsOf(line, count, role = "cell") {
 /** @param {string} className @param {Node} label */
 function newLine(className, label) {
   return html("div", { role: "row", class: className }, html("div", { role: "rowheader" }, label));
+}
+
+/** Return the height of these lines, in lines of text. @param {TableLine[]} lines */
+function heightOf(lines) {
+  return lines.length + lines.filter(({ kind, looks }) => kind === "step" || looks).length;
 }
 
 export class StoreTable {
@@ -56,6 +64,9 @@ export class StoreTable {
     this.linePx = 0;
     this.hiddenLines = 0;
     this.revealed = "";
+    this.measured = "";
+    /** @type {TableLine[]} */
+    this.shownLines = [];
     this.fontFamily = "sans-serif";
     this.pen = /** @type {CanvasRenderingContext2D} */ (html("canvas").getContext("2d"));
     const about = { title: "The master, the placement and the totals" };
@@ -72,10 +83,14 @@ export class StoreTable {
     this.observer = new ResizeObserver(([{ contentRect }]) => {
       this.size = contentRect;
       this.fontFamily = getComputedStyle(this.element).fontFamily;
-      this.columnPx = (this.head.lastElementChild?.getBoundingClientRect().width ?? 0) / this.zoom;
+      this.measureColumns();
       this.draw();
     });
     this.observer.observe(this.lines);
+  }
+
+  measureColumns() {
+    this.columnPx = (this.head.lastElementChild?.getBoundingClientRect().width ?? 0) / this.zoom;
   }
 
   get row() {
@@ -88,10 +103,6 @@ export class StoreTable {
 
   /** @param {Table} table @param {NodeData[]} nodes */
   apply(table, nodes) {
-    if (table.columns.length !== this.table?.columns.length) {
-      this.observer.disconnect();
-      this.observer.observe(this.lines); // measures the columns again
-    }
     this.table = table;
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
     this.draw();
@@ -99,13 +110,22 @@ export class StoreTable {
 
   draw() {
     if (!this.table || !this.row) return;
-    const { columns, rows, open } = this.table;
-    put(this.element, { style: `--columns: ${columns.length}`, "data-narrow": this.isNarrow, "data-open": open });
+    const { rows, open } = this.table;
+    const columns = this.row.columns ?? this.table.columns;
+    const hasValues = Boolean(this.row.columns);
+    put(this.element, { style: `--columns: ${columns.length}`, "data-open": open, "data-values": hasValues });
+    if (this.measured !== `${columns.length} ${hasValues}`) {
+      this.measured = `${columns.length} ${hasValues}`;
+      partsOf(this.head, columns.length, "columnheader");
+      this.measureColumns();
+    }
+    put(this.element, { "data-narrow": this.isNarrow });
     this.drawHead(columns);
     for (const name of ["files", "database", "members"]) this.drawBand(name, rows[name], columns);
     const band = this.bands.get(open);
     if (band?.nextSibling !== this.lines) band?.after(this.lines, this.foot);
-    const { lines, replay } = this.row;
+    const { replay } = this.row;
+    const lines = (this.shownLines = this.withFittingEntries(this.row.lines));
     const elements = keepChildren(this.lines, lines.length, () => this.addLine());
     lines.forEach((line, index) => this.drawLine(elements[index], line, columns));
     this.fitLines(lines);
@@ -114,6 +134,27 @@ export class StoreTable {
     this.replay.hidden = !replay;
     say(this.replay, "Replay");
     put(this.replay, { title: `Replay the ${replay} step by step` });
+  }
+
+  /** Omit the least important log entries, so that a divergence needs no scrolling. @param {TableLine[]} lines */
+  withFittingEntries(lines) {
+    const room = this.size.height / (LINE_PX.least * this.zoom);
+    let kept = lines;
+    for (let limit = Math.max(...lines.map(({ rank = 0 }) => rank)); limit > 0 && heightOf(kept) > room; limit--) {
+      kept = kept.filter(({ rank = 0 }) => rank < limit);
+    }
+    return kept;
+  }
+
+  /** Mark the cells behind a partition, and those after its wall. @param {HTMLElement[]} cells @param {string[]} columns */
+  drawWall(cells, columns) {
+    const sides = columns.map((node) => this.table?.sides?.[node]);
+    let before = sides.find((side) => side !== undefined);
+    cells.forEach((cell, index) => {
+      const side = sides[index] ?? before;
+      put(cell, { "data-cut": Boolean(sides[index]), "data-wall": side !== before });
+      before = side;
+    });
   }
 
   /** @param {string} name */
@@ -127,6 +168,7 @@ export class StoreTable {
     const [, ...cells] = partsOf(this.head, columns.length, "columnheader");
     const isUpright = this.columnPx > 0 && columns.some((name) => name.length * LETTER_PX > this.columnPx);
     put(this.head, { "data-upright": isUpright });
+    this.drawWall(cells, columns);
     columns.forEach((name, index) => {
       say(cells[index], name);
       put(cells[index], { style: this.colorOf(name), title: this.nodes.has(name) ? name : "All other nodes" });
@@ -188,7 +230,7 @@ export class StoreTable {
   addLine() {
     const index = this.lines.children.length;
     const line = newLine("gs-line", html("button", { type: "button" }, html("span"), html("small")));
-    line.addEventListener("click", () => this.row && this.actions.onLine(this.row.lines[index]));
+    line.addEventListener("click", () => this.actions.onLine(this.shownLines[index]));
     return line;
   }
 
@@ -200,10 +242,15 @@ export class StoreTable {
     label.disabled = !line.follow && kind !== "shard";
     const roomPx = this.size.width / this.zoom - 20 - parts.length * this.columnPx;
     const isBold = kind === "heading" || Boolean(line.is_chosen);
-    const shownNote = this.fit(line.note ?? "", kind === "step" ? roomPx : 0.7 * roomPx, false);
-    const takenPx = kind === "step" ? 0 : this.pen.measureText(shownNote).width;
-    say(label.children[0], this.fit(line.label, roomPx - takenPx, isBold));
+    const isTall = heightOf([line]) > 1;
+    // Beside values, a shard has room for its name or for its trouble. The heading above names it too.
+    const isBrief = kind === "shard" && Boolean(this.row?.columns);
+    const noteRoomPx = isTall || isBrief ? roomPx : 0.7 * roomPx;
+    const shownNote = isBrief && !line.is_troubled ? "" : this.fit(line.note ?? "", noteRoomPx, false);
+    const takenPx = isTall ? 0 : this.pen.measureText(shownNote).width;
+    say(label.children[0], isBrief && shownNote ? "" : this.fit(line.label, roomPx - takenPx, isBold));
     say(label.children[1], shownNote);
+    this.drawWall(parts, columns);
     put(element, { "data-kind": kind, "data-id": line.id ?? "", title: line.follow ?? line.label });
     put(element, { "data-chosen": Boolean(line.is_chosen), "data-troubled": Boolean(line.is_troubled) });
     parts.forEach((part, index) => {
@@ -212,15 +259,47 @@ export class StoreTable {
       const note = notes[node] ?? "";
       const isMark = (kind === "chunk" || kind === "shard") && this.nodes.has(node);
       put(part, { style: this.colorOf(node), "data-state": state, "data-mark": isMark ? kind : "", "data-note": note });
-      put(part, { "aria-label": `${state} ${note}`.trim() });
+      const look = line.looks?.[node] ?? "";
+      const words = [state, note, kind === "entry" && look].filter(Boolean);
+      put(part, { "aria-label": words.join(" "), title: line.looks ? words.join(" · ") : "" });
       const from = line.arrow && state ? columns.indexOf(line.arrow[0]) : -1;
-      rebuild(part, [kind, state, note, from, line.arrow, this.columnPx, this.linePx], () => {
+      rebuild(part, [kind, state, note, from, line.arrow, this.columnPx, this.linePx, look], () => {
+        if (line.looks) return state ? [this.card(kind, state, note, look)] : [];
+        if (isMark && !state) return [this.fitWord(note)];
         if (isMark) return note && !this.isNarrow ? [html("small", {}, note)] : [];
         if (kind !== "step" || !state) return [this.shorten(state)];
         const pill = html("b", {}, this.isNarrow ? line.label.split(" ")[0] : note);
         return from < 0 ? [pill] : [pill, this.arrow(from, index, line.arrow?.[1] ?? "")];
       });
     });
+  }
+
+  /** Fit a word into a column, by its shorter form if it has one. @param {string} word */
+  fitWord(word, isBold = false) {
+    const roomPx = this.columnPx - 6;
+    return this.fit(this.fit(word, roomPx, isBold) === word ? word : (SYMBOLS[word] ?? word), roomPx, isBold);
+  }
+
+  /**
+   * Return a replica's value, role or log entry, in two lines.
+   * @param {string} kind @param {string} text @param {string} note @param {string} look
+   */
+  card(kind, text, note, look) {
+    let [first, second] = [text, note];
+    let style = "";
+    if (kind === "entry") {
+      style = `--c: ${TERM_COLORS[Number(note.replace(/\D/g, "")) % TERM_COLORS.length]}`;
+      const both = `${note}, ${look}`;
+      if (look !== "applied") second = note && this.fitWord(both) === both ? both : look;
+      if (this.fitWord(text) !== text) first = text.replace(/^set /, "");
+    } else if (kind === "value" && !note && look !== "none") {
+      const middle = text.lastIndexOf(" ", 0.8 * text.length) + 1 || Math.ceil(text.length / 2);
+      if (this.fitWord(text, true) !== text) [first, second] = [text.slice(0, middle).trim(), text.slice(middle)];
+      if (this.fit(text, (this.columnPx - 6) / LARGE_VALUE, true) === text) style = `font-size: ${LARGE_VALUE}em`;
+    }
+    const isBold = kind === "value" || look === "leader";
+    const parts = [first, second].map((words) => html("span", {}, this.fitWord(words, isBold)));
+    return html("div", { class: "gs-replica", "data-entry": look, style }, ...parts);
   }
 
   /** Return the message from the previous step. @param {number} from @param {number} to @param {string} words */
@@ -239,12 +318,15 @@ export class StoreTable {
   /** Choose a height at which all lines fit, or else a whole number of them. @param {TableLine[]} lines */
   fitLines(lines) {
     const { height } = this.size;
-    const count = lines.length + lines.filter(({ kind }) => kind === "step").length;
+    const count = heightOf(lines);
     // All shards and members matter, but the list of files is only a sample.
     const leastPx = this.table?.open === "files" ? LINE_PX.scrolling : LINE_PX.least;
     const fitsAll = count * leastPx * this.zoom <= height;
-    const shown = fitsAll ? count : Math.floor(height / (LINE_PX.scrolling * this.zoom));
-    const linePx = Math.min(height / Math.max(shown, 1), LINE_PX.most * this.zoom);
+    const hasValues = Boolean(this.row?.columns); // whose lines come in pairs
+    const pairs = Math.floor(height / (2 * LINE_PX.least * this.zoom));
+    const page = hasValues ? 2 * pairs : Math.floor(height / (LINE_PX.scrolling * this.zoom));
+    const shown = fitsAll ? count : page;
+    const linePx = Math.min(height / Math.max(shown, 1), (hasValues ? LINE_PX.scrolling : LINE_PX.most) * this.zoom);
     this.hiddenLines = count - shown;
     this.drawScroll();
     if (linePx === this.linePx) return;
@@ -280,16 +362,20 @@ export class StoreTable {
   drawKey(lines) {
     /** @type {Map<string, string[]>} */
     const entries = new Map();
-    for (const { kind, cells = {}, notes = {} } of lines) {
+    const hasLog = lines.some(({ kind }) => kind === "entry"); // Its lines name the roles in words.
+    const roles = this.table?.open === "members" ? {} : this.table?.roles; // The masters always use Raft.
+    for (const { kind, cells = {}, notes = {} } of hasLog ? [] : lines) {
       for (const [node, state] of Object.entries(cells)) {
         if (!this.nodes.has(node)) continue;
-        if (kind === "belief" && this.isNarrow) entries.set(`${this.shorten(state) || "grey:"} ${state}`, []);
+        if (kind === "belief" && this.isNarrow) entries.set(`${this.shorten(state)} ${state}`, []);
         if (kind !== "chunk" && kind !== "shard") continue;
-        entries.set(KEY_WORDS[`${kind} ${state}`] ?? state, [kind, state]);
-        if (notes[node]?.startsWith("−")) entries.set(this.isNarrow ? "□ lags" : "□ −n: log entries behind", []);
+        const word = KEY_WORDS[`${kind} ${state}`] ?? state;
+        entries.set(roles?.[word] ?? word, [kind, state]);
+        if (notes[node]?.startsWith("−")) entries.set(this.isNarrow ? "□ lags" : "□ −n: entries not yet applied", []);
       }
     }
     const sorted = [...entries].sort();
+    if (hasLog) for (const state of ENTRY_STATES) sorted.push([state, ["entry", state]]);
     rebuild(this.key, sorted, () =>
       sorted.map(([words, [kind = "", state = ""]]) => html("span", { "data-mark": kind, "data-state": state }, words)),
     );

@@ -113,7 +113,7 @@ export interface Picture {
 // What the kernel sends for the store (gostore.viz.store_table).
 
 export interface TableLine {
-  kind: "heading" | "chunk" | "shard" | "belief" | "text" | "step";
+  kind: "heading" | "chunk" | "shard" | "belief" | "text" | "step" | "value" | "role" | "entry";
   label: string;
   id?: string;
   note?: string;
@@ -123,6 +123,10 @@ export interface TableLine {
   follow?: string;
   cells?: Record<string, string>;
   notes?: Record<string, string>;
+  /** The state of each value, role or log entry, such as "stale" or "committed". */
+  looks?: Record<string, string>;
+  /** Without room for all log entries, those with the highest ranks are left out. */
+  rank?: number;
   /** The node from which a step's message comes, and the message. */
   arrow?: [source: string, message: string];
 }
@@ -147,11 +151,19 @@ export interface TableRow {
   lines: TableLine[];
   ring: RingData;
   words: string;
+  /** What has happened to a followed key. Unlike the words, this is told during faults too. */
+  news?: string;
+  /** The holders of the followed keys, which alone have columns while this row is open. */
+  columns?: string[];
   /** What the row offers to replay, or "". */
   replay: string;
 }
 
 export interface Table {
+  /** The replication policy's words for a leader and a follower. */
+  roles?: Record<string, string>;
+  /** Each node's side of a partition, where 0 is the majority, if any. */
+  sides?: Record<string, number>;
   columns: string[];
   open: string;
   /** Grows whenever the user chooses a row. */

@@ -505,7 +505,7 @@ class View {
     const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict[data-skipped=false] button:enabled"));
     if (this.store.step) return { head: this.store.step.head, more: this.store.step.caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
-    const words = picture.table?.is_calm && this.store.table.row?.words;
+    const words = picture.table && (this.store.table.row?.news || (picture.table.is_calm && this.store.table.row?.words));
     if (words && !isAsked) return { head: picture.story.head, more: words };
     return isAsked ? { head: picture.news, more: "" } : (picture.story ?? { head: "", more: "" });
   }

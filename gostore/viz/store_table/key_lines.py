@@ -1,0 +1,72 @@
+"""Builds the row Database for followed keys: each node's own values and, within one shard, its role and its log."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from gostore.core.health import AVAILABLE, UNKNOWN
+from gostore.core.replica_reports import ReplicaReport
+from gostore.protocol.values import short
+from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.store_table.log_lines import AlignedLogs
+from gostore.viz.store_table.rows import NAME_MAX, Groups, Line, Row, key_heading, shard_line
+
+if TYPE_CHECKING:
+    from gostore.testbed.index import StoreIndex
+    from gostore.testbed.index.replicas import ShardReplicas
+
+
+def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed: Mapping[int, ShardReplicas]) -> Row:
+    """Return the row's ``lines``, and the ``news`` that the headline tells in place of the cluster's."""
+    roles = picture["consensus"]["roles"]
+    has_leader = "leader" in roles
+    has_faults = bool(picture["links"])
+    lines = []
+    news = []
+    for shard in (shard for shard in index.shards() if shard.number in followed):
+        keys, reports, unknown = followed[shard.number]
+        silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
+        silent |= dict.fromkeys(unknown, UNKNOWN)
+        members = shard_line(shard, groups) | {"is_chosen": True}
+        if shard.health in AVAILABLE:
+            members["notes"] |= {node: "former replica" for node in reports if node not in shard.copies}
+        logs = AlignedLogs(reports, roles.get("leader", ""))
+        news.append(logs.news(has_faults=has_faults))
+        for number, (key, place) in enumerate(keys):
+            values = _value_line(reports, number, silent, has_leader=has_leader)
+            lines += [key_heading(key, place), members, values | {"key": key, "container": place.container}]
+            if has_faults:  # Without faults, a follower is stale for a moment after every write.
+                news.append(_describe_stale(key, values))
+        if len(followed) == 1 and has_leader:
+            lines += [_role_line(reports, silent, roles), *logs.lines()]
+    return {"lines": lines, "news": next(filter(None, news), "")}
+
+
+def _value_line(
+    reports: Mapping[str, ReplicaReport], number: int, silent: Mapping[str, str], *, has_leader: bool
+) -> Line:
+    values = {node: report.values[number] for node, report in reports.items()}
+    if has_leader:
+        progress = {node: report.applied for node, report in reports.items()}
+    else:  # The latest timestamp wins. An absent value has none, and may be a later deletion.
+        progress = {node: value.version for node, value in values.items() if value.version}
+    newest = max(progress, key=progress.__getitem__, default="")
+    behind = [node for node in progress if progress[node] < progress[newest]]
+    stale = {node: "stale" for node in behind if values[node].digest != values[newest].digest}
+    cells = {**silent, **{node: value.text for node, value in values.items()}}
+    empty = {node: "none" for node in cells if node not in values or not values[node].version}
+    return {"kind": "value", "label": "value", "cells": cells, "notes": stale, "looks": empty | stale}
+
+
+def _describe_stale(key: str, values: Line) -> str:
+    nodes = list(values["notes"])
+    return f"{short(key, NAME_MAX)} is stale on {names_of(nodes)}: another replica has a later write." if nodes else ""
+
+
+def _role_line(reports: Mapping[str, ReplicaReport], silent: Mapping[str, str], roles: Mapping[str, str]) -> Line:
+    cells = {**silent, **{node: roles.get(report.role, report.role) for node, report in reports.items()}}
+    terms = {node: f"{'term' if report.runs else 'generation'} {report.term}" for node, report in reports.items()}
+    looks = {node: "leader" for node, role in cells.items() if role == roles["leader"]}
+    return {"kind": "role", "label": "own role", "cells": cells, "notes": terms, "looks": looks}

@@ -1,0 +1,200 @@
+"""A followed key shows each node's own value, role and log, and nothing of other keys."""
+
+import asyncio
+import json
+from contextlib import closing, contextmanager, suppress
+from xml.etree import ElementTree
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import BadRequest, Conflict, GoStoreError
+from gostore.services.admin.inventory import Inventory
+from gostore.viz.cluster.table_svg import draw_table
+from gostore.viz.live.page_controller import PageController
+from tests.support.replica_oracle import check_replicas
+
+
+@contextmanager
+def following(nodes=3, **db):
+    with gs.simulate(nodes, seed=1, db={"shards": 1, **db}) as cluster:
+        cluster.db.create_container_sync("demo")
+        for node in cluster.nodes:
+            cluster.db.set_sync("demo", "x", 2, via=node)
+        cluster.wait_settled_sync()
+        with closing(cluster.view()) as view:
+            view.follow("x")
+            yield cluster, view
+
+
+def row(view):
+    return view.picture["table"]["rows"]["database"]
+
+
+def lines(view, kind):
+    return [line for line in row(view)["lines"] if line["kind"] == kind]
+
+
+def log_of(view, node):
+    return [(line["cells"][node], line["looks"][node]) for line in lines(view, "entry") if node in line["cells"]]
+
+
+def advance(view, seconds=0.5):
+    view.step(seconds)
+    check_replicas(view.cluster, view.picture["table"], "demo", view.selection.split(", "))
+
+
+def strand_a_write(cluster):
+    """Cut off the leader, and let it store x = 8. Return it, and another replica."""
+    place = cluster.locate_sync("x", container="demo")
+    old = place["leader"]
+    cluster.faults.isolate_sync(old)
+    with pytest.raises(GoStoreError):
+        cluster.db.set_sync("demo", "x", 8, via=old)
+    other = next(node for node in place["holders"] if node != old)
+    cluster.db.set_sync("demo", "x", 3, via=other)
+    return old, other
+
+
+@pytest.mark.parametrize(("policy", "leader"), [("raft", "leader"), ("primary_backup", "primary")])
+def test_the_write_of_a_cut_off_leader_is_stored_and_then_overwritten(policy, leader):
+    with following(replication=policy) as (cluster, view):
+        old, other = strand_a_write(cluster)
+        advance(view)
+        assert ("set x = 8", "stored") in log_of(view, old)
+        assert {(f"new {leader}", "applied"), ("set x = 3", "applied")} <= set(log_of(view, other))
+        assert lines(view, "value")[0]["notes"] == {old: "stale"}
+        assert leader in lines(view, "role")[0]["cells"].values()
+        assert [node for node, side in view.picture["table"]["sides"].items() if side] == [old]
+        assert "a majority has committed another entry" in row(view)["news"]
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        advance(view)
+        assert ("set x = 8", "overwritten") in log_of(view, old)
+        assert set(lines(view, "value")[0]["cells"].values()) == {"3"}
+        assert "overwritten" in row(view)["news"]
+
+
+def test_a_former_replica_and_its_divergence_stay_in_sight():
+    with following(5) as (cluster, view):
+        old, other = strand_a_write(cluster)
+        for number in range(100):
+            cluster.db.set_sync("demo", f"k{number}", number, via=other)
+        advance(view)
+        assert lines(view, "shard")[0]["notes"][old] == "former replica"
+        assert len(row(view)["columns"]) == 4
+        assert min(lines(view, "entry"), key=lambda line: line["rank"])["cells"][old] == "set x = 8"
+        assert ("set x = 3", "applied") in log_of(view, other)
+
+
+def test_a_conflict_is_an_entry_without_effect():
+    async def lose(db):
+        with suppress(Conflict):
+            async with db.transaction() as transaction:
+                transaction.set("demo", "x", await transaction.get("demo", "x") + 1)
+                await db.set("demo", "x", 5)
+
+    with following() as (cluster, view):
+        cluster.run(lose(cluster.db))
+        advance(view)
+        assert log_of(view, "n1")[-2:] == [("set x = 5", "applied"), ("set x = 3", "no effect")]
+        assert lines(view, "heading")[-1]["note"] == "aborted"
+
+
+def test_each_transaction_of_a_batch_has_its_own_effect_even_beside_malformed_ones():
+    with following() as (cluster, view):
+        leader = cluster.locate_sync("x", container="demo")["leader"]
+        shard = cluster.running()[leader].db.replicas[0]
+        demo = next(name for name in shard.machine.store.containers() if name.startswith("demo@"))
+        refused = [None, [["p", demo, "x", 1]], [["set", demo, "x", [], b"\xc1"]]]
+        batch = [[None, 1, 2], [None, [], [[1], ["set", demo]]], refused, [None, [], [["set", demo, "y", [], b"\x07"]]]]
+        cluster.run(cluster._connected().call_node(leader, "db", "shard", 0, "commits", [batch]))
+        advance(view)
+        assert log_of(view, leader)[-1] == ("set x = unreadable", "no effect")
+        view.follow("y")
+        assert log_of(view, leader)[-1] == ("set y = 7", "applied")
+
+
+def test_a_leaderless_policy_shows_a_stale_value_and_no_word_of_raft():
+    with following(replication="quorum", read_quorum=1, write_quorum=1) as (cluster, view):
+        cluster.faults.isolate_sync("n3")
+        advance(view, 6)
+        cluster.db.set_sync("demo", "x", 3, via="n1")
+        advance(view)
+        (values,) = lines(view, "value")
+        assert values["cells"] == {node: repr(cluster.db.get_sync("demo", "x", via=node)) for node in cluster.nodes}
+        assert values["notes"] == {"n3": "stale"}
+        group = view.picture["consensus"]["rows"][-1]
+        texts = [row(view), draw_table(view.picture["table"], {}, 0, 0), [p["title"] for p in (group, *group["cells"])]]
+        assert [word for word in ("lead", "follow", "term", "applied") if word in json.dumps(texts)] == []
+
+
+@pytest.mark.parametrize("shards", [1, 4])
+def test_several_keys_show_their_values_shortened_and_as_text(shards):
+    values = {"alice": "<b>&", "bob": "long " * 100, "carol": b"x" * 100_000}
+    with following(shards=shards) as (cluster, view):
+        for key, value in values.items():
+            cluster.db.set_sync("demo", key, value)
+        view.follow("alice, bob, carol, dave")
+        advance(view)
+        shown = {line["key"]: line["cells"]["n1"] for line in lines(view, "value")}
+        assert len(shown.pop("bob")) <= 32
+        assert shown == {"alice": "'<b>&'", "carol": "100,005 bytes", "dave": "absent"}
+        still = ElementTree.fromstring(f"<g>{''.join(draw_table(view.picture['table'], {}, 0, 0))}</g>")
+        assert "'<b>&'" in still.itertext()
+
+
+@pytest.fixture
+def replies(monkeypatch):
+    """The reports that have left the nodes. n3 refuses the question, like a node of an earlier release."""
+    sent = []
+    answer = Inventory.answer
+
+    def record(self, question, argument):
+        if question != "replicas":
+            return answer(self, question, argument)
+        if self._process.startswith("n3."):
+            raise BadRequest("cannot answer")
+        sent.append(answer(self, question, argument))
+        return sent[-1]
+
+    monkeypatch.setattr(Inventory, "answer", record)
+    return sent
+
+
+def test_a_node_that_cannot_report_is_unknown(replies):
+    with following() as (_, view):
+        view.step(0.5)
+        assert lines(view, "value")[0]["cells"] == {"n1": "2", "n2": "2", "n3": "unknown"}
+
+
+def test_only_followed_keys_leave_a_node_and_only_while_they_are_followed(replies):
+    async def write(db):
+        await db.create_container("secrets")
+        await asyncio.gather(db.set("secrets", "x", "secret"), db.set("demo", "secret", "x"))
+        async with db.transaction() as transaction:
+            transaction.set("demo", "secret", "secret")
+            transaction.add("demo", "x", 1)
+
+    with following() as (cluster, view):
+        view.follow("x", container="demo")
+        cluster.run(write(cluster.db))
+        view.step(0.5)
+        assert log_of(view, "n1")[-2:] == [("other keys", "applied"), ("x += 1", "applied")]
+        assert "secret" not in json.dumps(replies)
+        view.show_nothing()
+        cluster.db.set_sync("demo", "x", "secret")
+        view.step(0.5)
+        assert "secret" not in json.dumps(replies)
+
+
+@pytest.mark.parametrize("options", [{}, {"show_values": True}])
+def test_a_page_gets_values_only_by_its_option(replies, options):
+    updates = []
+    with gs.simulate(2, seed=1, db={"shards": 1}) as cluster:
+        cluster.db.create_container_sync("demo")
+        cluster.db.set_sync("demo", "x", "hunter2")
+        with closing(PageController(cluster, updates.append, **options)) as page:
+            page.receive({"type": "select", "text": "x"})
+            page.receive({"type": "follow", "what": "write", "text": "x"})
+    assert ("hunter2" in json.dumps(updates)) == bool(replies) == bool(options)
