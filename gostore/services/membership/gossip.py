@@ -303,8 +303,10 @@ class Gossip(Generic[E]):
                 if queued.left <= 0:
                     del self._queue[queued.item.event.epoch]
         if not effects:
-            # All others sent us these items: there is no node left to send them to.
-            self._queue.clear()
+            # This round's targets have sent us all items. An item is finished only if that is true of every peer.
+            for epoch, queued in list(self._queue.items()):
+                if all(peer in queued.item.path[-2:] for peer in peers):
+                    del self._queue[epoch]
         return effects
 
     def _targets(self, peers: Sequence[str]) -> list[str]:
