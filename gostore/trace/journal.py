@@ -391,7 +391,8 @@ class Journal(SyncTwins):
         Returns:
             A table whose index ``order`` is the event's position among all events of the journal, in a total order that
             is consistent with happened-before. The columns are ``stamp``, ``time_s``, ``node``, ``seq``, ``kind``,
-            ``category``, ``id`` and ``cause`` ((node, number), or None), then the events' fields.
+            ``category``, ``id`` and ``cause`` ((node, number), or None), then the events' fields, and
+            ``cluster_time_s``, the time on the clock of ``cluster.time_s``.
 
         Raises:
             BadRequest: A kind or a category does not exist.
@@ -399,7 +400,7 @@ class Journal(SyncTwins):
         """
         causality = self.causality()
         indexes = select_indexes(causality, kinds, self.names_of(nodes), categories, since_s, until_s)
-        return tables.table(causality, indexes, plain=plain)
+        return tables.table(causality, indexes, plain=plain, origin_s=self.origin_s)
 
     # files
 

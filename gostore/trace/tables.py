@@ -17,14 +17,14 @@ COLUMNS: Final = ("stamp", "time_s", "node", "seq", "kind", "category", "id", "c
 """The columns of every event table. They are followed by the fields of the kinds that occur, in schema order."""
 
 
-def table(causality: Causality, chosen: Iterable[int], *, plain: bool = False) -> Any:
+def table(causality: Causality, chosen: Iterable[int], *, plain: bool = False, origin_s: float = 0.0) -> Any:
     """Return the events at the indexes ``chosen`` of ``causality.events`` as a ``pandas.DataFrame``, one per row.
 
     The index ``order`` is the event's position among all events of the journal, in a total order that is consistent
     with happened-before, so two tables of one journal can be joined and compared. ``stamp`` is the hybrid logical
     timestamp, unsigned. ``time_s`` is the event loop's time in seconds. ``id`` and ``cause`` are pairs (node, number);
     an event's ``cause`` equals the ``id`` of the event that caused it. The remaining columns are the fields of the
-    kinds, with ``None`` where a kind has no such field.
+    kinds, with ``None`` where a kind has no such field. The last, ``cluster_time_s``, is ``time_s - origin_s``.
 
     If ``plain`` is true, each column has a single type: values other than numbers and strings become JSON, and so do
     numbers in a column that also has strings. Raises :class:`NotSupported` if pandas is not installed.
@@ -48,6 +48,7 @@ def table(causality: Causality, chosen: Iterable[int], *, plain: bool = False) -
         # Give the column a native dtype, such as integer, if the field is present in every row.
         if len(columns[name]) and not columns[name].isna().any():
             columns[name] = columns[name].infer_objects()
+    columns["cluster_time_s"] = [event.time_s - origin_s for event in events]
     return pd.DataFrame(columns, index=pd.Index(order, name="order", dtype="int64"))
 
 

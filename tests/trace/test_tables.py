@@ -31,7 +31,7 @@ SYNC = Event("n1", 2, "wal_sync", 1 << 63, 3.0, None, {"records": 3, "bytes": 99
 def test_a_row_for_each_event_with_its_fields_in_causal_order() -> None:
     table = journal(SYNC, VIEW, SUSPECT).table()
     fields = ["epoch", "online", "member", "incarnation", "records", "bytes", "duration_s"]
-    assert list(table.columns) == [*COLUMNS, *fields]
+    assert list(table.columns) == [*COLUMNS, *fields, "cluster_time_s"]
     assert table.index.name == "order"
     # By its stamp the view is first, but the suspicion caused it.
     assert list(table["kind"]) == ["suspect", "view", "wal_sync"]
@@ -55,7 +55,7 @@ def test_rows_are_chosen_and_keep_their_place() -> None:
     assert list(j.table(since_s=2.0, until_s=2.0)["kind"]) == ["view"]
     assert j.select(nodes=["n1"], since_s=1.5) == [SYNC]
     empty = j.table("commit")
-    assert (len(empty), list(empty.columns)) == (0, list(COLUMNS))
+    assert (len(empty), list(empty.columns)) == (0, [*COLUMNS, "cluster_time_s"])
 
 
 def test_what_does_not_exist_is_refused() -> None:
