@@ -22,7 +22,7 @@ from gostore.client.connection import Connection, client_env
 from gostore.client.io_thread import client_thread
 from gostore.client.nodes import NodeHandle, ProcessState
 from gostore.client.status.wait_conditions import Condition, Missing, Statuses
-from gostore.config import NodeConfig, merged
+from gostore.config import JOIN_TIMEOUT_S_MAX, ClsConfig, NodeConfig, merged
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable, error_from_wire
 from gostore.core.user_arguments import is_exact_int
@@ -218,6 +218,8 @@ class ProcessClusterBase(Cluster):
             values["rest"] = {**values.get("rest", {}), "port": ports.get("rest", -1)}
         if new:
             values["cls"] = {**values["cls"], "arrival_s": 0.0}
+        if not self._contacts and self.start_timeout_s > ClsConfig.join_timeout_s:  # Its own nodes can only be slow.
+            values["cls"] = {"join_timeout_s": min(self.start_timeout_s, JOIN_TIMEOUT_S_MAX), **values["cls"]}
         data_dir = str(self._place.root / name)
         config = NodeConfig.from_dict(
             {**values, "name": name, "cluster": self.name, "secret": self._secret, "data_dir": data_dir, "join": join}

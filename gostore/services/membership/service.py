@@ -98,8 +98,9 @@ class MembershipService:
         """Called when this node was removed from the cluster."""
         self.watchers = Watchers(self._watcher_failed)
         self._history = MembershipLog(wal)
+        patience = patience or JoinTimeouts(join_s=config.cls.join_timeout_s)
         self._admission = JoinProcedure(
-            state, patience or JoinTimeouts(), adopt=self.adopt, rise=self._rise, wait_member=self.wait_member,
+            state, patience, adopt=self.adopt, rise=self._rise, wait_member=self.wait_member,
             left=self._removed,
         )  # fmt: skip
         self._leader = MasterLoop(state, vouch=self._vouch, refused_itself=self._refused_itself)
