@@ -31,6 +31,9 @@ SETTLE_S: Final = 60.0
 SNAPSHOT_ENTRIES: Final = 16
 """The default number of log entries after which a shard takes a snapshot. It is small, so that runs test snapshots."""
 
+ROUTINGS: Final = (None, None, "launch", "connect")
+"""Each seed draws its client's routing from these: half test forwarding, and half the choices of the real clients."""
+
 JUDGED: Final = ("db", "storage", "fs")
 """The event categories that the checks need, in addition to those that a journal always collects."""
 
@@ -156,6 +159,7 @@ class SimulatedRun:
         for name in EXTRA_WORKLOADS:
             settings.pop(name, None)
         settings["db"] = {"snapshot_entries": SNAPSHOT_ENTRIES, **settings.get("db", {})}
+        settings.setdefault("routing", random.Random(f"routing {seed}").choice(ROUTINGS))
         self.cluster = simulate(nodes, seed=seed, hashed=hashed, **settings)
         self._begun = time.perf_counter()
         self._categories = CATEGORIES if messages else JUDGED
