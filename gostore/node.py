@@ -16,10 +16,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from gostore.cluster import RingCache
-from gostore.comm import Endpoint
-from gostore.config import NodeConfig
+from gostore.comm import Endpoint, calls
+from gostore.config import CommConfig, NodeConfig
 from gostore.consensus import PROFILES, AdaptiveTunables, RaftTunables
 from gostore.consensus.multi_raft import Groups
+from gostore.consensus.tunables import ELECTION_DELAYS
 from gostore.core.address import Address
 from gostore.core.errors import GoStoreError
 from gostore.core.policy_slots import PolicySource
@@ -71,6 +72,18 @@ class _LateBoundResolver:
 
     def __init__(self) -> None:
         self.address: Callable[[str], Address | None] = lambda name: None
+
+
+def _adaptive_tunables(config: NodeConfig, endpoint: Endpoint) -> AdaptiveTunables:
+    """Return Raft's parameters, which adapt to the endpoint's pace, and declare the explicit timeouts to that pace."""
+    pace = endpoint.pace
+    if config.raft.election_timeout_s:
+        pace.declare_setting("raft.election_timeout_s", config.raft.election_timeout_s, ELECTION_DELAYS)
+    attempt_s = config.comm.attempt_timeout_s
+    if attempt_s != CommConfig.attempt_timeout_s:
+        pace.declare_setting("comm.attempt_timeout_s", attempt_s, calls.DELAYS, calls.BACKOFF_MAX * attempt_s)
+    tunables = _raft_tunables(config).within(config.comm.message_size_bytes_max, config.storage.record_size_bytes_max)
+    return AdaptiveTunables(tunables, pace, endpoint.is_transferring)
 
 
 def _raft_tunables(config: NodeConfig) -> RaftTunables:
@@ -140,11 +153,7 @@ class Node(StoppableNode):
             resolver=members,
             config=config.comm,
         )
-        tunables = _raft_tunables(config).within(
-            config.comm.message_size_bytes_max, config.storage.record_size_bytes_max
-        )
-        adaptive = AdaptiveTunables(tunables, self.endpoint.pace, self.endpoint.is_transferring)
-        self.groups = Groups(env, self.endpoint, self.wal, adaptive)
+        self.groups = Groups(env, self.endpoint, self.wal, _adaptive_tunables(config, self.endpoint))
         policy = config.policies.get("placement")
         self.cls = MembershipService(
             env, self.endpoint, self.wal, self.groups, config, PolicySource.from_wire(policy) if policy else None

@@ -92,11 +92,13 @@ class DecayingMaximum:
 class Pace:
     """Measures how overloaded one process's machine is, and scales timeouts accordingly. ``now_s`` is loop time."""
 
-    __slots__ = ("_answers", "_ran_s", "_stood", "_stops", "_timers", "delay_s")
+    __slots__ = ("_answers", "_delay_s_max", "_explicit", "_ran_s", "_stood", "_stops", "_timers", "delay_s")
 
     def __init__(self) -> None:
         self.delay_s = 0.0
         """The current estimate of how late a message, a sync or a timer may be; at most ``DELAY_S_MAX``."""
+        self._delay_s_max = 0.0
+        self._explicit: list[tuple[str, float, float, float]] = []  # the arguments of declare_setting
         self._timers = DecayingMaximum()
         self._answers = DecayingMaximum()
         self._stops: dict[str, float] = {}  # process name -> end of its latest stall
@@ -112,7 +114,7 @@ class Pace:
         self._ran_s = now_s
         if not self._is_stop(THIS, late_s, now_s):
             self._timers.add(late_s, now_s)
-            self.delay_s = max(self._timers.value_s, self._answers.value_s)
+            self._update_delay()
 
     def answered(self, took_s: float, now_s: float, by: str) -> None:
         """Record the duration of an operation that should be instant: a probe of another process, or a disk sync.
@@ -121,7 +123,15 @@ class Pace:
         """
         if now_s - took_s >= self._stops.get(THIS, -math.inf) and not self._is_stop(by, took_s, now_s):
             self._answers.add(took_s, now_s)
-            self.delay_s = max(self._timers.value_s, self._answers.value_s)
+            self._update_delay()
+
+    def _update_delay(self) -> None:
+        self.delay_s = max(self._timers.value_s, self._answers.value_s)
+        self._delay_s_max = max(self._delay_s_max, self.delay_s)
+
+    def declare_setting(self, setting: str, given_s: float, delays: float, limit_s: float = math.inf) -> None:
+        """Have :meth:`described` report if :meth:`at_least` lengthens a timeout that the user has chosen."""
+        self._explicit.append((setting, given_s, delays, limit_s))
 
     def stood_s(self, now_s: float) -> float:
         """Return how long a request that was just read may have waited because this process was stalled, e.g.
@@ -170,8 +180,14 @@ class Pace:
         """Return the timer lag and response time in seconds, and whether the machine is overloaded, for a status
         report.
         """
+        overridden = [
+            [setting, given_s, round(min(delays * self._delay_s_max, limit_s), 4)]
+            for setting, given_s, delays, limit_s in self._explicit
+            if delays * self._delay_s_max > given_s
+        ]
         return {
             "late_s": round(self._timers.value_s, 3),
             "answer_s": round(self._answers.value_s, 3),
             "overloaded": self.overloaded,
+            **({"overridden": overridden} if overridden else {}),
         }

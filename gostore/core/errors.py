@@ -71,6 +71,10 @@ class GoStoreError(ErrorWithGlossary):
         return [self.code, self.message, self.definite, self.details]
 
 
+class MeasurementWarning(RuntimeWarning):
+    """An experiment does not run as it was set up, so its figures may mislead."""
+
+
 class NodeFailureWarning(RuntimeWarning):
     """A cluster has stopped with node failures that nobody has inspected. In a pytest test, it is an error."""
 

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import OPERATIONS_MAX, History
 from gostore.core.durations import waiting_time_of
-from gostore.core.errors import BadRequest, ConfigError, RequestFailed, Timeout, Unavailable
+from gostore.core.errors import BadRequest, ConfigError, MeasurementWarning, RequestFailed, Timeout, Unavailable
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar, is_exact_int
 from gostore.testbed.base import Cluster, check_number
 from gostore.testbed.retries import attempt_timeout_of
@@ -48,6 +48,12 @@ STEPS_MAX: Final = 100
 
 BACKOFF_S: Final = 0.1
 """How long a closed-loop client waits after finding its node down, which takes no time in a simulation."""
+
+LATE_S: Final = 0.1
+"""The delay above which an open loop's arrival is late. A real timer's usual delay is far less."""
+
+LATE_SHARE_MAX: Final = 0.01
+"""The share of late arrivals above which a load warns, because they then determine its 99th percentile."""
 
 DRAWS_MAX: Final = 20
 """How many random nodes a client tries before it lists the running ones, which takes time for each node."""
@@ -83,6 +89,8 @@ class LoadOptions:
     random_region: bool = False
     transactions: str | None = None
     steps_max: int = 4
+    insert: bool = True
+    keep_results: bool = True
 
     def __post_init__(self) -> None:
         attempt_timeout_of(self.retry)  # raises if it is invalid
@@ -99,10 +107,11 @@ class LoadOptions:
             raise ConfigError(f"keys = {self.keys:,}: with skew, there are at most {KEYS_MAX:,} keys")
         if isinstance(self.region, list | tuple) and not self.region:
             raise ConfigError("region = []: expected at least one region")
-        for name, value in (("nearest", self.nearest), ("random_region", self.random_region)):
+        for name in ("nearest", "random_region", "insert", "keep_results"):
+            value = getattr(self, name)
             if not isinstance(value, bool):
                 raise ConfigError(f"{name} = {value!r:.60}: expected True or False")
-            if value and self.region is None:
+            if value and name in ("nearest", "random_region") and self.region is None:
                 raise ConfigError(f"{name} needs the places of the clients; pass region=")
         if self.transactions not in (None, *WRITE_STEPS):
             raise ConfigError(f"transactions = {self.transactions!r:.60}: expected 'append' or 'write'")
@@ -196,6 +205,10 @@ class BaseLoadGenerator(ABC):
         self.completions: list[RequestRow] = []  # in the order of their ends
         self.ended_s: float | None = None
         self._end_s = options.seconds or math.inf  # the time after which no request starts
+        self._is_stopped = False
+        self._count_reached_s = math.inf
+        self._late = 0  # the arrivals that the generator has sent late
+        self._skipped = 0  # the expected number of arrivals that were still due at the end
         self._sleepers: dict[asyncio.Task[Any], None] = {}  # the tasks that wait for their next request
         self._started = 0  # the number of draws so far; a list of requests counts once
         # The clock of uvloop, which runs the clients of real processes, counts only whole milliseconds.
@@ -228,7 +241,29 @@ class BaseLoadGenerator(ABC):
             self.end()
         if error is not None:
             raise error  # outside the handler, because IPython displays an error badly if a group is its context
+        self._warn_of_false_figures()
         return self.table()
+
+    def _warn_of_false_figures(self) -> None:
+        options = self._options
+        if self._skipped or self._late > LATE_SHARE_MAX * self._started:
+            text = (
+                f"the load could not keep rate={options.rate:g}: {self._late:,} of {self._started:,} arrivals were "
+                f"over {LATE_S} s late, and about {self._skipped:,} more were never sent. The latencies include the "
+                "generator's own delay; lower the rate, or use clients= without a rate"
+            )
+            warnings.warn(text, MeasurementWarning, stacklevel=1)
+        if self._count_reached_s < options.warmup_s:
+            text = (
+                f"count={options.count} was reached after {self._count_reached_s:.3g} s, within "
+                f"warmup_s={options.warmup_s:g}, so nothing was measured; raise count, which includes the warm-up"
+            )
+            warnings.warn(text, MeasurementWarning, stacklevel=1)
+
+    def sent_until_s(self) -> float | None:
+        """Return the time at which the load has stopped sending, or None while it sends."""
+        end_s = min(self._end_s, self._count_reached_s)
+        return end_s if end_s <= self.elapsed_s() else self.ended_s
 
     def end(self) -> None:
         """Stop the load's clock."""
@@ -241,6 +276,7 @@ class BaseLoadGenerator(ABC):
     def stop_sending(self) -> None:
         """Let no further request start. The outstanding ones still get their time."""
         self._end_s = min(self._end_s, self.elapsed_s())
+        self._is_stopped = True
         for sleeper in self._sleepers:
             sleeper.cancel()
         self._sleepers.clear()
@@ -282,6 +318,15 @@ class BaseLoadGenerator(ABC):
         """Run the open loop: start a task in ``group`` at each arrival of a Poisson process."""
         due_s = self._timing.expovariate(rate)
         while await self._wait_until(due_s):
+            now_s = self._now()
+            is_late = now_s - due_s > LATE_S
+            if is_late and now_s >= self._end_s:  # The clock ends the load, however many arrivals are overdue.
+                unsent = (self._options.count or REQUESTS_MAX) - self._started
+                self._skipped = min(math.ceil(rate * (self._end_s - due_s)), unsent)
+                return
+            if self._is_stopped:
+                return
+            self._late += is_late
             if self._options.clients is None:  # each arrival is a new client, so the count so far is its index
                 group.create_task(self._send_once(self._draw(self._started), due_s))
             else:
@@ -290,16 +335,21 @@ class BaseLoadGenerator(ABC):
 
     async def _send_once(self, drawn: dict[str, Any], due_s: float) -> None:
         """Send the requests of a client that never returns."""
-        await self._send_all(drawn, due_s)
+        await self._send_unless_expired(drawn, due_s)
+
+    async def _send_unless_expired(self, drawn: dict[str, Any], due_s: float) -> None:
+        """Send an arrival's requests. It times out unsent if it has waited for ``timeout_s`` already."""
+        if self._now() - due_s < self._options.timeout_s:
+            await self._send_all(drawn, due_s)
+        else:
+            self._complete(self._add_row(drawn, drawn["requests"][0], due_s), "timeout", None)
+            _close_coroutines(request[-1] for request in drawn["requests"])
 
     async def _send_in_pool(self, drawn: dict[str, Any], due_s: float) -> None:
-        """Send an arrival's requests once its client is free. It times out unsent if that takes ``timeout_s``."""
+        """Send an arrival's requests once its client is free."""
         try:
             async with self._pool[drawn["client"]]:
-                if self._now() - due_s < self._options.timeout_s:
-                    await self._send_all(drawn, due_s)
-                else:
-                    self._complete(self._add_row(drawn, drawn["requests"][0], due_s), "timeout", None)
+                await self._send_unless_expired(drawn, due_s)
         finally:
             _close_coroutines(request[-1] for request in drawn["requests"])
 
@@ -325,6 +375,8 @@ class BaseLoadGenerator(ABC):
         The result has the :data:`ARGUMENTS` that a user's function may take, and the keys ``node`` and ``requests``.
         """
         self._started += 1
+        if self._started == self._options.count:
+            self._count_reached_s = self._now()
         rng = self._content
         key = self._draw_key()
         turn = rng.randrange(len(self._regions)) if self._options.random_region else index
@@ -403,7 +455,10 @@ class BaseLoadGenerator(ABC):
         for request in drawn["requests"]:
             # The row is added now, so that the rows are in the order of sending. The reply fills in the rest.
             row = self._add_row(drawn, request, due_s)
+            is_late = self._options.clients is None and self._now() - due_s > LATE_S
             outcome, result = await self._send(drawn, request)
+            if is_late and self._now() - due_s > self._options.timeout_s:  # The call's own timer has begun late.
+                outcome, result = "timeout", None
             self._complete(row, outcome, result)
             if outcome != "ok":
                 _close_coroutines(request[-1] for request in drawn["requests"])
@@ -460,7 +515,7 @@ class LoadGenerator(BaseLoadGenerator):
 
     async def _send_once(self, drawn: dict[str, Any], due_s: float) -> None:
         with self._cluster.request_ids.connected(drawn["client"]):
-            await self._send_all(drawn, due_s)
+            await self._send_unless_expired(drawn, due_s)
 
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
         cluster = self._cluster

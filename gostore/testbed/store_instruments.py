@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import inspect
 import math
+import warnings
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
 from gostore.client.status.wait_conditions import successful_statuses
-from gostore.core.errors import ConfigError, NotSupported
+from gostore.core.errors import ConfigError, MeasurementWarning, NotSupported
 from gostore.core.sync_wrappers import Runner, sync_twin
 from gostore.testbed.base import Cluster
 from gostore.testbed.load import LoadOptions
@@ -39,6 +40,37 @@ class StoreInstruments(Cluster):
         self._recorded_load: StoreLoadGenerator | None = None
         self._load_report: Callable[[], Report] | None = None  # describes the latest background load
         self._last_statistics: dict[tuple[str, int], Statistics] = {}  # by (node, incarnation)
+        self._overridden: set[str] = set()  # the settings that a warning has named
+        self._is_stopping = False
+
+    def _learn(self, name: str, status: dict[str, Any]) -> None:
+        super()._learn(name, status)
+        if not self._is_stopping:
+            self._warn_of_overrides(name, status.get("pace", {}))
+
+    def _warn_of_overrides(self, node: str, pace: Report) -> None:
+        """Warn once of each explicit setting that a node has lengthened, according to its status."""
+        for setting, given_s, used_s in pace.get("overridden", ()):
+            if setting not in self._overridden:
+                self._overridden.add(setting)
+                text = (
+                    f"{setting} asks for {given_s:g} s, but {node} has used up to {used_s:g} s, because it adapts to "
+                    "the delays that it measures; raise the setting, or lower the latency or the machine's load"
+                )
+                warnings.warn(text, MeasurementWarning, stacklevel=1)
+
+    async def stop(self) -> None:
+        """Stop all nodes. Calling it again has no effect.
+
+        Warns of node failures that nobody has inspected, and of explicit settings that the nodes have overridden.
+        """
+        self._is_stopping = True  # A filter may turn a warning into an exception, which must not leave nodes running.
+        try:
+            await super().stop()
+        finally:
+            self._is_stopping = False
+        for name, status in self._statuses.items():
+            self._warn_of_overrides(name, status.get("pace", {}))
 
     @property
     def cls(self) -> ClsHandle:
@@ -82,6 +114,8 @@ class StoreInstruments(Cluster):
         transactions: Literal["append", "write"] | None = None,
         steps_max: int = 4,
         record: bool = False,
+        insert: bool = True,
+        keep_results: bool = True,
     ) -> pd.DataFrame:
         """Send requests to ``db`` or ``fs``, and return a table with one row for each.
 
@@ -118,12 +152,16 @@ class StoreInstruments(Cluster):
             steps_max: The most steps of a transaction.
             record: Whether the load's reads and writes enter :attr:`history`, for ``gs.check``. Nothing else may write
                 its keys meanwhile.
+            insert: Whether a YCSB workload first inserts its records. Otherwise it uses those of an earlier load.
+            keep_results: Whether the column ``result`` keeps the replies. It always keeps the errors' texts.
 
         Returns:
             A table with the columns ``time_s``, ``client``, ``region``, ``node``, ``kind``, ``key``, ``outcome``
             (ok, conflict, refused, unavailable, or timeout, after which a write may have happened), ``latency_ms`` (NaN
             unless ok) and ``result`` (the reply or the error's text). ``table.attrs["throughput"]`` is the number of
-            successful replies per second between ``warmup_s`` and ``seconds``.
+            successful replies per second between ``warmup_s`` and ``seconds``. ``table.attrs["sent_until_s"]`` is the
+            time at which sending ended, and ``table.attrs["totals"]`` the growth of the :meth:`totals` from
+            ``warmup_s`` to the last reply.
 
         Raises:
             ConfigError: An option is invalid.
@@ -148,6 +186,8 @@ class StoreInstruments(Cluster):
             transactions=transactions,
             steps_max=steps_max,
             record=record,
+            insert=insert,
+            keep_results=keep_results,
         )
         return await generator.run()
 

@@ -46,3 +46,19 @@ def sum_processes(present: Iterable[Statistics], ended: Iterable[Statistics]) ->
         "dropped": starting_with("dropped_"),
         **{component: dict(figures) for component, figures in sums.items()},
     }
+
+
+def subtract_totals(after: Mapping[str, Any], before: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the growth of each counter between two totals. Gauges and the maximum are no counters, and are omitted."""
+
+    def subtract(later: Mapping[str, Any], earlier: Mapping[str, Any], omitted: tuple[str, ...]) -> dict[str, Any]:
+        growth: dict[str, Any] = {}
+        for name, value in later.items():
+            if isinstance(value, Mapping):
+                growth[name] = subtract(value, earlier.get(name, {}), GAUGES.get(name, ()))
+            elif name not in omitted:
+                growth[name] = value - earlier.get(name, 0)
+        return growth
+
+    incomplete = sorted({*before["incomplete"], *after["incomplete"]})
+    return subtract(after, before, ("bytes_max", "incomplete")) | {"incomplete": incomplete}

@@ -21,7 +21,9 @@ PANELS: Final = {
 """The label of each panel, with its columns and their names in the legend."""
 
 
-def plot_timeline(timeline: pd.DataFrame, every_s: float, faults: Sequence[tuple[float, str]]) -> Axes:
+def plot_timeline(
+    timeline: pd.DataFrame, every_s: float, faults: Sequence[tuple[float, str]], sent_until_s: float | None = None
+) -> Axes:
     """Draw one panel for each of :data:`PANELS`, with a vertical line for each fault, given as (seconds, text)."""
     _, panels = plt.subplots(
         len(PANELS), sharex=True, figsize=(7.5, 5.5), layout="constrained", subplot_kw={"axes_class": SavableAxes}
@@ -41,6 +43,11 @@ def plot_timeline(timeline: pd.DataFrame, every_s: float, faults: Sequence[tuple
     for axes in (throughput, failures):
         top = max(1.0, axes.get_ylim()[1])
         axes.set_ylim(-0.04 * top, 1.05 * top)
+    if sent_until_s is not None:
+        for axes in panels:
+            span = (sent_until_s, max(sent_until_s, edges[-1]))
+            axes.axvspan(*span, facecolor="0.92", edgecolor="0.6", zorder=0, label="sending has ended")
+        throughput.legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
     labels: dict[float, list[str]] = {}
     for time_s, text in faults:  # Faults within one interval share a label, which would otherwise overlap.
         latest_s = next(reversed(labels), time_s)

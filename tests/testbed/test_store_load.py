@@ -13,10 +13,11 @@ import pytest
 import gostore as gs
 from gostore.check import History
 from gostore.client.remote_keyvalue import RemoteKeyValue
-from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.core.errors import BadRequest, ConfigError, MeasurementWarning, NotSupported
 from gostore.sim.net import Network
 from gostore.sim.tcp_flow import Flow
 from gostore.testbed import load as load_module
+from gostore.viz.live.load_strip import load_strip
 
 
 @pytest.fixture
@@ -146,6 +147,8 @@ def test_drawn_transactions_are_serializable_despite_a_crash(cluster: Any, kind:
     [
         (None, "ycsb-e", {}, BadRequest),
         (None, ("db.get", "t", 5), {}, BadRequest),
+        (None, ("db.get", "t", "k"), {"insert": False}, ConfigError),
+        (None, "ycsb-a", {"keep_results": "no"}, ConfigError),
         (None, lambda: 5, {}, BadRequest),
         ("n9", "ycsb-a", {}, BadRequest),
         ("n1", lambda: asyncio.sleep(0), {}, ConfigError),
@@ -184,6 +187,82 @@ def test_the_timeline_shows_the_cost_of_a_fault(cluster: Any) -> None:
     assert [row["failures"] for row in cluster.snapshot_sync()["load"]["timeline"]] == list(timeline.failures)
     assert [len(axes.lines) for axes in load.plot().figure.axes] == [3, 3, 3]
     plt.close()
+
+
+@pytest.mark.parametrize("end", [{"seconds": 1}, {"seconds": 60, "count": 40}])
+def test_the_wait_for_the_last_reply_is_no_outage(cluster: Any, end: Any) -> None:
+    load = cluster.start_load_sync(None, lambda number: asyncio.sleep(4 if number == 5 else 0), rate=40, **end)
+    table = load.wait_sync()
+    assert table.time_s.max() <= table.attrs["sent_until_s"] < 2
+    assert len(load.timeline()) == 8
+    assert load.timeline().throughput.min() > 10
+    assert "sending has ended" in load.plot().get_legend_handles_labels()[1]
+    assert [text for _, text in load_strip(cluster.snapshot_sync())["faults"]] == ["end of sending"]
+    plt.close()
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_a_generator_that_falls_behind_ends_by_the_clock_and_warns(is_stopped: bool, monkeypatch: Any) -> None:
+    monkeypatch.setattr(load_module.BaseLoadGenerator, "_sleep", lambda *_: asyncio.sleep(0.002))
+    sent_s = []
+
+    async def request() -> None:
+        sent_s.append(cluster.time_s)
+
+    with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
+        load = cluster.start_load_sync(None, request, rate=5000, seconds=60 if is_stopped else 1, timeout_s=0.5)
+        cluster.sleep_sync(0.9)
+        with pytest.warns(MeasurementWarning, match="could not keep rate=5000"):
+            table = load.stop_sync() if is_stopped else load.wait_sync()
+    assert len(sent_s) < len(table) < 1000
+    assert table.latency_ms.max() <= 500
+
+
+def test_a_count_within_the_warmup_warns(cluster: Any) -> None:
+    with pytest.warns(MeasurementWarning, match="within warmup_s=5"):
+        assert cluster.load_sync(None, ("get", "t", "k"), clients=1, count=3, warmup_s=5).empty
+
+
+@pytest.mark.slow
+def test_a_timeout_may_be_longer_than_the_clients_default(cluster: Any) -> None:
+    calls = [("get", "t", "k"), ("set", "t", "a", 1), ("set", "t", "b", 1), ("fs.write", "/new", bytes(20_000))]
+    calls += [("fs.read", "/old"), ("fs.list", "/")]
+    cluster.fs.write_sync("/old", bytes(20_000))
+    for name in ("n1", "n2", "n3"):
+        cluster.faults.kill_sync(name)
+    load = cluster.start_load_sync(None, lambda number: calls[number - 1], clients=6, count=6, seconds=1, timeout_s=120)
+    cluster.sleep_sync(45)
+    cluster.run(restart_together(cluster, "n1", "n2", "n3"))
+    assert list(load.wait_sync().outcome) == ["ok"] * 6
+
+
+async def restart_together(cluster: Any, *names: str) -> None:
+    await asyncio.gather(*map(cluster.faults.restart, names))
+
+
+@pytest.mark.parametrize("warmup_s", [0, 0.5])
+def test_a_tables_totals_leave_out_the_inserts_and_the_warmup(cluster: Any, warmup_s: float) -> None:
+    table = cluster.start_load_sync(None, "ycsb-a", rate=50, seconds=1, keys=50, warmup_s=warmup_s).wait_sync()
+    db = table.attrs["totals"]["db"]
+    assert db["transactions"] == pytest.approx((table.kind == "update").sum(), abs=1)
+    assert "objects" not in db
+
+
+def test_a_workload_without_inserts_writes_nothing_and_reports_missing_records(cluster: Any) -> None:
+    cluster.load_sync(None, "ycsb-c", clients=1, count=1, keys=2)
+    table = cluster.load_sync(None, "ycsb-c", clients=1, count=30, keys=4, insert=False)
+    assert list(table.outcome) == ["ok" if key < 2 else "refused" for key in table.key]
+    assert len(list(cluster.db.keys_sync("ycsb"))) == 2
+
+
+def test_large_replies_warn_unless_they_are_discarded(cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gostore.testbed.store_load.generator.RESULTS_BYTES_WARNING", 2500)
+    cluster.db.set_sync("t", "k", {"text": "x" * 1000})
+    for call in (("get", "t", "k"), ("scan", "t")):
+        with pytest.warns(RuntimeWarning, match="keep_results=False"):
+            assert cluster.load_sync(None, call, clients=1, count=5).result.notna().all()
+    table = cluster.load_sync(None, [call, ("fs.read", "/none")], clients=1, count=5, keep_results=False)
+    assert list(table.result.isna()) == [True, False] * 5
 
 
 def test_a_partial_interval_has_no_throughput_and_a_fault_has_its_size(cluster: Any) -> None:

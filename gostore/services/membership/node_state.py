@@ -67,7 +67,13 @@ class MembershipState:
         self.running = False
         self.rest_port = 0
         self.weight = 1.0
-        self.tunables = swim.AdaptiveSwimTunables(_swim_tunables(config.cls), endpoint.pace)
+        given = _swim_tunables(config.cls)
+        self.tunables = swim.AdaptiveSwimTunables(given, endpoint.pace)
+        if config.cls.probe_period_s:
+            endpoint.pace.declare_setting("cls.probe_period_s", given.period_s, 2 * swim.DIRECT_DELAYS)
+        if config.cls.suspicion_s:
+            suspicion_s = given.suspicion_s(config.cls.expect)
+            endpoint.pace.declare_setting("cls.suspicion_s", suspicion_s, swim.SUSPICION_DELAYS)
         self.swim = Swim(self.name, endpoint.incarnation, self.tunables, env.rng, 0.0)
         self.disk = read_disk_id(env)
         groups.replicas.identify(replica_of(self.name, self.disk))

@@ -45,6 +45,7 @@ class BackgroundLoad(SyncTwins):
         self._generator = generator
         self.faults: list[tuple[float, str]] = []
         self._error: Exception | None = None
+        self._is_running = True
         self._shown: dict[int, dict[str, Any]] = {}  # the intervals of the latest report, by number
         assert cluster._fault_log.bus is not None
         self._cancellations = [cluster._fault_log.bus.subscribe(self._note_fault), cluster.on_stop(self._cancel)]
@@ -59,12 +60,14 @@ class BackgroundLoad(SyncTwins):
             self._error = error
             self._cluster._report_exception("the load", error)
         finally:
+            self._is_running = False
             for cancel in self._cancellations:
                 cancel()
             if self._cluster._load_report == self._report:
                 self._cluster._load_report = self._report().copy  # ends the cycle, which keeps the cluster alive
 
     def _cancel(self) -> None:
+        self._is_running = False
         self._generator.end()
         self._task.cancel()
 
@@ -74,7 +77,7 @@ class BackgroundLoad(SyncTwins):
     @property
     def running(self) -> bool:
         """Whether requests are still being sent or awaited."""
-        return self._generator.ended_s is None
+        return self._is_running
 
     async def wait(self) -> pd.DataFrame:
         """Wait for the end of the load, and return its :meth:`table`. Raises the error that has ended it, if any."""
@@ -106,7 +109,8 @@ class BackgroundLoad(SyncTwins):
         Returns:
             A table with the interval's start ``time_s``, the successful requests' ``throughput`` (per second),
             ``median_ms`` and ``p99_ms``, and the numbers of ``conflicts`` and of other ``failures`` per second. If a
-            request has failed in the partial interval at the end, that interval has a row without a throughput.
+            request has failed in the partial interval at the end, that interval has a row. An interval has a throughput
+            only if the load was sending until its end.
         """
         check_number("every_s", every_s)
         if self._error is not None:
@@ -118,19 +122,19 @@ class BackgroundLoad(SyncTwins):
         return import_pandas().DataFrame(rows, columns=COLUMNS, dtype=float)
 
     def plot(self, every_s: float = INTERVAL_S) -> Axes:
-        """Plot the :meth:`timeline` with a line at each fault, and return the top axes, which have ``save``.
+        """Plot the :meth:`timeline` with a line at each fault and at the end of sending.
+
+        Returns the top axes, which have ``save``.
 
         Args:
             every_s: The length of an interval.
         """
-        return cast("Axes", load_view("plot_timeline", "plot")(self.timeline(every_s), every_s, list(self.faults)))
-
-    def _whole_intervals(self, every_s: float) -> int:
-        return math.floor(round(self._generator.elapsed_s() / every_s, 9))
+        plot = load_view("plot_timeline", "plot")
+        return cast("Axes", plot(self.timeline(every_s), every_s, list(self.faults), self._generator.sent_until_s()))
 
     def _intervals(self, every_s: float) -> int:
         """Return the number of whole intervals. After the end, the partial one counts too if it has a failure."""
-        count = self._whole_intervals(every_s)
+        count = math.floor(round(self._generator.elapsed_s() / every_s, 9))
         return count + bool(not self.running and self._interval(count, every_s)["failures"])
 
     def _interval(self, number: int, every_s: float) -> dict[str, Any]:
@@ -140,10 +144,12 @@ class BackgroundLoad(SyncTwins):
         ended = completions[first:last]
         latencies = sorted(request.latency_ms for request in ended if request.outcome == "ok")
         conflicts = sum(request.outcome == "conflict" for request in ended)
-        is_whole = number < self._whole_intervals(every_s)
+        # While the load only waits for its last replies, a low throughput would look like an outage.
+        sent_until_s = self._generator.sent_until_s()
+        was_sending = sent_until_s is None or number + 1 <= round(sent_until_s / every_s, 9)
         return {
             "time_s": round(number * every_s, 9),
-            "throughput": len(latencies) / every_s if is_whole else None,
+            "throughput": len(latencies) / every_s if was_sending else None,
             "median_ms": latencies[len(latencies) // 2] if latencies else None,
             "p99_ms": latencies[math.ceil(0.99 * len(latencies)) - 1] if latencies else None,
             "conflicts": conflicts / every_s,
@@ -158,6 +164,7 @@ class BackgroundLoad(SyncTwins):
             "running": self.running,
             "time_s": self._cluster.time_s,
             "error": None if self._error is None else f"{type(self._error).__name__}: {self._error}",
+            "sent_until_s": self._generator.sent_until_s(),
             "every_s": INTERVAL_S,
             "timeline": list(self._shown.values()),
             "faults": [[time_s, text] for time_s, text in self.faults if time_s >= numbers.start * INTERVAL_S],

@@ -5,19 +5,23 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+import warnings
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from random import Random
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.client.connection import BACKOFF_S, TASK_TIMEOUT_S
 from gostore.core import errors
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
+from gostore.core.limits import size_at_least
 from gostore.core.user_arguments import accepted_arguments
-from gostore.testbed.load import ARGUMENTS, BaseLoadGenerator, LoadOptions, is_request
+from gostore.testbed.load import ARGUMENTS, BaseLoadGenerator, LoadOptions, RequestRow, is_request
 from gostore.testbed.store_load import workloads
 from gostore.testbed.store_load.deadlines import Deadlines
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
+from gostore.testbed.store_totals import subtract_totals
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -27,6 +31,9 @@ if TYPE_CHECKING:
 
 INSERTS_IN_FLIGHT: Final = 250
 """The number of a workload's records that are inserted concurrently."""
+
+RESULTS_BYTES_WARNING: Final = 256_000_000
+"""The size of the kept replies at which a load warns."""
 
 CLIENT_REGION: Final[ContextVar[tuple[Connection | None, str | None] | None]] = ContextVar("region", default=None)
 """Within a load, the cluster's connection and the region of the present task's client, if it has one."""
@@ -49,7 +56,9 @@ class StoreLoadGenerator(BaseLoadGenerator):
             if options.keys > workloads.YCSB_RECORDS_MAX:
                 raise ConfigError(f"keys = {options.keys:,}: {request} inserts at most {workloads.YCSB_RECORDS_MAX:,}")
             self._writes_ycsb = workloads.YCSB_READ_SHARES[request] < 1
-            request = self._workload = workloads.YcsbWorkload(cluster.db, request, f"load{number}-")
+            request = self._workload = workloads.YcsbWorkload(cluster.db, request, f"load{number}-", options.insert)
+        elif not options.insert:
+            raise ConfigError("insert=False applies only to YCSB's workloads; other loads insert nothing")
         self._parameters: tuple[str, ...] = ()
         if callable(request):
             self._parameters = accepted_arguments(request, (*ARGUMENTS, "node", "steps"), "request")
@@ -61,6 +70,11 @@ class StoreLoadGenerator(BaseLoadGenerator):
         self._recording: LoadRecording | None = None
         self._loop = asyncio.get_running_loop()
         self._deadlines = Deadlines(options.timeout_s)
+        # The client gives up one pause before its timeout, which must not be before the load's.
+        self._call_timeout_s = options.timeout_s + max(BACKOFF_S)
+        self._results_bytes = 0
+        self._totals_before: dict[str, Any] | None = None
+        self._totals: dict[str, Any] | None = None
         self._chooses_node = to is not None or options.nearest
         super().__init__(cluster, to, request, options, number)
         if options.region is not None:
@@ -74,9 +88,10 @@ class StoreLoadGenerator(BaseLoadGenerator):
             raise ConfigError(f"record = {record!r:.60}: expected True or False")
         if self._runs_steps:
             await cluster.db.create_container(workloads.STEPS_CONTAINER)
-        if self._workload is not None:
-            if cluster._recorded_load is not None and cluster._recorded_load._workload is not None:
-                raise BadRequest("a recorded load is using YCSB's records; wait for it, or stop it")
+        recorded = cluster._recorded_load
+        if self._workload is not None and recorded is not None and recorded._workload is not None:
+            raise BadRequest("a recorded load is using YCSB's records; wait for it, or stop it")
+        if self._workload is not None and self._options.insert:
             await cluster.db.create_container(workloads.YCSB_CONTAINER)
             keys = range(self._options.keys)
             for first in keys[::INSERTS_IN_FLIGHT]:
@@ -86,6 +101,9 @@ class StoreLoadGenerator(BaseLoadGenerator):
             self._options.check_room(cluster.history)
             separators = {name: options["separator"] for name, options in (await cluster.db.containers()).items()}
             shards = (await cluster.snapshot())["shards"]
+        if not self._options.warmup_s:
+            self._totals_before = await cluster.totals()
+        if record:  # Nothing is awaited from here on, so no other load can begin in between.
             if cluster._recorded_load is not None:
                 raise BadRequest("another load is being recorded; wait for it, or stop it")
             if self._workload is not None and cluster._ycsb_writers:  # Its writes would look like violations.
@@ -97,13 +115,42 @@ class StoreLoadGenerator(BaseLoadGenerator):
 
     async def run(self) -> pd.DataFrame:
         self._cluster._ycsb_writers += self._writes_ycsb
+        warmup = asyncio.create_task(self._read_totals_after_warmup())
         try:
-            return await super().run()
+            table = await super().run()
+            if self.elapsed_s() >= self._options.warmup_s:
+                await warmup
+            after = await self._cluster.totals()
+            self._totals = table.attrs["totals"] = subtract_totals(after, self._totals_before or after)
+            return table
         finally:
+            warmup.cancel()
             self._cluster._ycsb_writers -= self._writes_ycsb
             self._deadlines.close()
             if self._recording is not None:
                 self._cluster._recorded_load = None
+
+    async def _read_totals_after_warmup(self) -> None:
+        if self._options.warmup_s:
+            await asyncio.sleep(self._options.warmup_s - self._now())
+            self._totals_before = await self._cluster.totals()
+
+    def table(self) -> pd.DataFrame:
+        table = super().table()
+        table.attrs["sent_until_s"] = self.sent_until_s()
+        if self._totals is not None:
+            table.attrs["totals"] = self._totals
+        return table
+
+    def _complete(self, row: RequestRow, outcome: str, result: Any) -> None:
+        if outcome == "ok" and not self._options.keep_results:
+            result = None
+        super()._complete(row, outcome, result)
+        if result is not None and self._results_bytes < RESULTS_BYTES_WARNING:
+            self._results_bytes += size_at_least(result, RESULTS_BYTES_WARNING)
+            if self._results_bytes >= RESULTS_BYTES_WARNING:
+                text = f"the load holds {self._results_bytes / 1e6:.0f} MB of replies; keep_results=False discards them"
+                warnings.warn(text, RuntimeWarning, stacklevel=1)
 
     def _draw_node(self, rng: Random, region: Any) -> str | None:
         return super()._draw_node(rng, region) if self._chooses_node else None  # None lets the client choose
@@ -146,6 +193,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
             return "unavailable", None
         region = None if drawn["region"] is None else self._cluster._client_region(drawn["region"])
         CLIENT_REGION.set((self._cluster._connection, region))  # The task belongs to the load, so it needs no reset.
+        TASK_TIMEOUT_S.set(self._call_timeout_s)
         call = request[-1]
         if not isinstance(call, CoroutineType):
             method = self._methods[request[0]]

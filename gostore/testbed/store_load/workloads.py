@@ -11,6 +11,7 @@ from random import Random
 from typing import Any, Final
 
 from gostore.client.objects import DbHandle
+from gostore.core.errors import NotFound
 
 YCSB_READ_SHARES: Final = {"ycsb-a": 0.5, "ycsb-b": 0.95, "ycsb-c": 1.0, "ycsb-f": 0.5}
 YCSB_SKEW: Final = 0.99
@@ -28,7 +29,8 @@ STEPS_CONTAINER: Final = "load"
 class YcsbWorkload:
     """One of YCSB's workloads. Each written record has the ``prefix`` and its request's number, and so is unique."""
 
-    def __init__(self, db: DbHandle, name: str, prefix: str) -> None:
+    def __init__(self, db: DbHandle, name: str, prefix: str, inserts: bool = True) -> None:
+        self._inserts = inserts
         self._db = db
         self._read_share = YCSB_READ_SHARES[name]
         self._write = self.read_modify_write if name == "ycsb-f" else self.update
@@ -43,7 +45,9 @@ class YcsbWorkload:
         return dict.fromkeys(FIELDS, f"{self._prefix}{number}".ljust(FIELD_BYTES))
 
     async def read(self, key: int, node: str | None) -> None:
-        await self._db.get(YCSB_CONTAINER, f"user{key}", via=node)
+        record = await self._db.get(YCSB_CONTAINER, f"user{key}", via=node)
+        if record is None and not self._inserts:
+            raise NotFound(f"the record user{key} does not exist; insert=False needs an earlier load with as many keys")
 
     async def update(self, key: int, number: int, node: str | None) -> None:
         await self._db.set(YCSB_CONTAINER, f"user{key}", self._record(number), via=node)

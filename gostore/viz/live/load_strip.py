@@ -18,15 +18,19 @@ def load_strip(snapshot: Mapping[str, Any]) -> dict[str, Any] | None:
     if load is None or snapshot["time_s"] > load["time_s"] + SHOWN_AFTER_END_S:
         return None
     rows = load["timeline"][-SLOTS:]
-    throughputs = [row["throughput"] for row in rows if row["throughput"] is not None]  # A partial interval has none.
+    throughputs = [row["throughput"] for row in rows if row["throughput"] is not None]
+    is_sending = load["running"] and load.get("sent_until_s") is None
     first_s = rows[0]["time_s"] if rows else 0.0
-    faults = [[round((time_s - first_s) / load["every_s"], 1), text] for time_s, text in load["faults"]]
+    marks = list(load["faults"])
+    if len(rows) > len(throughputs) + 1:  # The load has waited for its last replies for a whole interval.
+        marks.append([load["sent_until_s"], "end of sending"])
+    faults = [[round((time_s - first_s) / load["every_s"], 1), text] for time_s, text in marks]
     return {
         "slots": SLOTS,
         "error": load["error"],
         "faults": [[slot, text] for slot, text in faults if slot >= 0],
         "charts": [
-            _chart("throughput" if load["running"] else "load ended", "/s", throughputs),
+            _chart("throughput" if is_sending else "load ended", "/s", throughputs),
             _chart("p99 latency", " ms", [row["p99_ms"] for row in rows]),
             _chart("failures", "/s", [row["failures"] + row["conflicts"] for row in rows]),
         ],
