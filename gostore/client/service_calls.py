@@ -71,8 +71,9 @@ def decode_value(value: Any, classes: ClassTable) -> Any:
 
 def as_received(value: Any, classes: ClassTable) -> Any:
     """Return the copy of a value that its receiver gets. Raises :class:`BadRequest` if it could not read it."""
+    encoded = encode_value(value, classes)
     try:
-        return decode_value(wire.unpack(wire.pack(encode_value(value, classes))), classes)
+        return decode_value(wire.unpack(wire.pack(encoded)), classes)
     except (TypeError, wire.ProtocolError):
         raise BadRequest("a tuple arrives as a list, so it cannot be the key of a dictionary; use a string") from None
 
@@ -101,10 +102,6 @@ class OwnerDirectory(Protocol):
     async def wait_offline(self, name: str) -> None: ...
 
 
-class _WentOffline(Unavailable):
-    definite = False
-
-
 async def unless_offline(directory: OwnerDirectory, name: str, request: Awaitable[T]) -> T:
     """Await a request to a node, but raise an indefinite :class:`Unavailable` once that node is declared offline."""
     call = asyncio.ensure_future(request)
@@ -113,7 +110,12 @@ async def unless_offline(directory: OwnerDirectory, name: str, request: Awaitabl
         await asyncio.wait([call, offline], return_when=asyncio.FIRST_COMPLETED)
         if call.done():
             return call.result()
-        raise _WentOffline(f"{name} went offline before it answered")
+        raise Unavailable(
+            f"{name} went offline before it answered: it has crashed, is cut off, or is blocked by a function that "
+            "computes for seconds without an await",
+            definite=False,
+            offline=name,
+        )
     finally:
         call.cancel()
         offline.cancel()
@@ -153,7 +155,7 @@ async def route_to_owner(
                 return await unless_offline(directory, owner, request(owner, deadline_s - loop.time()))
             except (Unavailable, Unreachable) as error:
                 is_refused = error.definite or error.details.get(DECLINED)
-                if not (is_refused or (may_repeat and isinstance(error, _WentOffline))):
+                if not (is_refused or (may_repeat and error.details.get("offline") == owner)):
                     raise
                 failures[owner] = error
         reasons = dict.fromkeys(error.message for error in failures.values())

@@ -5,7 +5,8 @@ from __future__ import annotations
 import copy
 import logging
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextvars import Context
 from typing import Any, Final, NamedTuple
 
 from gostore.check.history import History, Operation
@@ -77,6 +78,13 @@ def copy_for_history(value: Any) -> Any:
         return value
 
 
+def under_running_cell(write: Callable[[str], object], text: str) -> None:
+    """Write a node's output so that a notebook shows it under the running cell, or else under the latest one."""
+    # ipykernel finds the cell in a context variable, which the receiver of events has inherited from the cell that
+    # launched the cluster. In an empty context, it takes the latest cell.
+    Context().run(write, text)
+
+
 def show_note(note: Event, printed: int, origin_s: float = 0.0) -> int:
     """Print a node's output with its name and time, given how many were ``printed``. Return the new number.
 
@@ -88,7 +96,8 @@ def show_note(note: Event, printed: int, origin_s: float = 0.0) -> int:
     # Escape the characters that standard output cannot encode, as in a redirected script on Windows.
     encoding = getattr(sys.stdout, "encoding", None) or "utf-8"
     line = f"{note.node} {note.time_s - origin_s:.3f} s: {note.data['text']}"
-    print(line.encode(encoding, "backslashreplace").decode(encoding))
+    under_running_cell(print, line.encode(encoding, "backslashreplace").decode(encoding))
     if printed + 1 == PRINTED_MAX:
-        print(f"Further output of the nodes appears only in the diagrams: {PRINTED_MAX} texts were shown.")
+        notice = f"Further output of the nodes appears only in the diagrams: {PRINTED_MAX} texts were shown."
+        under_running_cell(print, notice)
     return printed + 1

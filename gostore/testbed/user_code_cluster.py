@@ -29,6 +29,7 @@ from gostore.system.lazy_views import load_view
 from gostore.testbed.base import STATUS_TIMEOUT_S, Cluster
 from gostore.testbed.cluster_origin import ClusterOrigin
 from gostore.testbed.protocol_status import attributes_in, protocol_snapshot, sum_statistics
+from gostore.testbed.run_records import under_running_cell
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.usercode.runtime.error_reports import line_below
 
@@ -199,7 +200,7 @@ class UserCodeCluster(Cluster):
         )
         self._failures.append(failure)
         self._unseen_failures.add(str(failure), _cause_of(failure))
-        _log.error("%s", failure)
+        under_running_cell(_log.error, str(failure))
 
     async def stop(self) -> None:
         """Stop all nodes. Calling it again has no effect."""

@@ -69,6 +69,10 @@ class ServiceHost:
             state |= {prefix + key: value for key, value in _state_of(life.app).items()}
         return {
             "services": list(self.lives),
+            "service_activity": {
+                name: {"calls": life.calls, "failures": life.failures, "last_failure": life.last_failure}
+                for name, life in self.lives.items()
+            },
             "attributes": attributes_of(SimpleNamespace(**state)),
             "outline": Outline(fields_in(state, self._membership.view.members)).to_wire(),
         }

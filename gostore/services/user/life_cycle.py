@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.client.commit_batching import AGAIN
 from gostore.cluster import View
-from gostore.core.errors import Unavailable
+from gostore.core.errors import Compacted, Conflict, Fenced, LeaseExpired, Unavailable
 from gostore.core.policy_slots import SERVICE_PREFIX, PolicySource
 from gostore.env import Env
 from gostore.protocol.callback_names import misspelled
@@ -44,6 +45,16 @@ LAST_RESORT_SHARE: Final = 0.85
 PEER_WAIT_S: Final = 1.0
 """How long a call from another ``on_start`` waits for this one. Both may be waiting for each other."""
 
+RESTART_PAUSE_S: Final = 0.1
+RESTART_PAUSE_S_MAX: Final = 5.0
+"""The first and the longest pause before a task is restarted. The pause doubles with each failure."""
+
+HEALTHY_S: Final = 60.0
+"""A task that has run for this long, which is more than a call waits in an outage, gets the first pause again."""
+
+TRANSIENT: Final = (*AGAIN, Compacted, Conflict, Fenced, LeaseExpired)
+"""The errors that faults cause in correct code. In a task that is restarted, they are no node failures."""
+
 POLL_S: Final = 0.1
 REPORT_CHARACTERS: Final = 2_000
 
@@ -63,6 +74,12 @@ class LifeCycle:
         self.store_requests = 0
         """The number of this service's requests to the store that are in flight."""
         self.activity = Activity()
+        self.calls = 0
+        self.failures = 0
+        """The number of exceptions that no caller has received, including those after which a task was restarted."""
+        self.last_failure = ""
+        self.on_step: Callable[[], None] = lambda: None
+        """Called when a request of the service has succeeded. A fault search aims at these moments."""
         self._env = env
         self._membership = membership
         self._source = source
@@ -83,9 +100,16 @@ class LifeCycle:
 
     def report(self, where: str, error: BaseException) -> None:
         """Publish an exception that no caller receives, for ``cluster.node_failures()``."""
+        self._count_failure(where, error)
         self._env.log.error("%s.%s failed", self.name, where, exc_info=error)
-        task = f"{SERVICE_PREFIX}{self.name}.{where}"
-        self._env.events.publish("task_failed", task=task, error=self.describe(error)[:REPORT_CHARACTERS])
+        text = self.describe(error)[:REPORT_CHARACTERS]
+        if isinstance(error, TRANSIENT):
+            text += "\nTo try again after such an error, run this work with node.start(function, restart=True)."
+        self._env.events.publish("task_failed", task=f"{SERVICE_PREFIX}{self.name}.{where}", error=text)
+
+    def _count_failure(self, where: str, error: BaseException) -> None:
+        self.failures += 1
+        self.last_failure = f"{where}: {type(error).__name__}: {error}"[:NOTE_CHARACTERS]
 
     async def _run(self, where: str, function: Callable[..., Any], *args: Any) -> BaseException | None:
         """Run a callback, which need not be ``async``, as the current task. Report and return its exception."""
@@ -99,7 +123,7 @@ class LifeCycle:
         self.output.flush()
         return failure
 
-    def spawn(self, coroutine: Coroutine[Any, Any, Any]) -> None:
+    def spawn(self, coroutine: object) -> None:
         """Run a coroutine of the user in the background."""
         if not inspect.iscoroutine(coroutine):
             raise TypeError(f"start({coroutine!r:.60}): expected a coroutine, as in node.start(self.work())")
@@ -107,6 +131,48 @@ class LifeCycle:
             self._run(coroutine.__name__, lambda: coroutine), name=f"{self.name} in the background"
         )
         task.add_done_callback(lambda _: coroutine.close())  # The task may be cancelled before it begins.
+
+    def supervise(self, function: object) -> asyncio.Task[Any]:
+        """Run a user's ``async`` function in the background, and call it again after each exception."""
+        if not callable(function):
+            if inspect.iscoroutine(function):
+                function.close()
+            raise TypeError("a restart needs a function, so omit its parentheses: node.start(self.work, restart=True)")
+        return self._env.tasks.start(self._run_until_done(function), name=f"{self.name} in the background")
+
+    async def _run_until_done(self, function: Callable[[], Any]) -> Any:
+        """Return the first result of ``function``. The attempts end with the node, and the pauses bound their rate."""
+        current_output.set(self.output)
+        loop = asyncio.get_running_loop()
+        pause_s = RESTART_PAUSE_S
+        where = getattr(function, "__name__", "task")
+        reported: set[type] = set()  # A bug would otherwise be reported again after each pause.
+        while True:
+            began_s = loop.time()
+            try:
+                result = function()
+                if inspect.iscoroutine(result):
+                    where = result.__name__
+                return await result if inspect.isawaitable(result) else result
+            except (Exception, SystemExit) as error:
+                is_transient = _is_transient(error)
+                if is_transient or type(error) in reported:
+                    self._count_failure(where, error)
+                    self._env.log.warning("%s restarts %s", self.name, self.last_failure)
+                else:
+                    reported.add(type(error))
+                    self.report(where, error)
+            finally:
+                self.output.flush()
+            if loop.time() - began_s >= HEALTHY_S:
+                pause_s = RESTART_PAUSE_S
+            # An on_start that awaits this task is still waiting for the store, and must not count as a main loop.
+            self.store_requests += is_transient
+            try:
+                await asyncio.sleep(pause_s)
+            finally:
+                self.store_requests -= is_transient
+            pause_s = min(2 * pause_s, RESTART_PAUSE_S_MAX)
 
     # start and stop
 
@@ -193,6 +259,12 @@ class LifeCycle:
             )
         if self._start_failure:
             raise Unavailable(f"{where} has failed in on_start; restart the node: {self._start_failure}")
+
+
+def _is_transient(error: BaseException) -> bool:
+    if isinstance(error, BaseExceptionGroup):
+        return all(map(_is_transient, error.exceptions))
+    return isinstance(error, TRANSIENT)
 
 
 async def _wait(event: asyncio.Event, timeout_s: float) -> bool:

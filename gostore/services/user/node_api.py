@@ -5,18 +5,18 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from contextvars import ContextVar
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from types import CodeType
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Literal, Protocol, TypeVar, overload
 
 from gostore.client.connection import BUILT_IN_SERVICES, Connection
 from gostore.client.files import FsHandle
 from gostore.client.object_reads import ObjectReader
 from gostore.client.objects import DbHandle
-from gostore.client.service_calls import decode_value, encode_call, forwards_keywords, route_to_owner
+from gostore.client.service_calls import TYPED_CALL, decode_value, encode_call, forwards_keywords, route_to_owner
 from gostore.client.watch import Watch
 from gostore.cluster import View
 from gostore.cluster.watchers import Watchers
@@ -28,6 +28,7 @@ from gostore.env import Env
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.values import pack, unpack
+from gostore.services.user.decorators import functions_of
 from gostore.services.user.life_cycle import LifeCycle
 
 T = TypeVar("T")
@@ -138,7 +139,9 @@ class NodeLoopRunner:
         try:
             if current_call.get() is None:
                 await self._life.joined.wait()  # Otherwise on_start would fail on a node that starts in a partition.
-            return await coroutine
+            result = await coroutine
+            self._life.on_step()
+            return result
         except GoStoreError:
             self._life.activity.failures += 1
             raise
@@ -249,6 +252,7 @@ class ServiceNode:
         except GoStoreError:
             self._life.activity.failures += 1
             raise
+        self._life.on_step()
         return decode_value(reply.value, self._classes)
 
     @forwards_keywords
@@ -284,7 +288,19 @@ class ServiceNode:
             **keywords: The function's keyword arguments.
         """
         _note_effect()
-        self._endpoint.cast(to, self._service, *encode_call(function, args, keywords, self._classes))
+        rpc = encode_call(function, args, keywords, self._classes)
+        try:
+            self._signatures[function].bind(None, *args)
+        except (KeyError, TypeError):
+            # The receiver's dispatcher would drop a plain call that does not fit. A typed one reaches its service,
+            # which reports the mistake. Only the receiver can judge, because it may run a newer class.
+            if rpc[0] != TYPED_CALL:
+                rpc = [TYPED_CALL, function, [args, {}]]
+        self._endpoint.cast(to, self._service, *rpc)
+
+    @cached_property
+    def _signatures(self) -> dict[str, inspect.Signature]:
+        return {name: inspect.signature(one) for name, one in functions_of(type(self._life.app)).items()}
 
     def redirect(self, to: str) -> None:
         """Forward the current call to the member ``to``, which replies directly to the caller.
@@ -321,14 +337,29 @@ class ServiceNode:
             raise BadRequest("only a remote function whose caller waits can redirect; use call_owner or call")
         raise forward
 
-    def start(self, coroutine: Coroutine[object, None, object]) -> None:
+    @overload
+    def start(self, coroutine: Coroutine[object, None, object], *, restart: Literal[False] = ...) -> None: ...
+    @overload
+    def start(self, coroutine: Callable[[], Awaitable[T]], *, restart: Literal[True]) -> asyncio.Task[T]: ...
+    def start(
+        self, coroutine: Coroutine[object, None, object] | Callable[[], Awaitable[T]], *, restart: bool = False
+    ) -> asyncio.Task[T] | None:
         """Run a coroutine in the background until it ends or the node stops. Its exception is a node failure.
 
         Args:
-            coroutine: A coroutine object, such as ``self.repair()``.
+            coroutine: A coroutine object, such as ``self.repair()``. With ``restart``, it is a function without
+                arguments that returns one, such as ``self.repair``.
+            restart: If true, the function is called again after each exception, until it returns. The pause doubles
+                from 0.1 s to 5 s. The errors of an outage, such as ``Unavailable``, are then no node failures.
+
+        Returns:
+            With ``restart``, the task, which you may await for the function's result, or cancel.
         """
         _note_effect()
+        if restart:
+            return self._life.supervise(coroutine)
         self._life.spawn(coroutine)
+        return None
 
     # persistent local state
 
@@ -352,3 +383,4 @@ class ServiceNode:
                 self._env.fatal(f"{self._service}: a save failed: {error}")
                 raise
             self._saved = data
+        self._life.on_step()

@@ -9,7 +9,14 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from gostore.client.commit_batching import AGAIN
-from gostore.client.service_calls import TYPED_CALL, confirm_alive, decode_value, encode_value, route_to_owner
+from gostore.client.service_calls import (
+    TYPED_CALL,
+    as_received,
+    confirm_alive,
+    decode_value,
+    encode_value,
+    route_to_owner,
+)
 from gostore.comm import Call, Reply, remote, service
 from gostore.comm.dispatch import DECLINED
 from gostore.comm.service_decorators import Redirect
@@ -64,6 +71,7 @@ class RemoteFunctions:
 
     async def _serve(self, call: Call, name: str, given: Any) -> Any:
         life = self._life
+        life.calls += 1
         await life.wait_ready(_wait_s(call), is_from_on_start=call.data == FROM_ON_START)
         try:
             return await self._run(call, name, *self._arguments(name, given))
@@ -100,7 +108,11 @@ class RemoteFunctions:
             for _ in range(REROUTES_MAX):
                 try:
                     result = await self._functions[name](*args, **keywords)
-                    return result if isinstance(result, Reply) else encode_value(result, self._classes)
+                    if isinstance(result, Reply):
+                        return result
+                    if not call.is_one_way and isinstance(result, dict | list | tuple):
+                        as_received(result, self._classes)  # raises if the caller could not read it
+                    return encode_value(result, self._classes)
                 except Forward as forward:
                     target = await self._live_target(forward, _wait_s(call))
                 if target != self._directory.name:

@@ -28,7 +28,7 @@ class UserServices:
     def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
         self.parts: list[object] = []
         self.host: ServiceHost | None = None
-        self._lives: dict[str, LifeCycle] = {}
+        self.lives: dict[str, LifeCycle] = {}
         sources = [wire for slot, wire in config.policies.items() if slot.startswith(f"{SLOT}:")]
         if not sources and not config.services:
             return
@@ -36,7 +36,7 @@ class UserServices:
         from gostore.services.user import host
 
         self.host = host.ServiceHost(env, endpoint, config, membership)
-        self._lives = self.host.lives
+        self.lives = self.host.lives
         for source in map(PolicySource.from_wire, sources):
             self.parts.append(self.host.add(load_policy(SLOT, source, env.python()), source))
         for text in config.services:
@@ -44,7 +44,7 @@ class UserServices:
 
     def instances(self) -> dict[str, Any]:
         """Return the user's objects, by the names of their services."""
-        return {name: life.app for name, life in self._lives.items()}
+        return {name: life.app for name, life in self.lives.items()}
 
     async def start(self) -> None:
         """Start the services in the background. Call this once the node is serving requests."""
@@ -53,12 +53,12 @@ class UserServices:
 
     async def wait_begun(self) -> None:
         """Wait until each service's ``on_start`` has been called, which happens as soon as the node is online."""
-        for life in self._lives.values():
+        for life in self.lives.values():
             await life.begun.wait()
 
     async def stop(self) -> None:
         """Run each service's ``on_stop`` hook in turn, so that it can shut down gracefully."""
-        for life in self._lives.values():
+        for life in self.lives.values():
             await life.stop()
 
 
