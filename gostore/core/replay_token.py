@@ -11,7 +11,7 @@ from gostore.core.errors import BadRequest
 
 
 class TokenKind(Enum):
-    """What a replay token reproduces: a simulated run, a model checker's counterexample or a row of a parameter sweep.
+    """What a replay token reproduces: a simulated run, a counterexample, a row of a sweep or a fault search's run.
 
     Each value is the prefix of its tokens.
     """
@@ -19,12 +19,14 @@ class TokenKind(Enum):
     SIMULATION = "gs1."
     COUNTEREXAMPLE = "gx1."
     SWEEP_ROW = "gr1."
+    FAULT_SEARCH = "gf1."
 
 
 _USAGE: Final = {
     TokenKind.SIMULATION: "a run of `gostore sim`; replay it with gs.replay(token)",
     TokenKind.COUNTEREXAMPLE: "a counterexample of gs.explore; replay it with gs.replay(token, YourClass)",
     TokenKind.SWEEP_ROW: "one result row of a parameter sweep; run it again with gs.rerun(function, token)",
+    TokenKind.FAULT_SEARCH: "a run of gs.search_faults; repeat that call with the further argument replay=token",
 }
 
 _ARRAY_OF_FOUR: Final = b"\x94"

@@ -1,6 +1,6 @@
-"""Searches seeds and fault schedules for a failure of simulated hosts or of a protocol, and shrinks the schedule.
+"""Searches seeds and fault schedules for a failure of hosts, a protocol or the store's users, and shrinks the schedule.
 
-Each seed gets up to five runs:
+For hosts or a protocol, each seed gets up to five runs:
 
 1. A run without faults reveals when the nodes change files and send messages.
 2. A node crashes at one of those moments, which a random time would rarely hit. Random faults follow, because the
@@ -8,6 +8,8 @@ Each seed gets up to five runs:
 3. If that node changed files while it recovered, it crashes again during one of those changes.
 4. The whole schedule is random, and begins just after a message.
 5. For half of a protocol's seeds, the same schedule begins before the first request, so that it hits the first message.
+
+The store masks most short faults, so its runs differ: see :meth:`_Search._store_schedules`.
 
 This module only chooses the faults. :mod:`gostore.sim.fault_trials` performs and judges each run.
 """
@@ -22,7 +24,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, 
 from dataclasses import replace
 from functools import partial
 from itertools import islice
-from numbers import Real
+from numbers import Integral, Real
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -42,7 +44,7 @@ from gostore.faults.assumed_faults import (
     punctual_kinds,
 )
 from gostore.faults.generators import KINDS, LASTING_S, NETWORK, FaultKinds, kinds_of
-from gostore.faults.nemesis import CRASH_STOP, Step
+from gostore.faults.nemesis import CRASH_STOP, STOPPING, Step
 from gostore.faults.scripted_scenario import PlannedStep, Schedule, read_schedule
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of
 from gostore.protocol.cluster_arguments import cluster_arguments
@@ -57,10 +59,12 @@ from gostore.sim.host_program import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.watched_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
+from gostore.testbed.user_code_cluster import UserCodeCluster
 
 if TYPE_CHECKING:
     from gostore.protocol import NodesArgument
     from gostore.public_types import Property, ProtocolOrSpecification
+    from gostore.sim.store_trials import StoreTrialRunner
 
 SEEDS_MAX: Final = 1_000_000
 
@@ -75,6 +79,15 @@ _CRASH_WEIGHTS: Final = {"kill": 2, "power_cut": 1, CRASH_STOP: 1}
 
 _BRIEF_SHARE: Final = 0.02
 """Half of the aimed crashes last this share of the usual time, so that the node is back before its peers give up."""
+
+OUTAGE_S: Final = (40.0, 70.0)
+"""The range of the duration of an outage of the store. It outlasts the 30 s for which a call or a watch waits."""
+
+_NODE_OUTAGES: Final = ("kill", "power_cut", "pause", "isolate")
+"""The kinds of fault that take one node away for the time of an outage."""
+
+_LEAD_S_MAX: Final = 0.003
+"""An outage of the whole store begins up to this long before its moment, while a write is being replicated."""
 
 _USUAL_DELAY_S_MAX: Final = 0.01
 """A bound on the delay of a message in the default network."""
@@ -142,9 +155,13 @@ class _Search:
             raise calm.error  # no fault explains it, so the test itself is broken
         yield calm
 
-        cluster = calm.cluster
-        clients = cluster._client_machines
         rng = Random(f"fault search {seed}")
+        cluster = calm.cluster
+        if not isinstance(cluster, UserCodeCluster):
+            for steps in self._store_schedules(rng, calm, faults, max_down):
+                yield self._trials.run(seed, steps)
+            return
+        clients = cluster._client_machines
         messages = calm.moments("send", "saved", "reply")
         schedule_s = max(calm.duration_s, SCHEDULE_S_MIN)
         draw_faults = partial(cluster._draw_faults, rng, schedule_s, faults, max_down, clients)
@@ -176,13 +193,46 @@ class _Search:
             if isinstance(cluster, SimProtocolCluster) and rng.random() < 0.5:
                 yield self._trials.run(seed, _moved(random_faults, -first_fault_s))
 
+    def _store_schedules(self, rng: Random, calm: Trial, faults: FaultKinds, max_down: MaxDown) -> Iterator[list[Step]]:
+        """Yield a seed's schedules for the store: two crashes, a node's outage, that of all, and random faults."""
+        cluster = calm.cluster
+        nodes = list(cluster.nodes)
+        kinds = [kind for kind in kinds_of(faults) if len(nodes) > 1 or kind not in NETWORK]
+        random_faults = cluster._draw_faults(rng, max(calm.duration_s, SCHEDULE_S_MIN), faults, max_down, ())
+        moments = calm.aims or [Moment(node, round(rng.uniform(0, calm.duration_s), 7), None) for node in nodes]
+        spared = {node for limit in cluster._limits_for(max_down) if not limit.may_crash for node in limit.nodes}
+        targets = [moment for moment in moments if moment.node not in spared and max_down != 0]
+        if not targets:
+            kinds = [kind for kind in kinds if kind not in STOPPING]
+
+        def prolonged(step: Step) -> Step:
+            return replace(step, until_s=round(step.at_s + rng.uniform(*OUTAGE_S), 3))
+
+        if crash_kinds := [kind for kind in _CRASH_WEIGHTS if kind in kinds]:
+            yield [self._aim(rng, targets, crash_kinds)]
+            # The second crash takes as many nodes as may be down, which exposes data that only memory holds.
+            crash = self._aim(rng, targets, crash_kinds)
+            others = [node for node in rng.sample(nodes, len(nodes)) if node != crash.arguments["node"]]
+            companions = others[: max_down - 1] if isinstance(max_down, int) else []
+            yield [crash, *(replace(crash, arguments={"node": node}) for node in companions)]
+        if outage_kinds := [kind for kind in _NODE_OUTAGES if kind in kinds]:
+            yield [prolonged(self._aim(rng, targets or moments, outage_kinds))]
+        if "partition" in kinds:
+            # No two nodes reach each other, so no shard has a majority. Random faults restart nodes meanwhile.
+            cut = prolonged(self._aim(rng, moments, ["partition"]))
+            at_s = round(max(0.0, cut.at_s - rng.uniform(0, _LEAD_S_MAX)), 7)
+            cuts = [replace(cut, at_s=at_s, arguments={"group": [node]}) for node in nodes[1:]]
+            yield [*cuts, *_moved(random_faults, at_s)]
+        if cluster._has_effect(random_faults, ()):
+            yield _moved(random_faults, min(0.0, rng.uniform(0, calm.duration_s) - random_faults[0].at_s))
+
     def _aim(self, rng: Random, moments: Sequence[Moment], kinds: Sequence[str]) -> Step:
         """Return a crash at one of the sites that have had the fewest, so that a rare site is not missed."""
         with_repeats = [_CrashChoice(moment.node, moment.site, kind) for moment in moments for kind in kinds]
         choices = list(dict.fromkeys(with_repeats))
         rng.shuffle(choices)  # `min` takes the first of equals, so this breaks ties at random
         choice = min(choices, key=self._crashes.__getitem__)
-        self._crashes[choice] += _CRASH_WEIGHTS[choice.kind]
+        self._crashes[choice] += _CRASH_WEIGHTS.get(choice.kind, 1)
 
         times_s = [moment.at_s for moment in moments if moment.node == choice.node and moment.site == choice.site]
         at_s = rng.choice(times_s)
@@ -380,6 +430,23 @@ def _with_notes(result: FaultSearchResult, key: str, notes: Iterable[str]) -> Fa
     return replace(result, checked=replace(result.checked, bounds=bounds))
 
 
+def _is_store(system: Any, options: Mapping[str, Any]) -> bool:
+    """Return whether the arguments give only a number of nodes, which then run the store."""
+    return isinstance(system, Integral) and options.get("protocol") is None
+
+
+def _search_store(
+    runner: StoreTrialRunner, seeds: list[int | str], faults: FaultKinds, max_down: MaxDown, schedule: Schedule | None
+) -> FaultSearchResult:
+    """Search the store, or perform only the run of the runner's token."""
+    if runner.replayed is not None:
+        if schedule is not None:
+            raise BadRequest("the token of replay= has its own schedule; leave out schedule=")
+        seeds = [runner.replayed.seed]
+        schedule = runner.replayed.schedule
+    return runner.with_replay(_Search(runner).over_seeds(seeds, faults, max_down, schedule))
+
+
 _REMEDIES: Final = {
     "crashes": "choose the kinds with faults=['kill'], and their number with max_down=",
     "partition": "choose the kinds with faults=['partition']",
@@ -399,6 +466,8 @@ def search_faults(
     faults: FaultKinds | None = None,
     max_down: MaxDown = None,
     schedule: Schedule | None = None,
+    setup: Workload | None = None,
+    replay: str | None = None,
     **options: object,
 ) -> FaultSearchResult:
     """Run a workload under random faults for many seeds, and shrink the faults of the first failure.
@@ -409,7 +478,7 @@ def search_faults(
     Args:
         system: The hosts, as for :func:`gostore.simulate_hosts`, or a protocol, as for :func:`gostore.simulate`. If it
             is a :class:`~gostore.Specification`, all its properties are checked. Its ``timers`` and ``crashes`` bound
-            only ``gs.explore``.
+            only ``gs.explore``. A number stands for that many nodes of the store, whose faults include long outages.
         workload: An ``async`` function of the cluster. Without it, the clients of the specification's ``ask`` run.
         check: What is evaluated after all faults have healed: a model or plain function for :func:`gostore.check`, or
             an ``async`` function of the cluster that asserts, or returns a result. By default, a history that the
@@ -422,7 +491,9 @@ def search_faults(
         max_down: The most nodes that are down at a time; by default, what the class tolerates, or a minority. A mapping
             gives groups their own limits, as in ``cluster.random_faults``.
         schedule: The only faults that each seed runs, which replays a result.
-        **options: Further arguments for the simulation, such as ``nodes``.
+        setup: For the store, an ``async`` function of the cluster that runs before the workload and the faults.
+        replay: For the store, the ``token`` of a result. Only its run is performed, whatever ``seeds`` and ``faults``.
+        **options: Further arguments for the simulation, such as ``nodes``, ``services`` or ``policies``.
 
     Returns:
         The result. It is inconclusive if the test raises another exception under faults, if no run with a fault could
@@ -445,7 +516,18 @@ def search_faults(
     if isinstance(check, Specification) and not _has_hosts(system):
         check = None  # it is among `specs`
 
-    trials = TrialRunner(_cluster_factory(system, options), workload, check, specs)
+    create = _cluster_factory(system, options)
+    if _is_store(system, options):
+        if specs:
+            raise BadRequest("always= and specifications need a protocol; for the store, assert in the workload")
+        from gostore.sim.store_trials import StoreTrialRunner  # A protocol needs none of the store's code.
+
+        runner = StoreTrialRunner(create, workload, check, setup, replay)
+        return _search_store(runner, _seed_list(seeds), faults, max_down, schedule)
+    if setup is not None or replay is not None:
+        raise BadRequest("setup= and replay= need the store; here, seeds= and schedule= repeat a run")
+
+    trials = TrialRunner(create, workload, check, specs)
     search = _Search(trials)
     seed_list = _seed_list(seeds)
     tally = MessageTally()

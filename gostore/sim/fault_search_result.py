@@ -60,6 +60,18 @@ class Trial:
     """Whether the run has neither made the progress that it must make, nor come to an end."""
     violated_at_s: float | None = None
     shrunk_from: list[Any] = field(default_factory=list)
+    aims: list[Moment] = field(default_factory=list)
+    """For the store, the moments at which other runs of this seed may aim a fault."""
+    has_recovered: bool = False
+    """For the store, whether the workload has ended and the cluster has settled."""
+    token: str = ""
+
+    def fail(self, subject: str, violation: str) -> None:
+        """Record a violation of the property ``subject``, which replaces any earlier outcome."""
+        self.violated = [subject]
+        self.violation = violation
+        self.reason = ""
+        self.verdict = None
 
     @property
     def symptom(self) -> object:
@@ -138,10 +150,11 @@ class FaultSearchResult(Verdict):
         faults = self.checked.bounds["faults"]
         kinds = faults if isinstance(faults, str) else ", ".join(faults) or "none"
         assumptions = [f"the faults are {kinds}.", *self._caveats()]
-        remedy = "A sample proves nothing; raise seeds=, or search a small instance with gs.explore."
-        if self.reason:
-            remedy = "Remove the cause that the first line names, or raise seeds=."
+        remedy = "Remove the cause that the first line names, or raise seeds=." if self.reason else self._remedy()
         return displayed_verdict([self._verdict_line()], assumptions, [remedy])
+
+    def _remedy(self) -> str:
+        return "A sample proves nothing; raise seeds=, or search a small instance with gs.explore."
 
     def space_time(self, **options: Unpack[DiagramOptions]) -> Diagram:
         """Draw the run. For a violation, the diagram marks the conflicting operations and the writes that were lost.
@@ -165,13 +178,12 @@ class FaultSearchResult(Verdict):
     def __repr__(self) -> str:
         if not self._run.ends_search:
             return self._display()
+        return "\n".join([self.summary, *self.violation.splitlines()[1:], *self._how_to_repeat()])
+
+    def _how_to_repeat(self) -> list[str]:
         steps = "".join(f"\n        {step!r}," for step in self.schedule)
         replay = f"    seeds=[{self.seed!r}],\n    schedule=[{steps}\n    ]," if steps else ""
-        return "\n".join(
-            [
-                self.summary,
-                *self.violation.splitlines()[1:],
-                "To keep this run as a test, import Step from gostore.faults, and pass:",
-                replay or f"    seeds=[{self.seed!r}], schedule=[]",
-            ]
-        )
+        return [
+            "To keep this run as a test, import Step from gostore.faults, and pass:",
+            replay or f"    seeds=[{self.seed!r}], schedule=[]",
+        ]

@@ -30,10 +30,10 @@ from gostore.sim.errors import DeterminismError
 from gostore.sim.fault_search_result import Trial
 from gostore.sim.faulty_run import PATIENCE_S, FaultyRun, RunEnded
 from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.testbed.user_code_cluster import UserCodeCluster
+from gostore.testbed.base import Cluster
 from gostore.usercode.runtime.error_reports import describe_user_error, quiet
 
-_NO_EXCEPTION: Final = "no unhandled exception"
+NO_EXCEPTION: Final = "no unhandled exception"
 _ASSERTIONS: Final = "the assertions of the test"
 
 Workload = Callable[[Any], Awaitable[object]]
@@ -75,8 +75,6 @@ class TrialRunner:
     def run(self, seed: int | str, schedule: Schedule) -> Trial:
         """Run the workload on a new cluster under the faults of ``schedule``, and return the judged run."""
         cluster = self._create(seed=seed)
-        if not isinstance(cluster, UserCodeCluster):
-            raise BadRequest("search_faults tests hosts or a protocol; for the store, run `gostore sim`")
         trial = Trial(seed, list(schedule), cluster)
         watchers = self._watch(trial)
         if isinstance(cluster, SimProtocolCluster):
@@ -97,10 +95,7 @@ class TrialRunner:
             _take_result(trial, watcher)
         if node_failures:
             # A node's exception is the likely cause of any other symptom, so it replaces them.
-            trial.violated = [_NO_EXCEPTION]
-            trial.violation = node_failures[0]
-            trial.reason = ""
-            trial.verdict = None
+            trial.fail(NO_EXCEPTION, node_failures[0])
 
         if not self._has_violation:  # Later runs try parts of its schedule, which need not be within the model.
             self.broken_by_runs |= dict.fromkeys(getattr(cluster, "broken_assumptions", ()))
@@ -183,7 +178,7 @@ class TrialRunner:
 
         async def work() -> None:
             if self._workload is not None:
-                await _run_workload(self._workload, trial.cluster)
+                await run_workload(self._workload, trial.cluster)
             elif requester is not None:
                 await requester.send_all_requests(PATIENCE_S)
             trial.duration_s = sim.now - trial.began_s
@@ -241,7 +236,7 @@ def _property_names(specs: Sequence[Specification], workload: Workload | None) -
         names.extend(describe_properties(spec))
     if workload:
         names.append(_ASSERTIONS)
-    names.append(_NO_EXCEPTION)
+    names.append(NO_EXCEPTION)
     return names
 
 
@@ -263,7 +258,8 @@ def _take_result(trial: Trial, watcher: FaultyRun) -> None:
         trial.reason = "; ".join(reason for reason in reasons if reason)
 
 
-async def _run_workload(workload: Workload, cluster: UserCodeCluster) -> None:
+async def run_workload(workload: Workload, cluster: Cluster) -> None:
+    """Await a user's function of the cluster. Raises :class:`BadRequest` if it is not ``async``."""
     started = workload(cluster)
     if not needs_await(started):
         raise BadRequest(f"the workload returned {started!r:.60}; define it with `async def`")

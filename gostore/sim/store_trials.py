@@ -1,0 +1,252 @@
+"""The runs of a fault search on the store, which test a user's services, policies or client code.
+
+A run starts the cluster, performs ``setup``, and then the workload beside the faults. The cluster heals and settles
+before ``check``. The run without faults also collects the moments at which later runs aim their faults. Most of the
+store's messages are heartbeats, so these moments come from the requests of the services and from the commits instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import traceback
+from collections.abc import AsyncIterator, Callable, Hashable, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import asdict, dataclass, fields
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
+
+import msgpack
+
+from gostore.check import check as check_run
+from gostore.core import replay_token
+from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
+from gostore.core.replay_token import TokenKind
+from gostore.faults.nemesis import CRASH_STOP, Step
+from gostore.services.user.life_cycle import RESTART_PAUSE_S_MAX
+from gostore.sim.fault_search_result import FaultSearchResult, Moment, Trial
+from gostore.sim.fault_trials import NO_EXCEPTION, TrialRunner, Workload, run_workload
+from gostore.sim.faulty_run import PATIENCE_S, FaultyRun
+from gostore.usercode.runtime.error_reports import describe_user_error
+
+if TYPE_CHECKING:
+    from gostore.public_types import ClusterView
+    from gostore.sim.cluster import SimCluster
+
+TOKEN_SIZE_BYTES_MAX: Final = 1024 * 1024
+
+_BEFORE_S: Final = 1e-6
+"""A fault comes this much before the callback at which it is aimed, so that the callback does not run."""
+
+_RECOVERY: Final = "recovery after the faults"
+
+
+class _Stalled(Exception):
+    """The test or the store does not come to an end after the faults."""
+
+
+class RunToken(NamedTuple):
+    """The contents of a replay token: one run of a search, without the code and the settings."""
+
+    seed: int | str
+    nodes: int
+    schedule: list[Any]
+    patience_s: float | None
+
+    def __str__(self) -> str:
+        data = msgpack.packb(self, default=lambda part: asdict(part) if isinstance(part, Step) else sorted(part))
+        return replay_token.text_of(data, TokenKind.FAULT_SEARCH.value)
+
+    @classmethod
+    def parse(cls, text: object) -> Self:
+        """Read a token from its text. Raises :class:`BadRequest`."""
+        if isinstance(text, str):
+            replay_token.reject_other_kinds(text, TokenKind.FAULT_SEARCH)
+            with suppress(ValueError, TypeError, msgpack.UnpackException):
+                data = replay_token.data_of(text.strip(), TokenKind.FAULT_SEARCH.value, TOKEN_SIZE_BYTES_MAX)
+                match msgpack.unpackb(data):
+                    case [int() | str() as seed, int(nodes), list(steps), float() | None as patience_s]:
+                        schedule = [Step(**step) if isinstance(step, dict) else step for step in steps]
+                        return cls(seed, nodes, schedule, patience_s)
+        raise BadRequest(f"replay = {text!r:.40} is no token of gs.search_faults; copy the result's whole token")
+
+
+class StoreTrialRunner(TrialRunner):
+    """Runs a test of the store under many schedules. ``replay`` is the token of the only run, if there is one."""
+
+    def __init__(
+        self,
+        create: Callable[..., Any],
+        workload: Workload | None,
+        check: Any,
+        setup: Workload | None,
+        replay: str | None,
+    ) -> None:
+        if not (setup is None or callable(setup)):
+            raise BadRequest(f"setup must be an async function of the cluster, got {setup!r:.60}")
+        super().__init__(create, workload, check, specs=())
+        self._setup = setup
+        self.replayed = None if replay is None else RunToken.parse(replay)
+        self._patience_s = self.replayed.patience_s if self.replayed else None
+        """How long the test may go on after the faults. A run without faults shows what is enough."""
+
+    def _watch(self, trial: Trial) -> list[FaultyRun]:
+        if self.replayed and self.replayed.nodes != len(trial.cluster.nodes):
+            raise BadRequest(f"the token is from a run of {self.replayed.nodes} nodes; pass that search's arguments")
+        trial.token = str(RunToken(trial.seed, len(trial.cluster.nodes), trial.schedule, self._patience_s))
+        return []
+
+    async def _scenario(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
+        cluster = trial.cluster
+        await cluster.wait_settled()
+        for node in cluster.running().values():
+            for life in node.user.lives.values():
+                await life.started.wait()
+        if self._setup is not None:
+            await run_workload(self._setup, cluster)
+        trial.began_s = cluster.sim.now
+        moments = [] if trial.schedule else _collect_moments(trial)
+
+        async def work() -> None:
+            assert self._workload is not None
+            await run_workload(self._workload, cluster)
+            trial.duration_s = cluster.sim.now - trial.began_s
+
+        async def inject() -> None:
+            await cluster.perform(trial.schedule)
+            async with self._in_time("the workload"):
+                await asyncio.wait([working])
+
+        working = asyncio.ensure_future(work())
+        await asyncio.gather(working, inject())
+        try:
+            await cluster.wait_settled()
+        except Timeout as error:
+            raise _Stalled(error.message) from None
+        await cluster.sleep(RESTART_PAUSE_S_MAX)  # Each task that is restarted gets a turn in the settled cluster.
+        trial.aims = [*moments, *_replies(trial)]
+        trial.has_recovered = True
+
+    @asynccontextmanager
+    async def _in_time(self, what: str) -> AsyncIterator[None]:
+        try:
+            async with asyncio.timeout(self._patience_s) as limit:
+                yield
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            raise _Stalled(f"{what} has not ended after {self._patience_s:.0f} s without faults") from None
+
+    async def _check_in_time(self, cluster: SimCluster) -> object:
+        async with self._in_time("the check"):
+            return await self._check(cluster)
+
+    def _evaluate_check(self, cluster: Any) -> object:
+        if inspect.iscoroutinefunction(self._check):
+            return cluster.run(self._check_in_time(cluster))
+        return None if self._check is None else check_run(cluster, self._check)
+
+    def _perform(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
+        super()._perform(trial, watchers)
+        cluster = trial.cluster
+        error = trial.error
+        has_lost_nodes = any(isinstance(step, Step) and step.word == CRASH_STOP for step in trial.schedule)
+        if failed := cluster.events.of_kind("policy_failed"):
+            trial.fail(NO_EXCEPTION, f"a policy fails at {failed[0].node}: {failed[0].data['error']}")
+        elif isinstance(error, PolicyError):  # the exception of a remote function
+            trial.fail(NO_EXCEPTION, error.message)
+        elif isinstance(error, _Stalled):
+            trial.error = None
+            trial.is_stalled = True
+            trial.reason = str(error)
+        elif isinstance(error, GoStoreError) and trial.schedule and trial.has_recovered and not has_lost_nodes:
+            trial.fail(_RECOVERY, f"in the healed cluster, the check gets {describe_user_error(error)}")
+        elif not trial.schedule and not trial.ends_search:
+            self._patience_s = PATIENCE_S + 2 * (cluster.sim.now - trial.began_s)
+            calls = cluster.history.operations
+            if calls and not any(call.known for call in calls):  # The workload suppresses its own mistake.
+                trial.is_stalled = True
+                trial.reason = f"no call succeeds even without faults; the first gets {calls[0].error}"
+
+    def with_replay(self, result: FaultSearchResult) -> StoreSearchResult:
+        """Return the result of the search with the means to repeat its run."""
+        values = {field.name: getattr(result, field.name) for field in fields(result)}
+        return StoreSearchResult(**values, _begin_again=partial(self._begin, result.seed, result.schedule))
+
+    def _begin(self, seed: int | str, schedule: list[Any]) -> SimCluster:
+        """Return a new cluster in which a run takes place as its virtual time advances."""
+        cluster: SimCluster = self._create(seed=seed).start_sync()
+
+        async def test() -> None:
+            with suppress(Exception):  # The search has already reported how this run ends.
+                await self._scenario(Trial(seed, schedule, cluster), ())
+                if inspect.iscoroutinefunction(self._check):
+                    await self._check_in_time(cluster)
+
+        cluster.sim.client().spawn(test(), name="replay")
+        return cluster
+
+
+def _collect_moments(trial: Trial) -> list[Moment]:
+    """Return a list that receives each moment from now on at which a node stores data or a service makes a request."""
+    moments: list[Moment] = []
+
+    def note(node: str, site: Hashable) -> None:
+        at_s = trial.cluster.sim.now - trial.began_s - _BEFORE_S
+        moments.append(Moment(node, max(0.0, round(at_s, 7)), site))
+
+    def note_step(node: str) -> None:
+        # Only the coroutines are the service's own: the rest of the stack is that of the event loop.
+        stack = traceback.walk_stack(inspect.currentframe())
+        note(node, tuple(line for frame, line in stack if frame.f_code.co_flags & inspect.CO_COROUTINE))
+
+    for name, node in trial.cluster.running().items():
+        node.env.events.subscribe(lambda event: note(event.node, event.kind), ("db", "fs"))
+        for life in node.user.lives.values():
+            life.on_step = partial(note_step, name)
+    return moments
+
+
+def _replies(trial: Trial) -> list[Moment]:
+    """Return the moments at which the workload has received a service's reply."""
+    cluster = trial.cluster
+    calls = [call for call in cluster.history if call.known and isinstance(call.argument, dict)]
+    replies = [(call.argument.get("node"), call.returned_s, call.kind) for call in calls]
+    return [moment for moment in trial.during_workload(replies) if moment.node in cluster.nodes]
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class StoreSearchResult(FaultSearchResult):
+    """The result of :func:`gostore.search_faults` for the store, whose run can be replayed and watched."""
+
+    _begin_again: Callable[[], SimCluster]
+
+    @property
+    def token(self) -> str:
+        """The text with which ``gs.search_faults(..., replay=token)`` repeats this run."""
+        return self._run.token
+
+    def view(self, **options: Any) -> ClusterView:
+        """Repeat the run in a live view, which is paused at its start. ``play`` and ``step`` advance it.
+
+        Args:
+            **options: What to show, as for ``cluster.view``.
+
+        Returns:
+            The widget.
+        """
+        view = self._begin_again().view(**options)
+        view.pause()
+        view.caption(f"This run ends at {self.cluster.sim.now:.0f} s. {self.summary}")
+        return view
+
+    def _remedy(self) -> str:
+        return "A sample proves nothing; raise seeds=."
+
+    def _how_to_repeat(self) -> list[str]:
+        return [
+            "The faults, in seconds from the start of the workload:" if self.schedule else "The run has no fault.",
+            *(f"  {step}" for step in self.schedule),
+            "The result's view() shows this run. To repeat it, pass:",
+            f"    replay={self.token!r}",
+        ]
