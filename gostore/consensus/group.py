@@ -339,9 +339,10 @@ class Group:
             )
         return self.raft
 
-    async def propose(self, payload: bytes, deadline_s: float) -> Any:
+    async def propose(self, payload: bytes, deadline_s: float, on_append: Callable[[int], None] | None = None) -> Any:
         """Replicate, commit and apply one command, and return its outcome.
 
+        ``on_append`` receives the entry's index at once, before the entry is replicated.
         Raises ``NotOwner``, ``Unavailable`` or ``Timeout`` (see the module docstring), or ``TooLarge``.
         """
         raft = self._core()
@@ -356,6 +357,8 @@ class Group:
         # At the deadline, the future fails with self._not_committed(point.index).
         self._groups.deadlines.add(future, deadline_s, self._not_committed, point.index)
         try:
+            if on_append is not None:
+                on_append(point.index)
             return await future  # _resolve completes it when the entry is applied
         finally:
             # The waiter is still there after a timeout or cancellation, unless a later proposal has reused the index.

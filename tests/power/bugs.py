@@ -466,9 +466,9 @@ def configuration_in_force_late() -> Any:
 def master_decides_alone() -> Iterator[None]:
     propose, read_barrier = Group.propose, Group.read_barrier
 
-    async def apply_at_once(self: Group, payload: bytes, deadline_s: float) -> Any:
+    async def apply_at_once(self: Group, payload: bytes, *args: Any) -> Any:
         if self.number != MASTERS_GROUP:
-            return await propose(self, payload, deadline_s)
+            return await propose(self, payload, *args)
         return self.machine.apply(self.last.index + 1, payload)
 
     async def believe(self: Group, deadline_s: float) -> None:

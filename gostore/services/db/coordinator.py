@@ -1,8 +1,13 @@
 """Two-phase commit for cross-shard transactions, at the leaders of the coordinating and the participating shards.
 
-The *driver* is the task that runs one transaction. It logs ``begin`` in its own shard, which validates and locks there.
-It then has the other shards log ``prepare`` concurrently, logs the decision, and sends it to them. The caller gets its
-reply as soon as the decision is committed and executed, or at its deadline.
+The *driver* is the task that runs one transaction (:meth:`Coordinator._two_phase_commit`):
+
+1. *Prepare.* It logs ``begin`` in its own shard while the other shards log ``prepare``. Each entry validates and locks.
+2. *Decide.* It logs the decision, which is to commit if all have voted yes. The transaction takes effect here.
+3. *Execute.* The other shards log the decision, store the writes and release the locks. Then the caller gets its reply.
+
+Steps 1 and 3 take a round trip to the other leaders and one to their followers, and step 2 takes one: five in all. A
+transaction that has only read skips these steps; :mod:`gostore.services.db.participant` explains why it may.
 
 The protocol uses presumed abort (Mohan, Lindsay and Obermarck, "Transaction management in the R* distributed database
 management system", TODS 1986). A commit decision is resent until every shard has executed it, and is forgotten only
@@ -12,6 +17,8 @@ causes aborts, would make aborted transactions pile up at every coordinator that
 
 If a leader fails during the protocol:
 
+* the coordinator's leader, before ``begin`` is replicated: its successor does not know the transaction, and answers
+  "aborted" to the shards that have prepared it;
 * the coordinator's leader, before the decision: its successor finds a pending transaction without a driver and logs an
   abort. A driver that was only slow finds this decision in the log and follows it;
 * the coordinator's leader, after the decision: its successor continues to send the decision;
@@ -24,14 +31,29 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, defaultdict
+from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from itertools import count, islice
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from gostore.core.errors import GoStoreError, Timeout, TooLarge, Unavailable
+from gostore.core.errors import BadRequest, GoStoreError, Timeout, TooLarge, Unavailable
 from gostore.env import Env
+from gostore.services.db.lock_queue import LockRequest
+from gostore.services.db.participant import NEEDS_LOCKS, can_recur
 from gostore.services.db.replication import gather_tasks
-from gostore.services.db.state_machine import Outcome
+from gostore.services.db.state_machine import (
+    KIND,
+    Decision,
+    LoggedRequest,
+    Outcome,
+    ValidPart,
+    aborted,
+    is_request,
+    is_retry,
+    pack_command,
+    transaction_id,
+)
+from gostore.services.db.transaction_events import publish_validation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -55,7 +77,8 @@ IN_DOUBT_S: Final = 1.0
 DOUBTS_ASKED_MAX: Final = 128
 """The maximum concurrent queries about in-doubt transactions to one coordinator. Others wait for the next round."""
 
-PAUSE_S: Final = (0.05, 1.0)
+PAUSE_S: Final = 0.05
+PAUSE_S_MAX: Final = 1.0
 """The initial and maximum pause in seconds between attempts to send or forget a decision (exponential backoff)."""
 
 COORDINATED_MAX: Final = 1024
@@ -70,6 +93,32 @@ LATE_MAX: Final = 1024
 FORGOTTEN_MAX: Final = 64
 """The maximum finished transactions that are forgotten in one batch. Others wait for the next round."""
 
+_TOO_LATE: Final = "was not prepared by all shards in time, and had no effect"
+
+
+class Part(NamedTuple):
+    """One shard's part of a transaction, with its reads and writes in serialized form."""
+
+    shard: int
+    reads: list[Any]
+    writes: list[Any]
+
+
+@dataclass(slots=True)
+class _Attempt:
+    """One run of a client's request. It has a ``transaction`` id and a task for ``voting`` once the prepares are sent.
+
+    ``versions`` collects the version that each shard has given to the writes.
+    """
+
+    request: Any
+    own: Part
+    others: list[Part]
+    deadline_s: float
+    transaction: str = ""
+    voting: asyncio.Task[Outcome | None] | None = None
+    versions: dict[int, int] = field(default_factory=dict)
+
 
 @dataclass(slots=True)
 class CommitNotification:
@@ -83,6 +132,13 @@ class CommitNotification:
     versions: dict[int, int] = field(default_factory=dict)
     ended: asyncio.Event = field(default_factory=asyncio.Event)
 
+    async def wait_executed(self, deadline_s: float) -> dict[int, int]:
+        """Wait until all participants have executed the commit, or until the deadline, and return ``versions``."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(deadline_s):
+                await self.ended.wait()
+        return self.versions
+
 
 class Coordinator:
     """The two-phase commit logic of one shard replica: coordinates transactions and resolves those in doubt."""
@@ -95,7 +151,8 @@ class Coordinator:
         self._shard = shard
         self._shards = shards
         self._beginning = 0  # The number of transactions whose ``begin`` may not be applied yet.
-        self._driven: dict[str, None] = {}
+        self.driven: dict[str, None] = {}  # the transactions whose drivers may still decide to commit
+        self._reader_numbers = count(1)
         self._telling: dict[str, CommitNotification] = {}
         self._untold: defaultdict[int, dict[str, bool]] = defaultdict(dict)
         """The decisions that remain to be sent, as shard -> transaction -> whether it was committed."""
@@ -105,7 +162,7 @@ class Coordinator:
         self._forgetting = False
         self._decided: dict[str, asyncio.Event] = {}
         self._asking = False
-        self._late: dict[tuple[Any, Any], None] = {}
+        self._late: dict[tuple[str, int], None] = {}  # the (client, sequence) of requests aborted by a timeout
         self._resolving: dict[str, int] = {}  # transaction in doubt -> shard of its coordinator
 
     # Driving a transaction
@@ -115,17 +172,30 @@ class Coordinator:
 
         Returns the outcome and [[shard, version], ...], which omits shards that did not execute the decision in time.
         """
-        self._check_capacity(request)
-        self._beginning += 1
-        # Run it as a task of the node, so that it continues after the caller's deadline.
-        task = self._env.tasks.start(
-            self._drive(request, parts, deadline_s), name=f"db-transaction-{self._shard.number}"
-        )
+        own, *others = (Part(*part) for part in parts)
+        attempt = _Attempt(request, own, others, deadline_s)
         try:
             async with asyncio.timeout_at(deadline_s):
-                result: list[Any] | GoStoreError = await asyncio.shield(task)
+                outcome = await self._commit_read_only(attempt) if self._needs_no_locks(attempt) else NEEDS_LOCKS
+                if outcome == NEEDS_LOCKS:
+                    outcome = await self._commit_with_locks(attempt)
         except TimeoutError:
             raise Timeout("the transaction was not decided in time: repeat it with its request id") from None
+        return [outcome, [[shard, version] for shard, version in attempt.versions.items()]]
+
+    async def _commit_with_locks(self, attempt: _Attempt) -> Outcome:
+        """Run the driver as a task of the node, so that it continues after the caller's deadline."""
+
+        async def drive() -> Outcome | GoStoreError:
+            try:
+                return await self._two_phase_commit(attempt)
+            except GoStoreError as error:
+                return error
+
+        self._check_capacity(attempt.request)
+        self._beginning += 1
+        driver = self._env.tasks.start(drive(), name=f"db-transaction-{self._shard.number}")
+        result: Outcome | GoStoreError = await asyncio.shield(driver)
         if isinstance(result, GoStoreError):
             raise result
         return result
@@ -139,75 +209,135 @@ class Coordinator:
         """
         if self._beginning + len(self._shard.machine.coordinated) < COORDINATED_MAX or not self._serves():
             return
-        if request is not None and self._shard.machine.outcome_of(request[0], request[1]) is not None:
+        if self._logged_outcome(request) is not None:
             return  # A duplicate request begins nothing, and needs its outcome.
         raise Unavailable(
             f"shard {self._shard.number} coordinates {COORDINATED_MAX} transactions that have not ended on all shards: "
             "try again later; if this does not help, restart the nodes of shards without a majority"
         )
 
-    async def _drive(self, request: Any, parts: list[Any], deadline_s: float) -> list[Any] | GoStoreError:
+    async def _two_phase_commit(self, attempt: _Attempt) -> Outcome:
+        """Prepare in all shards, log the decision, and wait until the participants have executed a commit."""
+        begun = await self._begin(attempt)  # This also asks the participants to prepare.
+        if begun[KIND] != "begun":
+            return await self._outcome_without_vote(attempt, begun)
         try:
-            return await self._run(request, parts, deadline_s)
-        except GoStoreError as error:
-            return error
+            refusal = await self._collect_votes(attempt)
+            decision = await self._log_decision(attempt.transaction, commit=refusal is None)
+        finally:
+            del self.driven[attempt.transaction]
+            notification = self._finish(attempt.transaction)  # This sends the decision to the participants.
+        if not decision.committed:
+            return refusal or aborted("was aborted when its coordinator changed, or for a waiting writer")
+        attempt.versions[self._shard.number] = decision.version
+        if notification is not None:
+            # A reply before this would lack versions, and the caller's next transaction could meet this one's locks.
+            attempt.versions |= await notification.wait_executed(attempt.deadline_s)
+        return ["ok", decision.version]
 
-    async def _run(self, request: Any, parts: list[Any], deadline_s: float) -> list[Any]:
-        (_, reads, writes), *others = parts
-        shards = [part[0] for part in others]
-        generation = self._shard.replication.status().generation
-        command = ["begin", request, reads, writes, shards, generation]
+    async def _begin(self, attempt: _Attempt) -> Outcome:
+        """Prepare this shard's part. If the outcome is ``["begun", id]``, the other shards are voting."""
         try:
-            # Wait past the caller's deadline: a transaction that begins without its driver would be aborted.
-            outcome = await self._shard.propose(command, max(deadline_s, self._prepare_deadline_s()))
+            outcome = await self._log_begin(attempt)
+        except GoStoreError:
+            self._withdraw(attempt)
+            raise
         finally:
             self._beginning -= 1
-        if outcome[0] == "pending":
-            return [self._reason(request, await self._await_outcome(request, outcome[1], deadline_s)), []]
-        outcome = self._reason(request, outcome)
-        if outcome[0] != "begun":
-            return [outcome, [[self._shard.number, outcome[1]]] if outcome[0] == "ok" else []]
-        transaction = outcome[1]
-        self._driven[transaction] = None
-        try:
-            refused = await self._prepare_all(transaction, others)
-            if refused is not None and refused[0] == "error" and request is not None:
-                self._remember_late(request)
-            decide = ["decide", transaction, refused is None]
-            decided = await self._shard.propose(decide, self._now() + DECIDE_TIMEOUT_S)
-        finally:
-            del self._driven[transaction]
-            notification = self._finish(transaction)
-        if not decided[1]:
-            return [refused or ["conflict", "", "", "was aborted when its coordinator changed", False], []]
-        versions = [[self._shard.number, decided[2]]]
-        if notification is not None:
-            try:
-                async with asyncio.timeout_at(deadline_s):
-                    await notification.ended.wait()
-            except TimeoutError:
-                pass
-            versions += map(list, notification.versions.items())
-        return [["ok", decided[2]], versions]
+        match outcome:
+            case ["begun", transaction]:
+                if attempt.voting is None:
+                    self._request_votes(attempt, transaction)
+            case _:
+                self._withdraw(attempt)
+        return outcome
 
-    def _reason(self, request: Any, outcome: Outcome) -> Outcome:
-        """Return a transaction's outcome, with a timeout as the reason if it aborted because a shard prepared too late.
+    async def _log_begin(self, attempt: _Attempt) -> Outcome:
+        """Log ``begin``. If it is likely to succeed, request the votes as soon as the entry is appended."""
+        shard = self._shard
+        locks = LockRequest.from_wire(attempt.own.reads, attempt.own.writes)
+        if self._serves() and self._logged_outcome(attempt.request) is None:
+            await shard.lock_queue.wait_turn(locks, attempt.deadline_s)  # It holds no lock yet, so it cannot deadlock.
+        # Wait past the caller's deadline: a transaction that begins without its driver would be aborted.
+        until_s = max(attempt.deadline_s, self._prepare_deadline_s())
+        await shard.log_limit(until_s)
+        # Nothing waits between here and the append, so the id has the entry's own term and index. Raft never reuses
+        # that pair, even if the entry is lost.
+        generation = shard.replication.status().generation
+        participants = [part.shard for part in attempt.others]
+        command = ["begin", attempt.request, attempt.own.reads, attempt.own.writes, participants, generation]
 
-        The log records such an abort only as a conflict.
-        """
-        if outcome[0] != "conflict" or request is None or (request[0], request[1]) not in self._late:
+        def on_append(index: int) -> None:
+            self._request_votes(attempt, transaction_id(shard.number, generation, index))
+
+        raft = shard.raft if self._expects_to_begin(attempt, locks) else None
+        with shard.lock_queue.proposing(locks):
+            if raft is None:
+                return await shard.propose(command, until_s)
+            outcome: Outcome = await raft.propose(pack_command(command), until_s, on_append)
             return outcome
-        return ["conflict", "", "", "was not prepared by all shards in time, and had no effect", False]
 
-    def _remember_late(self, request: Any) -> None:
-        if len(self._late) >= LATE_MAX:
-            del self._late[next(iter(self._late))]
-        self._late[request[0], request[1]] = None
+    def _expects_to_begin(self, attempt: _Attempt, locks: LockRequest) -> bool:
+        """Return whether ``begin`` should succeed. The prepares of a loser or a duplicate could abort the winner."""
+        if not self._serves() or is_retry(attempt.request) or self._logged_outcome(attempt.request) is not None:
+            return False
+        if self._shard.lock_queue.follows_writer(locks):
+            return False
+        return isinstance(self._shard.machine.examine(attempt.own.reads, attempt.own.writes), ValidPart)
+
+    def _request_votes(self, attempt: _Attempt, transaction: str) -> None:
+        self.driven[transaction] = None
+        attempt.transaction = transaction
+        attempt.voting = self._env.tasks.start(
+            self._prepare_all(transaction, attempt.others), name=f"db-prepare-{self._shard.number}"
+        )
+
+    async def _collect_votes(self, attempt: _Attempt) -> Outcome | None:
+        """Wait for the participants' votes. Return the first "no", or None if all voted yes."""
+        assert attempt.voting is not None
+        refusal = await attempt.voting
+        if refusal is not None and refusal[KIND] == "error" and attempt.request is not None:
+            if len(self._late) >= LATE_MAX:
+                del self._late[next(iter(self._late))]
+            self._late[LoggedRequest(*attempt.request).identity] = None
+        return refusal
+
+    async def _log_decision(self, transaction: str, *, commit: bool) -> Decision:
+        """Log a decision in this shard, and return the one in force, which is the first that was logged."""
+        return Decision(*await self._shard.propose(["decide", transaction, commit], self._now() + DECIDE_TIMEOUT_S))
+
+    def _withdraw(self, attempt: _Attempt) -> None:
+        """Abort any prepares of a ``begin`` that failed. This needs no entry, because only the driver could commit."""
+
+        async def abort_after(voting: asyncio.Task[Outcome | None]) -> None:
+            await voting  # An abort that overtook its prepare would release nothing.
+            aborts = (self._tell(part.shard, attempt.transaction, False) for part in attempt.others)
+            await gather_tasks(self._env, f"db-abort-{self._shard.number}", aborts)
+
+        if attempt.voting is not None:
+            del self.driven[attempt.transaction]
+            with suppress(RuntimeError):  # The node is stopping. The participants will ask its successor.
+                self._env.tasks.start(abort_after(attempt.voting), name=f"db-abort-{self._shard.number}")
+
+    async def _outcome_without_vote(self, attempt: _Attempt, outcome: Outcome) -> Outcome:
+        """Return the outcome of a request whose ``begin`` was refused, or was a duplicate."""
+        match outcome:
+            case ["pending", transaction]:
+                outcome = await self._await_outcome(attempt.request, transaction, attempt.deadline_s)
+            case ["ok", version]:
+                attempt.versions[self._shard.number] = version
+        was_late = is_request(attempt.request) and LoggedRequest(*attempt.request).identity in self._late
+        # The log records an abort by a timeout only as a conflict.
+        return aborted(_TOO_LATE) if was_late and outcome[KIND] == "conflict" else outcome
+
+    def _logged_outcome(self, request: Any) -> Outcome | None:
+        """Return the outcome that this shard has cached for a request id, or None."""
+        return self._shard.machine.outcome_of(*LoggedRequest(*request).identity) if is_request(request) else None
 
     def _prepare_deadline_s(self) -> float:
         return self._now() + max(PREPARE_TIMEOUT_S, PREPARE_ELECTIONS * self._election_timeout_s())
 
-    async def _prepare_all(self, transaction: str, others: list[Any]) -> Outcome | None:
+    async def _prepare_all(self, transaction: str, others: list[Part]) -> Outcome | None:
         """Send ``prepare`` to all participants concurrently. Return the first "no" vote, or None if all voted yes."""
         until_s = self._prepare_deadline_s()
         votes = await gather_tasks(
@@ -215,9 +345,9 @@ class Coordinator:
             f"db-prepare-{self._shard.number}",
             (self._prepare(transaction, part, until_s) for part in others),
         )
-        return next((vote for vote in votes if vote[0] != "ok"), None)
+        return next((vote for vote in votes if vote[KIND] != "ok"), None)
 
-    async def _prepare(self, transaction: str, part: list[Any], deadline_s: float) -> Outcome:
+    async def _prepare(self, transaction: str, part: Part, deadline_s: float) -> Outcome:
         shard, reads, writes = part
         try:
             args = [transaction, self._shard.number, reads, writes]
@@ -232,8 +362,7 @@ class Coordinator:
         """Wait for the outcome of a duplicate request, whose transaction is already in the log and is being run by
         another task.
         """
-        client, sequence, *_ = request
-        while (outcome := self._shard.machine.outcome_of(client, sequence)) is not None and outcome[0] == "pending":
+        while (outcome := self._logged_outcome(request)) is not None and outcome[KIND] == "pending":
             decided = self._decided.setdefault(transaction, asyncio.Event())
             try:
                 async with asyncio.timeout_at(deadline_s):
@@ -241,6 +370,52 @@ class Coordinator:
             except TimeoutError:
                 raise Timeout("the transaction is not decided yet: repeat it with its request id") from None
         return outcome or ["forgotten"]
+
+    # Transactions that have only read
+
+    def _needs_no_locks(self, attempt: _Attempt) -> bool:
+        if self._shard.raft is None or any(part.writes for part in (attempt.own, *attempt.others)):
+            return False
+        return self._leads() and self._logged_outcome(attempt.request) is None
+
+    async def _commit_read_only(self, attempt: _Attempt) -> Outcome:
+        """Commit without locks or log entries, or return ``NEEDS_LOCKS``. :mod:`.participant` says why this is safe."""
+        shard = self._shard
+        name = ""  # Only the view needs one.
+        if self._env.events.transactions:
+            name = f"{shard.number}.{shard.replication.status().generation}.r{next(self._reader_numbers)}"
+        parts = [attempt.own, *attempt.others]
+        recurring = [part for part in parts if any(map(can_recur, LockRequest.from_wire(part.reads, []).shared))]
+        validated_at: dict[int, int] = {}
+        refusal = await self._validate_all(name, recurring, validated_at)
+        if refusal is None:  # The transaction takes effect now, if the next round succeeds.
+            refusal = await self._validate_all(name, parts, validated_at)
+        outcome = refusal or ["ok", validated_at[shard.number]]
+        if outcome != NEEDS_LOCKS:
+            shard.transactions += outcome[KIND] == "ok"
+            shard.aborts += outcome[KIND] == "conflict"
+            publish_validation(self._env.events, shard.machine, name, "decide", attempt.own.reads, outcome)
+        return outcome
+
+    async def _validate_all(self, name: str, parts: list[Part], validated_at: dict[int, int]) -> Outcome | None:
+        """Run one round of ``validate``, and note the index of each yes. Return the first other vote, or None."""
+        until_s = self._prepare_deadline_s()
+
+        async def validate(part: Part) -> Outcome:
+            args = [name, part.reads, validated_at.get(part.shard)]
+            try:
+                vote: Outcome = await self._shards.call(part.shard, "validate", args, until_s)
+            except BadRequest:  # The shard's leader runs an earlier release.
+                return NEEDS_LOCKS
+            except GoStoreError:
+                # Locks would not make the shard answer. But if this node was deposed, ``begin`` redirects the caller.
+                return aborted(_TOO_LATE) if self._leads() else NEEDS_LOCKS
+            if vote[KIND] == "ok":
+                _, validated_at[part.shard] = vote
+            return vote
+
+        votes = await gather_tasks(self._env, f"db-validate-{self._shard.number}", map(validate, parts))
+        return next((vote for vote in votes if vote[KIND] != "ok"), None)
 
     # Deciding
 
@@ -254,9 +429,9 @@ class Coordinator:
             event = self._decided.pop(transaction, None)
             if event is not None:
                 event.set()
-            if transaction not in self._driven and self._serves():
+            if transaction not in self.driven and self._serves():
                 self._finish(transaction)  # Its driver has stopped waiting, and no other request may come.
-        elif outcome[0] in ("ok", "begun"):
+        elif outcome[KIND] in ("ok", "begun"):
             self._watch_doubts()
 
     def serving(self) -> None:
@@ -273,7 +448,7 @@ class Coordinator:
             if entry.committed is not None:
                 self._recovered(transaction, entry.committed)
                 self._finish(transaction)
-            elif transaction not in self._driven:
+            elif transaction not in self.driven:
                 self._env.tasks.start(self._abandon(transaction), name=f"db-abort-{self._shard.number}")
         self._watch_doubts()
 
@@ -295,7 +470,7 @@ class Coordinator:
         pending = entry is not None and entry.committed is None
         outcome = await self._shard.propose(["decide", transaction, False], deadline_s)
         if pending:
-            self._recovered(transaction, outcome[1])
+            self._recovered(transaction, Decision(*outcome).committed)
         return outcome
 
     def _recovered(self, transaction: str, committed: bool) -> None:
@@ -310,6 +485,9 @@ class Coordinator:
 
     def _serves(self) -> bool:
         return self._shard.replication.role == "primary"
+
+    def _leads(self) -> bool:
+        return self._shard.replication.role in ("primary", "recovering")
 
     def _finish(self, transaction: str) -> CommitNotification | None:
         """Start sending a two-phase commit decision to the participating shards.
@@ -346,14 +524,14 @@ class Coordinator:
         coordinating shard.
         """
         untold = self._untold[shard]
-        pause_s = PAUSE_S[0]
+        pause_s = PAUSE_S
         try:
             while untold and self._serves():
                 transaction = next(iter(untold))
                 version = await self._tell(shard, transaction, untold.pop(transaction))
                 if version is not None:
                     self._told(transaction, shard, version)
-                    pause_s = PAUSE_S[0]
+                    pause_s = PAUSE_S
                     if shard in self._silent:
                         self._silent.discard(shard)
                         self._start_tellers(shard, len(untold))
@@ -368,7 +546,7 @@ class Coordinator:
                 if not untold or self._tellers[shard] > 1:
                     return  # One task is enough to detect when the shard responds again.
                 await self._pause(pause_s)
-                pause_s = min(2 * pause_s, PAUSE_S[1])
+                pause_s = min(2 * pause_s, PAUSE_S_MAX)
             for name in untold:  # Some remain if this node lost the leadership. The next leader resends them.
                 if name in self._telling:
                     self._telling[name].ended.set()
@@ -383,7 +561,7 @@ class Coordinator:
         """
         try:
             outcome = await self._shards.call(shard, "decide", [transaction, commit], self._now() + DECIDE_TIMEOUT_S)
-            return int(outcome[2])
+            return Decision(*outcome).version
         except GoStoreError as error:
             self._env.log.debug(
                 "shard %d did not acknowledge the decision on %s: %s", shard, transaction, error.message
@@ -417,7 +595,7 @@ class Coordinator:
 
         Only one such task runs, even if the log accepts no entries.
         """
-        pause_s = PAUSE_S[0]
+        pause_s = PAUSE_S
         try:
             while self._ended and self._serves():
                 batch = list(islice(self._ended, FORGOTTEN_MAX))
@@ -428,10 +606,10 @@ class Coordinator:
                     if done:
                         del self._ended[name]
                 if all(forgotten):
-                    pause_s = PAUSE_S[0]
+                    pause_s = PAUSE_S
                 else:
                     await self._pause(pause_s)
-                    pause_s = min(2 * pause_s, PAUSE_S[1])
+                    pause_s = min(2 * pause_s, PAUSE_S_MAX)
         finally:
             self._forgetting = False  # Reset here, not in a done-callback, so that new work starts a new task.
 
@@ -454,7 +632,7 @@ class Coordinator:
 
         The decision comes from the log. An undecided transaction that no task is running is aborted first.
         """
-        if transaction in self._driven:
+        if transaction in self.driven:
             return ["pending"]
         outcome = await self._decide_undriven(transaction, deadline_s)
         self._finish(transaction)
@@ -470,7 +648,7 @@ class Coordinator:
     def _doubts(self) -> dict[str, int]:
         """Return the in-doubt transactions that no task on this node is running, with their coordinating shards."""
         prepared = self._shard.machine.prepared
-        return {name: entry.coordinator for name, entry in prepared.items() if name not in self._driven}
+        return {name: entry.coordinator for name, entry in prepared.items() if name not in self.driven}
 
     async def _resolve_doubts(self) -> None:
         """Ask the coordinators for the decisions on prepared transactions that stay undecided for a whole polling
@@ -480,7 +658,7 @@ class Coordinator:
         """
         before: dict[str, int] = {}
         try:
-            while self._shard.machine.prepared and self._shard.replication.role in ("primary", "recovering"):
+            while self._shard.machine.prepared and self._leads():
                 doubts = self._doubts()
                 for transaction, coordinator in doubts.items():
                     # A round does not wait for replies, so that a coordinator that is down does not delay the others.
@@ -507,9 +685,9 @@ class Coordinator:
     async def _resolve(self, transaction: str, coordinator: int) -> None:
         try:
             until_s = self._now() + DECIDE_TIMEOUT_S
-            answer = await self._shards.call(coordinator, "decision", [transaction], until_s)
-            if answer[0] == "decided":
-                await self._shard.propose(["decide", transaction, answer[1]], self._now() + DECIDE_TIMEOUT_S)
+            match await self._shards.call(coordinator, "decision", [transaction], until_s):
+                case ["decided", commit, _]:
+                    await self._log_decision(transaction, commit=commit)
         except GoStoreError as error:
             self._env.log.debug("transaction %s stays in doubt: %s", transaction, error.message)
 

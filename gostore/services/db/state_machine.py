@@ -66,7 +66,7 @@ import re
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgpack
 from xxhash import xxh3_64
@@ -102,7 +102,8 @@ That container lists the containers that still exist, for shards that may have f
 :mod:`gostore.services.db.dropped_containers`.
 """
 
-VALUE_SIZE_MAX: Final = (".settings", "value_size_bytes_max")
+_SETTINGS: Final = ".settings"
+VALUE_SIZE_MAX: Final = (_SETTINGS, "value_size_bytes_max")
 """The (container, key) of the object that sets the size limit of serialized values for later log entries."""
 
 RANGE_KEYS_MAX: Final = 1024 * 1024
@@ -119,6 +120,9 @@ SNAPSHOT_PIECE_SIZE_BYTES: Final = 256 * 1024
 """The approximate size of a snapshot chunk, which is serialized, sent and written as a unit."""
 
 Outcome = list[Any]
+KIND: Final = 0
+"""The position of the word that names a command or an outcome, such as ``"prepare"`` or ``"conflict"``."""
+
 _ROW_OVERHEAD_BYTES: Final = 16  # an estimate of what a row takes in a snapshot beyond its key and value
 
 
@@ -134,6 +138,45 @@ _UNREADABLE: Final = (
 _NO_REQUEST: Final = (  # The message does not quote the id, which may be nested too deeply.
     "the request id cannot be read: expected [client, sequence, repeated], optionally with the first open sequence"
 )
+
+
+class LoggedRequest(NamedTuple):
+    """The fields of a request id in the log; see *Sessions* in the module's docstring."""
+
+    client: str
+    sequence: int
+    repeated: bool
+    settled_below: int | None = None
+
+    @property
+    def identity(self) -> tuple[str, int]:
+        """The fields that all attempts of the request share."""
+        return self.client, self.sequence
+
+
+class Decision(NamedTuple):
+    """The fields of the outcome of ``decide``. ``version`` is 0 if the shard does not know the transaction."""
+
+    kind: str
+    committed: bool
+    version: int
+
+
+class ValidPart(NamedTuple):
+    """A shard's part of a transaction that may commit: its reads, and each written object's new value or None."""
+
+    reads: list[Read]
+    values: dict[Place, bytes | None]
+
+
+def aborted(why: str, *, lock: bool = False) -> Outcome:
+    """Return a conflict that concerns the whole transaction rather than one key."""
+    return ["conflict", *ValidationConflict(container="", key="", why=why, lock=lock)]
+
+
+def transaction_id(coordinator: int, generation: int, index: int) -> str:
+    """Return the id of the cross-shard transaction whose ``begin`` has this index in the coordinator's log."""
+    return f"{coordinator}.{generation}.{index}"
 
 
 def is_transaction_id(transaction: Any) -> bool:
@@ -153,6 +196,11 @@ def is_request(request: Any) -> bool:
         case [str(), int(), bool()] | [str(), int(), bool(), int()]:
             return True
     return False
+
+
+def is_retry(request: Any) -> bool:
+    """Return whether this is the id of a request of which an earlier attempt may have taken effect."""
+    return is_request(request) and LoggedRequest(*request).repeated
 
 
 def is_well_formed(command: Sequence[Any]) -> bool:
@@ -229,7 +277,7 @@ def _as_request(transaction: str, coordinator: int) -> tuple[str, int]:
     """Return the (client, sequence number) under which a participating shard remembers a transaction.
 
     The client's name omits the coordinator's generation (leader term). Otherwise each new leader would add a session
-    and evict another.
+    and evict another. If a lost ``begin`` had the same index, a transaction may be refused needlessly, which is safe.
     """
     _, _, begin_index = transaction.rpartition(".")
     return f"shard {coordinator}", int(begin_index)
@@ -282,7 +330,7 @@ class ShardMachine:
             case ["commit", request, reads, writes]:
                 return self._once(request, self._commit, reads, writes, index)
             case _ if not is_well_formed(command):  # The cases below rely on this check.
-                return _bad_request(f"{command[0]}: its arguments are not what they should be")
+                return _bad_request(f"{command[KIND]}: its arguments are not what they should be")
             case ["commits", items]:
                 commit = self._commit  # Look up both methods once for the whole batch.
                 once = self._once
@@ -293,7 +341,7 @@ class ShardMachine:
                 if transaction in self.prepared:  # a duplicate
                     return ["ok", self.prepared[transaction].index]
                 if self._was_executed(transaction, coordinator):  # a late duplicate, which must not lock again
-                    return ["conflict", *ValidationConflict("", "", "was decided already", lock=False)]
+                    return aborted("was decided already")
                 return self._prepare(transaction, coordinator, reads, writes, index)
             case ["decide", transaction, commit]:
                 return self._decide(transaction, commit, index)
@@ -307,11 +355,11 @@ class ShardMachine:
                 self.store.drop(container, index)
                 return ["ok", index]
         # An unreadable entry must stop this node instead of being skipped, because others may have applied it.
-        has_name = isinstance(command, list) and len(command) > 0 and isinstance(command[0], str)
-        if has_name and command[0] not in COMMANDS:
+        has_name = isinstance(command, list) and len(command) > 0 and isinstance(command[KIND], str)
+        if has_name and command[KIND] not in COMMANDS:
             raise NotSupported(
-                f"shard {self.shard}: entry {index} is a command {command[0]!r:.40}, which this release does not know: "
-                "run the release that wrote it, on all nodes"
+                f"shard {self.shard}: entry {index} is a command {command[KIND]!r:.40}, which this release does not "
+                "know: run the release that wrote it, on all nodes"
             )
         raise Corrupt(f"shard {self.shard}: entry {index} is not a command: {command!r:.100}")
 
@@ -329,7 +377,9 @@ class ShardMachine:
             return execute(*args)
         if not is_request(request):
             return _bad_request(_NO_REQUEST)
-        client, sequence, repeated, *settled = request  # ``settled`` is [settled below], or empty
+        # These are the fields of a LoggedRequest, which would take too long to construct for every write.
+        client, sequence, repeated, *optional = request
+        settled_below = optional.pop() if optional else None
         session = self._sessions.get(client)
         if session is None:
             if repeated and self._sessions_dropped:
@@ -339,24 +389,26 @@ class ShardMachine:
                 self._sessions.popitem(last=False)  # Evict the least recently active client.
                 self._sessions_dropped = True
         self._sessions.move_to_end(client)
-        if settled and settled[0] > session.dropped + 1:  # The client has settled more requests since its last one.
-            session.settle(settled[0])
+        if settled_below is not None and settled_below > session.dropped + 1:  # The client has settled more requests.
+            session.settle(settled_below)
         cached = session.outcomes.get(sequence)
         if cached is not None:
             return cached
-        if sequence <= session.dropped and (repeated or settled):
+        if sequence <= session.dropped and (repeated or settled_below is not None):
             # The outcome may have been discarded. If the client sends *settled below*, even a request that is not
             # marked as a retry is rejected: a later attempt may have overtaken it.
             return ["forgotten"]
         outcome = execute(*args)
-        if outcome[0] == "dropped":
+        if outcome[KIND] == "dropped":
             # Do not cache this outcome: a retry may target a new container, or follow an admission of this one.
             return outcome
-        # ["begun", id] tells its receiver to run the two-phase commit. A duplicate must not run it a second time, so it
-        # gets ["pending", id] and waits for the decision.
-        session.outcomes[sequence] = ["pending", outcome[1]] if outcome[0] == "begun" else outcome
+        session.outcomes[sequence] = outcome
+        if outcome[KIND] == "begun":
+            # This tells its receiver to run the two-phase commit. A duplicate must wait for the decision instead.
+            _, transaction = outcome
+            session.outcomes[sequence] = ["pending", transaction]
         # A client that reports settled requests frees its outcomes itself, so it may keep many more.
-        outcomes_max = SESSION_OPEN_MAX if settled and settled[0] else SESSION_OUTCOMES_MAX
+        outcomes_max = SESSION_OPEN_MAX if settled_below else SESSION_OUTCOMES_MAX
         if len(session.outcomes) > outcomes_max:
             evicted_sequence, _ = session.outcomes.popitem(last=False)
             session.dropped = max(session.dropped, evicted_sequence)
@@ -382,12 +434,8 @@ class ShardMachine:
         is_admitted = self.store.version(ADMITTED, container) != 0
         return not is_admitted
 
-    def _examine(self, reads: Any, writes: Any) -> tuple[list[Read], dict[Place, bytes | None]] | Outcome:
-        """Validate a transaction without changing state.
-
-        Return the tuple (parsed reads, new value of each written object) if it may commit. Otherwise return the outcome
-        that rejects it, which is a list.
-        """
+    def examine(self, reads: Any, writes: Any) -> ValidPart | Outcome:
+        """Validate a transaction without changing state. If it may not commit, return the outcome that rejects it."""
         try:
             parsed_reads = [read_from_wire(read) for read in reads]
             # A write is [operation, container, key, path, serialized value].
@@ -406,7 +454,7 @@ class ShardMachine:
                 conflict = find_validation_conflict(self.store, self.locks, parsed_reads, object_ids)
                 if conflict is not None:
                     return ["conflict", *conflict]
-            return parsed_reads, self._evaluate(writes, object_ids)
+            return ValidPart(parsed_reads, self._evaluate(writes, object_ids))
         except GoStoreError as error:
             return ["error", error.code, error.message]
         except (ValueError, TypeError, RecursionError):
@@ -434,8 +482,7 @@ class ShardMachine:
         limit = self.logged_size_max or self.value_size_bytes_max
         if self.logged_size_max is None and VALUE_SIZE_MAX in object_ids:
             # This commit sets the shard's first size limit, which applies to the commit itself too.
-            limit_write = writes[object_ids.index(VALUE_SIZE_MAX)]
-            packed_limit = limit_write[4]  # [operation, container, key, path, serialized value]
+            *_, packed_limit = writes[object_ids.index(VALUE_SIZE_MAX)]
             limit = _size_max(packed_limit) or limit
         for write, object_id in zip(writes, object_ids, strict=True):
             operation, container, key, path, operand = write
@@ -478,14 +525,14 @@ class ShardMachine:
         # After a drop, the container must be checked, and while transactions are prepared, the locks.
         if type(writes) is not list or len(writes) != 1 or self._dropped or self.prepared:
             return False
-        write = writes[0]
+        (write,) = writes
         limit = self.logged_size_max
         # The write must have its five fields, and the log must have set a size limit.
         if type(write) is not list or len(write) != 5 or not limit:
             return False
         operation, container, key, path, operand = write
         # A write to the settings container may change the size limit, which only the general path notices.
-        if operation != "set" or path != [] or container == VALUE_SIZE_MAX[0]:
+        if operation != "set" or path != [] or container == _SETTINGS:
             return False
         if not (type(container) is type(key) is str and type(operand) is bytes and len(operand) <= limit):
             return False
@@ -494,13 +541,12 @@ class ShardMachine:
 
     def _commit_any(self, reads: Any, writes: Any, index: int) -> Outcome:
         """Validate any single-shard transaction and store its writes, or return the outcome that rejects it."""
-        examined = self._examine(reads, writes)
+        examined = self.examine(reads, writes)
         if isinstance(examined, list):
             return examined  # a rejection
-        _, values = examined
-        for (container, key), packed in values.items():
+        for (container, key), packed in examined.values.items():
             self.store.write(container, key, packed, index)
-        if VALUE_SIZE_MAX in values:
+        if VALUE_SIZE_MAX in examined.values:
             self._read_size_max()
         return ["ok", index]
 
@@ -516,9 +562,9 @@ class ShardMachine:
         ``shards`` are its other shards, and ``generation`` identifies the leader that began it. Return
         ``["begun", transaction id]``, or the outcome that rejects it.
         """
-        transaction = f"{self.shard}.{generation}.{index}"
+        transaction = transaction_id(self.shard, generation, index)
         outcome = self._prepare(transaction, self.shard, reads, writes, index)
-        if outcome[0] != "ok":
+        if outcome[KIND] != "ok":
             return outcome
         self.coordinated[transaction] = CoordinatedTransaction(list(shards), request, index)
         return ["begun", transaction]
@@ -531,14 +577,12 @@ class ShardMachine:
         Return ``["ok", index]``, or the outcome that rejects it, in which case nothing is locked.
         """
         if len(self.prepared) >= PREPARED_MAX:
-            why = f"{PREPARED_MAX} transactions across shards wait already"
-            return ["conflict", *ValidationConflict("", "", why, lock=True)]
-        examined = self._examine(reads, writes)
+            return aborted(f"{PREPARED_MAX} transactions across shards wait already", lock=True)
+        examined = self.examine(reads, writes)
         if isinstance(examined, list):
             return examined  # a rejection
-        parsed_reads, values = examined
-        self.locks.acquire(transaction, parsed_reads, values)
-        self.prepared[transaction] = PreparedTransaction(coordinator, index, parsed_reads, values)
+        self.locks.acquire(transaction, examined.reads, examined.values)
+        self.prepared[transaction] = PreparedTransaction(coordinator, index, examined.reads, examined.values)
         return ["ok", index]
 
     def _decide(self, transaction: str, commit: bool, index: int) -> Outcome:
@@ -591,8 +635,7 @@ class ShardMachine:
         if coordinated.committed:
             session.outcomes[sequence] = ["ok", index]
         else:
-            conflict = ValidationConflict("", "", "was refused by another shard", lock=False)
-            session.outcomes[sequence] = ["conflict", *conflict]
+            session.outcomes[sequence] = aborted("was refused by another shard")
 
     # Snapshots
 

@@ -12,7 +12,7 @@ locks on the objects and ranges that they read, and exclusive locks on the objec
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -51,6 +51,11 @@ class LockTable:
 
     def __len__(self) -> int:
         return len(self._held)
+
+    @property
+    def exclusive(self) -> Collection[Place]:
+        """The objects that are locked for writing."""
+        return self._writers
 
     def acquire(self, transaction: str, reads: Iterable[Read], writes: Iterable[Place]) -> None:
         """Lock a transaction's reads and writes. The caller must have ruled out conflicts with

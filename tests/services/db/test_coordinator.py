@@ -14,6 +14,7 @@ from gostore.core.values import pack
 from gostore.env import Env
 from gostore.services.db import coordinator
 from gostore.services.db.coordinator import TELLERS_MAX, Coordinator
+from gostore.services.db.lock_queue import LockQueue
 from gostore.services.db.state_machine import ShardMachine
 from gostore.sim.world import World
 
@@ -26,11 +27,13 @@ class Shard:
     """Number 0: what is proposed is applied at once."""
 
     number = 0
+    raft = None
 
     def __init__(self, env: Env, answer: Answer) -> None:
         self.machine = ShardMachine(0, 1 << 20)
         self.replication = SimpleNamespace(role="primary", status=lambda: SimpleNamespace(generation=1))
         self.coordinator = Coordinator(env, self, self)  # type: ignore[arg-type]
+        self.lock_queue = LockQueue(0, lambda: self.machine.locks)
         self._answer = answer
         self.refuse: Callable[[list[Any]], GoStoreError | None] = lambda command: None
         """What a proposal fails with, without having been applied."""
@@ -40,6 +43,9 @@ class Shard:
         if command[0] in ("decide", "begin", "prepare"):
             self.coordinator.notice(command[0], command[1], outcome)
         return outcome
+
+    async def log_limit(self, deadline_s: float) -> None:
+        pass
 
     async def propose(self, command: list[Any], deadline_s: float) -> Any:
         error = self.refuse(command)
