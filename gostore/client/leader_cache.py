@@ -23,6 +23,12 @@ CONTAINERS_MAX: Final = 256
 """The maximum number of containers with cached leaders. While all are in use, other containers get no hints."""
 
 
+class WholeKey(str):
+    """A key that selects its shard with all of its text, even if that contains the container's separator."""
+
+    __slots__ = ()
+
+
 class _Route(NamedTuple):
     """The cached routing data of one container (a key-value collection): the leader of each shard.
 
@@ -51,8 +57,9 @@ class LeaderCache:
             route = self._renew(container, route, now_s)
         if route is None or not route.leaders:
             return None
+        separator = None if type(key) is WholeKey else route.separator
         try:
-            return route.leaders[shard_of(key, route.separator, len(route.leaders))]
+            return route.leaders[shard_of(key, separator, len(route.leaders))]
         except UnicodeEncodeError:
             return None
 

@@ -19,13 +19,16 @@ WAIT_S = 180.0
 class NodeProcess:
     """``gostore node`` with these settings; ``ready`` is the line of JSON with which it reports."""
 
-    def __init__(self, data_dir: Path, name: str, *, files_max: int | None = None, **settings: Any) -> None:
+    def __init__(
+        self, data_dir: Path, name: str, *, files_max: int | None = None, source: str | None = None, **settings: Any
+    ) -> None:
         config = data_dir.parent / f"{name}.json.toml"
         config.write_text("".join(_toml({"name": name, "secret": SECRET, "data_dir": str(data_dir), **settings})))
         command = [sys.executable, "-m", "gostore.cli", "node", "--config", str(config), "--json"]
         self.log = data_dir.parent / f"{name}.log"
         with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log)
+            # `python -m` looks in the working directory first, so the node runs the release in ``source``.
+            self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, cwd=source)
         if files_max is not None:  # before it has asked for its own
             resource.prlimit(self.process.pid, resource.RLIMIT_NOFILE, (files_max, files_max))
         assert self.process.stdout is not None
