@@ -131,5 +131,5 @@ def _node(
         "bytes": status.get("bytes", 0),
         "counters": dict(status.get("counters", {})),
         "pace": dict(status.get("pace", {})),
-        **({"attributes": status["attributes"]} if fact.alive and "attributes" in status else {}),
+        **{key: status[key] for key in ("attributes", "service_activity") if fact.alive and key in status},
     }

@@ -47,8 +47,9 @@ def draw_table(table: Mapping[str, Any], colors: Mapping[str, str], left: float,
         if name != table["open"]:
             continue
         lines = _split_words(row["lines"], int(pitch / LETTER_PX)) if holders else row["lines"]
-        if len(lines) > LINES_MAX:
-            lines = [*lines[: LINES_MAX - 1], {"kind": "heading", "label": "…"}]
+        lines_max = max(1, LINES_MAX - 2 * len(table.get("services", ())))
+        if len(lines) > lines_max:
+            lines = [*lines[: lines_max - 1], {"kind": "heading", "label": "…"}]
         for line in lines:
             parts += _line(line, xs, colors, left + 3, y + 11)
             y += LINE_PX
@@ -57,6 +58,11 @@ def draw_table(table: Mapping[str, Any], colors: Mapping[str, str], left: float,
         key = f"● copy   {star}■ {roles['follower']}   ◌ missing   \u00d7 down"
         parts.append(text_at(left + 3, y + 12, key, size=11, color=MUTED))
         y += LINE_PX + 4
+    for service in table.get("services", ()):
+        for key, unit in (("calls", "calls"), ("failures", "failed tasks")):
+            y += LINE_PX
+            parts.append(text_at(left + 3, y, f"{short(service['name'], 10)}: {unit}", size=11, weight=600))
+            parts += _texts({node: str(cell[key]) for node, cell in service["cells"].items()}, xs, y)
     return parts
 
 

@@ -14,6 +14,7 @@ from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.following import Following
 from gostore.viz.store_table.open_row import OpenRow
 from gostore.viz.store_table.replays import repair_replay, rumour_replay, transaction_replay
+from gostore.viz.store_table.service_rows import service_rows
 from gostore.viz.store_table.table import ROWS, Selection, live_table
 
 if TYPE_CHECKING:
@@ -36,6 +37,7 @@ class StoreFollowing(Following):
     _perform: Callable[..., None]
     _unmark: Callable[..., None]
     _index: StoreIndex | None = None
+    _snapshot: dict[str, Any]
     _selection = Selection()
     _shows_values = True
 
@@ -224,6 +226,8 @@ class StoreFollowing(Following):
     def _is_table_outdated(self) -> bool:
         if (index := self._index) is None:
             return False
+        if self.picture.get("table", {}).get("services"):  # No event tells of a service's calls.
+            return True
         # No event tells that a follower has caught up, or that a leader without a majority has stored an entry.
         for shard in (self._selection.replicas or {}).values():
             if self.picture["links"] or len({(report.applied, report.last) for report in shard.reports.values()}) > 1:
@@ -235,6 +239,8 @@ class StoreFollowing(Following):
         is_still = clock is not None and not (clock["playing"] or clock["held"])
         self._row.note_activity(self._take_active_rows(index), time.monotonic(), is_still=is_still)
         picture["table"] = live_table(index, picture, self._selection, self._row.name) | {"choices": self._row.choices}
+        if services := service_rows(self._snapshot, picture["table"]["columns"]):
+            picture["table"]["services"] = services
         if ring.get("tokens") and (dots := index.dots()):
             picture["chunks"] = dots
 

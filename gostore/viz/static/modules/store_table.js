@@ -4,6 +4,7 @@
 
 /** @import { NodeData, Table, TableLine, TableRow } from "./types" */
 import { button, html, put, rebuild, say, svg } from "./dom.js";
+import { drawServices } from "./service_rows.js";
 
 const LINE_PX = { least: 13, scrolling: 18, most: 26 };
 const WORD_COLUMN_PX = 48; // a narrower column has symbols instead of words
@@ -72,6 +73,7 @@ export class StoreTable {
     const about = { title: "The master, the placement and the totals" };
     this.head = newLine("gs-columns", button("gs-to-cluster", "Cluster", actions.onCluster, about));
     this.lines = html("div", { role: "rowgroup", class: "gs-lines", tabindex: 0, "aria-label": "The open row" });
+    this.services = html("div", { role: "rowgroup", class: "gs-services", tabindex: 0, "aria-label": "Services" });
     this.key = html("div", { class: "gs-table-key" });
     this.scroll = button("gs-scroll", "", () => this.turnPage());
     this.replay = button("gs-replay-row", "", () => actions.onReplay(this.row?.replay ?? ""));
@@ -122,6 +124,8 @@ export class StoreTable {
     put(this.element, { "data-narrow": this.isNarrow });
     this.drawHead(columns);
     for (const name of ["files", "database", "members"]) this.drawBand(name, rows[name], columns);
+    if (!this.services.parentNode) this.element.append(this.services);
+    drawServices(this.services, this.table.services ?? [], columns);
     const band = this.bands.get(open);
     if (band?.nextSibling !== this.lines) band?.after(this.lines, this.foot);
     const { replay } = this.row;

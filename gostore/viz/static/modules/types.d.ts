@@ -159,7 +159,19 @@ export interface TableRow {
   replay: string;
 }
 
+export interface ServiceCell {
+  calls: number;
+  failures: number;
+  last_failure: string;
+}
+
+export interface ServiceRow {
+  name: string;
+  cells: Record<string, ServiceCell>;
+}
+
 export interface Table {
+  services?: ServiceRow[];
   /** The replication policy's words for a leader and a follower. */
   roles?: Record<string, string>;
   /** Each node's side of a partition, where 0 is the majority, if any. */
