@@ -146,6 +146,7 @@ class ReportingShardHost(ShardHost):
         return {
             "leads": leads,
             "holds": holds,
+            "failures": [status.details["failure"] for status in statuses if "failure" in status.details],
             "replicas": [[status["shard"], *_replica_report(status)] for status in described if _holds(status)],
             "leaderless": self._is_leaderless,
             "unsettled": unsettled,

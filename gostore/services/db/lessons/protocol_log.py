@@ -441,6 +441,8 @@ class ProtocolLog:
         details["write_quorum"] = len(self._members) // 2 + 1  # A lost disk does not make the quorum smaller.
         if obstacle := self._obstacle():
             details["obstacle"] = obstacle
+        if self._failure:
+            details["failure"] = self._failure
         return ShardStatus(
             self._group.shard, self.role, self.primary, self._generation, holders, self._members,
             self._applied, self._applied, self._is_serving and not behind, details,
