@@ -41,8 +41,6 @@ def recorded_as(name: str) -> Callable[[F], F]:
             arguments = inspect.signature(method).bind(*args, **keywords).arguments
             return await recorder.call(name, arguments, functools.partial(method, *args, **keywords))
 
-        # A service tells reads from writes by the code of their coroutines, so each method needs its own.
-        call.__code__ = call.__code__.replace(co_name=name)
         return cast("F", functools.update_wrapper(call, method))
 
     return decorate

@@ -8,12 +8,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from gostore.client.file_operations import FileOperations
+from gostore.core.usage_hints import HandleHints
 
 if TYPE_CHECKING:
     from gostore.client.fsspec import GoStoreFileSystem
 
 
-class FsHandle(FileOperations):
+class FsHandle(FileOperations, HandleHints):
     """A client handle for the files and directories of a cluster.
 
     Paths are absolute, such as ``"/notes/a.txt"``, and have at most 4 KiB (``fs.path_size_bytes_max``). Any node can

@@ -9,7 +9,16 @@ from typing import NamedTuple
 
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, Entry, Path, Value, VersionedValue
-from gostore.core.sync_wrappers import SyncTwins, on_runner, steps_itself, sync_iterator_twin, sync_twin
+from gostore.core.sync_wrappers import (
+    SyncTwins,
+    on_runner,
+    read_only,
+    reader_of,
+    shown_as_table,
+    steps_itself,
+    sync_iterator_twin,
+    sync_twin,
+)
 
 Step = str | int
 
@@ -41,6 +50,7 @@ class ObjectReader(SyncTwins, ABC):
     async def _read_range(self, keys: KeyRange, limit: int | None, via: str | None) -> tuple[list[Entry], str | None]:
         """Return at most ``limit`` entries from the start of a range, and the key at which to continue, if any."""
 
+    @read_only
     async def get(
         self,
         container: str,
@@ -67,6 +77,7 @@ class ObjectReader(SyncTwins, ABC):
 
     get_sync = sync_twin(get)
 
+    @read_only
     async def get_versioned(
         self, container: str, key: str, *path: Step, default: Value = None, via: str | None = None
     ) -> tuple[Value, int]:
@@ -87,6 +98,7 @@ class ObjectReader(SyncTwins, ABC):
 
     get_versioned_sync = sync_twin(get_versioned)
 
+    @read_only
     async def exists(self, container: str, key: str, *, via: str | None = None) -> bool:
         """Return whether the object exists.
 
@@ -99,6 +111,8 @@ class ObjectReader(SyncTwins, ABC):
 
     exists_sync = sync_twin(exists)
 
+    @read_only
+    @shown_as_table("key", "value")
     async def scan(
         self,
         container: str,
@@ -133,6 +147,7 @@ class ObjectReader(SyncTwins, ABC):
 
     scan_sync = sync_twin(scan)
 
+    @read_only
     async def scan_page(
         self,
         container: str,
@@ -183,7 +198,7 @@ class ObjectReader(SyncTwins, ABC):
             via: The name of the node that the client asks. By default the client chooses one.
         """
         source = self._key_pages(container, prefix, start=start, end=end, via=via)
-        async with aclosing(on_runner(self._runner, source)) as pages:
+        async with aclosing(on_runner(reader_of(self._runner), source)) as pages:
             async for page in pages:
                 for key in page:
                     yield key

@@ -19,10 +19,12 @@ from gostore.client.object_reads import KeyRange, ObjectReader, Step
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.client.watch import Watch
 from gostore.core.errors import BadRequest, Conflict
+from gostore.core.forgotten_await import PendingWork
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Path, Value, VersionedValue, Write
 from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX, Transaction, transact
-from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.core.sync_wrappers import Runner, read_only, reader_of, shown_as_table, sync_twin
 from gostore.core.transaction_blocks import Block
+from gostore.core.usage_hints import HandleHints
 
 if TYPE_CHECKING:
     from gostore.public_types import Report
@@ -34,7 +36,7 @@ RETRY_PAUSE_S: Final = 0.01
 """
 
 
-class TransactionHandle(ObjectReader):
+class TransactionHandle(ObjectReader, HandleHints, PendingWork):
     """An optimistic transaction: it records its reads, buffers its writes, and commits them atomically::
 
         async with db.transaction() as t:
@@ -57,6 +59,11 @@ class TransactionHandle(ObjectReader):
         self._runner = runner
         self._transaction = transaction
         self._via = via
+
+    def _unfinished_work(self) -> str:
+        if not self._transaction.lacks_commit:
+            return ""
+        return "A transaction has written nothing yet: call `await t.commit()`, or use `async with db.transaction()`."
 
     def _check_via(self, via: str | None) -> None:
         if via not in (None, self._via):
@@ -167,19 +174,22 @@ class TransactionHandle(ObjectReader):
         self._transaction.abort()
 
     async def __aenter__(self) -> Self:
-        return self
+        return self.__enter__()
 
     async def __aexit__(self, kind: type[BaseException] | None, error: object, trace: TracebackType | None) -> None:
-        await self._runner.run(self._transaction.__aexit__(kind, error, trace))
+        may_write = error is None and self._transaction.writes
+        runner = self._runner if may_write else reader_of(self._runner)
+        await runner.run(self._transaction.__aexit__(kind, error, trace))
 
     def __enter__(self) -> Self:
+        self._transaction.is_in_block = True
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: object, trace: TracebackType | None) -> None:
         self._runner.run_sync(self._transaction.__aexit__(kind, error, trace))
 
 
-class DbHandle(ObjectReader):
+class DbHandle(ObjectReader, HandleHints):
     """A client handle for a cluster's database, which stores nested objects by key in named containers.
 
     A value consists of None, booleans, numbers, strings, bytes, lists, and dictionaries with string keys. It has at
@@ -232,6 +242,7 @@ class DbHandle(ObjectReader):
 
     drop_container_sync = sync_twin(drop_container)
 
+    @read_only
     async def containers(self) -> dict[str, Report]:
         """Return the options of all containers (named key-value collections, like tables), by name."""
         return await self._store(None).containers()
@@ -359,6 +370,7 @@ class DbHandle(ObjectReader):
         """Grant a lease with this time to live; the same as ``await db.lease(ttl_s)``."""
         return self.lease(ttl_s).grant_sync()
 
+    @read_only
     async def find_lease(self, lease_id: str) -> Lease:
         """Return an existing lease, which another client may have granted.
 
@@ -530,6 +542,8 @@ class DbHandle(ObjectReader):
             self._runner, self._connection, container, key=key, prefix=prefix, since=since, timeout_s=timeout_s
         )
 
+    @read_only
+    @shown_as_table("shard", "primary", "generation", "replicas", "objects", "size_bytes", "health")
     async def shards(self) -> list[Report]:
         """Return the leader (``primary``) and the replicas of every shard.
 

@@ -18,7 +18,7 @@ import msgpack
 
 from gostore.comm import wire
 from gostore.comm.dispatch import DECLINED
-from gostore.core.errors import BadRequest, Forgotten, GoStoreError, Unavailable, Unreachable
+from gostore.core.errors import BadRequest, Forgotten, GoStoreError, Timeout, Unavailable, Unreachable
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.value_headers import EMBEDDED
 from gostore.protocol.values import embed_packed, pack, unpack
@@ -88,6 +88,14 @@ def encode_call(function: str, args: Sequence[Any], keywords: Mapping[str, Any],
     if encoded is given and not keywords:
         return [function, *args]
     return [TYPED_CALL, function, encoded]
+
+
+def suggest_timeout(error: BaseException) -> None:
+    """Add the remedy to the timeout of a user's function, which may simply need more time."""
+    if isinstance(error, Timeout) and not error.definite and not error.details.get("has_remedy"):
+        error.details["has_remedy"] = True  # A nested call passes its error on.
+        error.message += "; if the function needs more time, pass a larger timeout_s"
+        error.args = (error.message,)
 
 
 class OwnerDirectory(Protocol):

@@ -17,6 +17,8 @@ from collections.abc import Container
 from types import CodeType, CoroutineType
 from typing import Any, Final
 
+from gostore.core.notebook_markup import is_output_compared, running_shell
+
 _NEVER_AWAITED: Final = re.compile(r"coroutine '(?:\w+\.)*(\w+\.\w+)' was never awaited")
 
 
@@ -25,13 +27,32 @@ def explain_in_notebook(code: CodeType, qualified_names: Container[str] = ()) ->
 
     ``qualified_names`` holds the names of these coroutines, such as ``Cluster.sleep``, and may still grow.
     """
-    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+    shell = running_shell()
     if shell is not None:
         AwaitNotices(shell, code, qualified_names).install()
 
 
 def _notice(name: str) -> str:
     return f"{name}(...) was not awaited, so it has not run: write `await` before it, or use {name}_sync"
+
+
+class PendingWork:
+    """The base of an object that tells its user once if it is dropped, or a cell ends, before its work is done."""
+
+    _has_reminded = False
+
+    def _unfinished_work(self) -> str:
+        """Return what the user still has to do, or ""."""
+        raise NotImplementedError
+
+    def _remind(self) -> None:
+        if self._has_reminded or not (notice := self._unfinished_work()):
+            return
+        self._has_reminded = True
+        if not is_output_compared(running_shell()):
+            sys.stderr.write(f"{notice}\n")  # A warning could be an error, but dropping the work may be intended.
+
+    __del__ = _remind
 
 
 class AwaitNotices:
@@ -74,11 +95,16 @@ class AwaitNotices:
     def _after_cell(self, result: Any) -> None:
         """Report the coroutines that the cell has left in variables, and the call in which it was interrupted."""
         for variable, value in list(self._shell.user_ns.items()):
-            if self._is_forgotten(value) and value not in self._reported:
+            if issubclass(type(value), PendingWork):
+                value._remind()
+            elif self._is_forgotten(value) and value not in self._reported:
                 self._reported.add(value)
                 name = value.__name__
                 sys.stderr.write(f"{variable} holds {name}(...), which has not run yet: await it, or use {name}_sync\n")
         error = getattr(result, "error_in_exec", None)
+        if isinstance(error, AttributeError) and self._is_forgotten(error.obj) and not is_output_compared(self._shell):
+            call = getattr(error.obj, "__name__", "")
+            sys.stderr.write(f"Await the call before you use its result: (await {call}(...)).{error.name}\n")
         # An interrupt arrives as CancelledError or KeyboardInterrupt, which are no subclasses of Exception.
         if error is not None and not isinstance(error, Exception | SystemExit):
             frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__) if frame.f_code is self._code]

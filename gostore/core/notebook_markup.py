@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import functools
 import re
+import sys
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 _Shown = TypeVar("_Shown")
 
@@ -16,6 +17,17 @@ _FORMULA: Final = re.compile(r"\$|\\[(\[]|\\(?:begin|ref|eqref)\b")
 def volatile(markup: str) -> str:
     """Mark HTML or SVG that differs between two runs of a notebook. :mod:`gostore.viz.nbval_plugin` ignores it."""
     return f"<!--gostore-volatile-->{markup}<!--/gostore-volatile-->"
+
+
+def running_shell() -> Any:
+    """Return the IPython shell of this process, or None. This does not import IPython."""
+    return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+
+
+def is_output_compared(shell: Any) -> bool:
+    """Return whether nbval runs this cell, which fails if it has an output that its saved notebook lacks."""
+    request = getattr(shell, "parent_header", {}).get("content", {})
+    return request.get("store_history") is False and request.get("allow_stdin") is False
 
 
 def without_formulas(html: str) -> str:

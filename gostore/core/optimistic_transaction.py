@@ -88,6 +88,7 @@ class Transaction:
         self._size = 0
         self._finished = False
         self._submitted = False
+        self.is_in_block = False
         self._conditions: list[PointRead] = []
         self._one_state = True
         """Whether all reads saw the same state of one shard, so that they are consistent without validation."""
@@ -101,6 +102,11 @@ class Transaction:
     def writes(self) -> tuple[Write, ...]:
         """The writes that :meth:`commit` will perform."""
         return tuple(write for writes in self._writes.values() for write in writes)
+
+    @property
+    def lacks_commit(self) -> bool:
+        """Whether it has writes that only an explicit :meth:`commit` would perform."""
+        return bool(self._writes) and not (self._finished or self.is_in_block)
 
     # reading
 
@@ -308,6 +314,8 @@ class Transaction:
             await self.commit()
             return
         self.abort()
+        if self._writes and isinstance(error, TypeError) and "NoneType" in str(error) and "await" in str(error):
+            error.add_note("In a transaction, write set, add and delete without `await`: the commit sends them.")
         rests_on_reads = isinstance(error, Exception | None) and not isinstance(error, _STORE_FAILURES)
         if rests_on_reads and not self._submitted and not self._one_state:
             await self._validate()
@@ -321,6 +329,7 @@ class Transaction:
             raise BadRequest("this transaction has ended; start another one")
 
     async def __aenter__(self) -> Transaction:
+        self.is_in_block = True
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: Any, trace: Any) -> None:

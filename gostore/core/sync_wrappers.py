@@ -21,6 +21,7 @@ from contextlib import aclosing
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, cast
 
 from gostore.core.forgotten_await import explain_in_notebook
+from gostore.core.result_tables import show_as_table
 
 P = ParamSpec("P")
 S = TypeVar("S", bound="SyncTwins")
@@ -29,6 +30,8 @@ T = TypeVar("T")
 
 _END: Final = object()
 _DISPATCHED: Final = "__gostore_dispatched__"
+_READ_ONLY: Final = "__gostore_read_only__"
+_COLUMNS: Final = "__gostore_columns__"
 _COROUTINE_NAMES: Final[set[str]] = set()
 """The qualified names of all dispatched methods, by which Python's warnings identify their coroutines."""
 
@@ -122,13 +125,20 @@ def _describe(twin: Any, function: Any) -> Any:
 def _dispatch(
     function: Callable[..., Coroutine[Any, Any, Any]], *, stays: bool = False
 ) -> Callable[..., Coroutine[Any, Any, Any]]:
+    is_read = hasattr(function, _READ_ONLY)
+    columns = getattr(function, _COLUMNS, ())
+
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> Any:
         try:
             coroutine = function(self, *args, **kwargs)
         except TypeError as error:
             raise _argument_error(error, function, args, kwargs) from None
-        return await (coroutine if stays else self._runner.run(coroutine))
+        runner = reader_of(self._runner) if is_read else self._runner
+        result = await (coroutine if stays else runner.run(coroutine))
+        if columns:
+            show_as_table(result, columns)
+        return result
 
     _COROUTINE_NAMES.add(run.__qualname__)
     setattr(run, _DISPATCHED, True)
@@ -151,12 +161,34 @@ def _argument_error(error: TypeError, function: Callable[..., Any], args: tuple[
 def _dispatch_iterator(function: Callable[..., Any]) -> Callable[..., AsyncIterator[Any]]:
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
-        async with aclosing(on_runner(self._runner, function(self, *args, **kwargs))) as items:
+        runner = reader_of(self._runner) if hasattr(function, _READ_ONLY) else self._runner
+        async with aclosing(on_runner(runner, function(self, *args, **kwargs))) as items:
             async for item in items:
                 yield item
 
     setattr(run, _DISPATCHED, True)
     return run
+
+
+def read_only(method: F) -> F:
+    """Declare that a method changes nothing in the store, so that a service may still refuse its call afterwards."""
+    setattr(method, _READ_ONLY, True)
+    return method
+
+
+def reader_of(runner: Runner) -> Runner:
+    """Return the runner for work that changes nothing. Only the runner of a user's service has a separate one."""
+    return getattr(runner, "reader", runner)
+
+
+def shown_as_table(*columns: str) -> Callable[[F], F]:
+    """Let a notebook show a method's result, a record or a list of records, as a table with these fields."""
+
+    def decorate(method: F) -> F:
+        setattr(method, _COLUMNS, columns)
+        return method
+
+    return decorate
 
 
 def steps_itself(method: F) -> F:

@@ -51,6 +51,22 @@ _GUESSES: Final = {
 }
 """The words that users guess for each keyword."""
 
+_METHOD_GUESSES: Final = {
+    "set": ("put", "insert", "write", "update"),
+    "write": ("put", "set", "upload", "create"),
+    "read": ("cat", "open"),
+    "get": ("read", "download"),
+    "list": ("ls", "listdir"),
+    "scan": ("list", "items"),
+    "delete": ("rm", "remove"),
+    "move": ("mv", "rename"),
+    "copy": ("cp",),
+    "abort": ("rollback",),
+    "master": ("leader", "primary"),
+    "members": ("nodes",),
+}
+"""The words that users guess for each method of the store's handles."""
+
 _EXAMPLES: Final = {
     "nodes": "nodes=5, or nodes=nx.cycle_graph(5)",
     "channels": "channels='lossy'",
@@ -77,6 +93,18 @@ class MemberHints:
 
         def __getattr__(self, name: str) -> NoReturn:
             raise_missing_attribute(self, name, "" if name.startswith("_") else member_hint(name, dir(self)))
+
+
+class HandleHints:
+    """The base of a handle of the store, which answers a guessed method, such as ``db.put``, with the right one."""
+
+    if not TYPE_CHECKING:  # A type checker should still report the mistake.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            members = [member for member in dir(type(self)) if not member.endswith("_sync")]
+            guess = name.removesuffix("_sync")
+            meant = next((member for member in members if guess in _METHOD_GUESSES.get(member, ())), guess)
+            raise_missing_attribute(self, name, "" if name.startswith("_") else member_hint(meant, members))
 
 
 class FinishedResult(MemberHints):

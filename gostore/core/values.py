@@ -241,6 +241,7 @@ _INSTEAD: Final = {
     "Series": "x.tolist()",
     "DataFrame": 'x.to_dict("list")',
     "UUID": "str(x)",
+    "coroutine": "its result, by writing `await` before the call",
 }
 
 

@@ -13,7 +13,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import History
 from gostore.check.request_mapping import MODEL
-from gostore.client.service_calls import as_received, decode_value, encode_call, remote_keywords, route_to_owner
+from gostore.client.service_calls import (
+    as_received,
+    decode_value,
+    encode_call,
+    remote_keywords,
+    route_to_owner,
+    suggest_timeout,
+)
 from gostore.core.limits import size_at_least
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_discovery import value_classes_in
@@ -119,6 +126,7 @@ class ServiceClient:
             reply = await connection.call_node(node, *rpc, timeout_s=timeout_s)
             result = decode_value(reply.value, self.classes)
         except BaseException as error:
+            suggest_timeout(error)
             self.history.raised(operation, error)
             raise
         else:

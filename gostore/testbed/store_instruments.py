@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
 from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import ConfigError, MeasurementWarning, NotSupported
-from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.core.sync_wrappers import Runner, shown_as_table, sync_twin
 from gostore.testbed.base import Cluster
 from gostore.testbed.load import LoadOptions
 from gostore.testbed.membership import ClsHandle
@@ -18,7 +18,7 @@ from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.testbed.store_load.background import BackgroundLoad
 from gostore.testbed.store_load.generator import StoreLoadGenerator
 from gostore.testbed.store_load.workloads import YCSB_READ_SHARES, YCSB_SKEW
-from gostore.testbed.store_totals import Statistics, sum_processes
+from gostore.testbed.store_totals import TOTALS_SHOWN, Statistics, sum_processes
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -244,6 +244,7 @@ class StoreInstruments(Cluster):
         await generator.prepare(record=record)
         return generator
 
+    @shown_as_table(*TOTALS_SHOWN)
     async def totals(self) -> Report:
         """Return the :meth:`statistics` summed over all nodes; ``docs/reference/statistics.md`` has the keys.
 

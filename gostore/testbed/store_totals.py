@@ -19,6 +19,9 @@ GAUGES: Final = {
 }
 """The statistics that describe a process's present state, by component. All others count events since its start."""
 
+TOTALS_SHOWN: Final = ("sent", "bytes", "dropped", "db.commits", "db.conflicts", "fs.reads", "fs.writes", "incomplete")
+"""The totals that a notebook shows at first."""
+
 
 def sum_processes(present: Iterable[Statistics], ended: Iterable[Statistics]) -> dict[str, Any]:
     """Return the sums by component, and the traffic under the names that the totals of a protocol have."""

@@ -55,6 +55,8 @@ def _without_saved_views(text: re.Match[str]) -> str:
     return "".join(kept)
 
 
+_REMINDERS: Final = r"(?m)^(?:A transaction has written nothing yet|Await the call before you use its result):.*\n"
+
 PATTERNS: Final = {
     r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,
     r"(?m)^.* cpu_s *(?:\n.+)+": _without_last_column,
@@ -85,7 +87,13 @@ def pytest_collectstart(collector: Any) -> None:
 
 
 def pytest_itemcollected(item: Any) -> None:
-    """Remove from a cell's saved outputs the empty one that a progress line leaves. Under nbval, none is shown."""
+    """Remove from a cell's saved outputs those that are not shown under nbval: progress, reminders and tables."""
     cell = getattr(item, "cell", None)
-    if cell is not None and hasattr(item.parent, "sanitize_patterns"):
-        cell.outputs = [output for output in cell.outputs if output.get("data", {}).get("text/html") != ""]
+    if cell is None or not hasattr(item.parent, "sanitize_patterns"):
+        return
+    for output in cell.outputs:
+        if '<table class="gostore-result">' in output.get("data", {}).get("text/html", ""):
+            del output["data"]["text/html"]  # The plain text has the whole value.
+        if output.get("name") == "stderr":
+            output["text"] = re.sub(_REMINDERS, "", output["text"])
+    cell.outputs = [one for one in cell.outputs if "" not in (one.get("data", {}).get("text/html"), one.get("text"))]

@@ -14,9 +14,15 @@ from typing import Any, Final, Literal, Protocol, TypeVar, overload
 
 from gostore.client.connection import BUILT_IN_SERVICES, Connection
 from gostore.client.files import FsHandle
-from gostore.client.object_reads import ObjectReader
 from gostore.client.objects import DbHandle
-from gostore.client.service_calls import TYPED_CALL, decode_value, encode_call, forwards_keywords, route_to_owner
+from gostore.client.service_calls import (
+    TYPED_CALL,
+    decode_value,
+    encode_call,
+    forwards_keywords,
+    route_to_owner,
+    suggest_timeout,
+)
 from gostore.client.watch import Watch
 from gostore.cluster import View
 from gostore.cluster.watchers import Watchers
@@ -44,12 +50,6 @@ def _code_of(*methods: Callable[..., object]) -> frozenset[CodeType]:
     """Return the code of the coroutines that these methods pass to their runner."""
     return frozenset(getattr(method, "__wrapped__", method).__code__ for method in methods)
 
-
-_READS: Final = _code_of(
-    *(ObjectReader.get, ObjectReader.get_versioned, ObjectReader.exists, ObjectReader.scan, ObjectReader.scan_page),
-    *(FsHandle.get, FsHandle.read, FsHandle.exists, FsHandle.list, FsHandle.header),
-)
-"""The code of the methods of ``db`` and ``fs`` that are known to change nothing."""
 
 _WATCHING: Final = _code_of(*filter(inspect.iscoroutinefunction, vars(Watch).values()))
 """The code of all coroutines of a watch."""
@@ -124,12 +124,14 @@ class NodeLoopRunner:
     and rejects blocking calls.
     """
 
-    def __init__(self, life: LifeCycle) -> None:
+    def __init__(self, life: LifeCycle, *, only_reads: bool = False) -> None:
         self._life = life
+        self.reader: NodeLoopRunner = self if only_reads else NodeLoopRunner(life, only_reads=True)
+        """The runner of the methods that are declared as ``read_only``."""
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         code = getattr(coroutine, "cr_code", None)  # An aclose() has no code.
-        if code in _READS:
+        if self.reader is self:
             self._life.activity.reads += 1
         else:
             self._life.activity.others += 1
@@ -249,8 +251,9 @@ class ServiceNode:
         self._life.activity.others += 1
         try:
             reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s)
-        except GoStoreError:
+        except GoStoreError as error:
             self._life.activity.failures += 1
+            suggest_timeout(error)
             raise
         self._life.on_step()
         return decode_value(reply.value, self._classes)

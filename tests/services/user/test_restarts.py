@@ -1,6 +1,7 @@
 """Background tasks that are restarted, and the mistakes of a service that must not pass unnoticed."""
 
 import asyncio
+from contextlib import closing
 from itertools import pairwise
 
 import pytest
@@ -88,3 +89,52 @@ def test_mistakes_in_a_remote_function_name_their_remedy():
         with pytest.raises(BadRequest, match="use a string") as raised:
             cluster.call_sync("n1", "jobs", "pairs")
         assert not raised.value.definite
+
+
+@gs.service("busy")
+class Busy:
+    async def use_store(self, how):
+        db, fs = self.node.db, self.node.fs
+        if how == "reads":
+            for read in (fs.read, fs.header, fs.stat, fs.size, fs.versions, fs.exists):
+                await read("/a")
+            for read in (fs.list, fs.lost, db.containers, db.shards):
+                await read()
+            for stream in (fs.stream("/a"), fs.read_many(["/a"]), db.keys("t")):
+                _ = [item async for item in stream]
+        async with db.transaction() as transaction:
+            await transaction.scan("t")
+            if how == "transaction":
+                transaction.set("t", "k", 1)
+        if how == "files":
+            await fs.write_many([("/b", b"x")])
+
+    @gs.remote
+    async def refuse(self, how):
+        await self.use_store(how)
+        raise Unavailable("busy", definite=True)
+
+
+@pytest.mark.parametrize("how", ["reads", "transaction", "files"])
+def test_a_refusal_is_definite_only_after_reads(how):
+    with simulate(1, Busy) as cluster:
+        cluster.fs.write_sync("/a", b"x" * 20_000)
+        cluster.db.create_container_sync("t")
+        with pytest.raises(Unavailable, match="busy") as raised:
+            cluster.call_sync("n1", "busy", "refuse", how)
+        assert raised.value.definite == (how == "reads")
+
+
+def test_a_slow_function_leads_to_the_timeout_argument():
+    with simulate(1, Jobs) as cluster, pytest.raises(gs.GoStoreError, match="larger timeout_s"):
+        cluster.call_sync("n1", "jobs", "run", False, timeout_s=2)
+
+
+def test_the_view_counts_the_calls_and_failed_tasks_of_each_node():
+    with simulate(3, Jobs) as cluster, closing(cluster.view()) as view:
+        cluster.call_sync("n2", "jobs", "run", False)
+        cluster.faults.kill_sync("n3")
+        view.step(1)
+        (row,) = view.picture["table"]["services"]
+        counts = {node: (cell["calls"], cell["failures"]) for node, cell in row["cells"].items()}
+        assert counts == {"n1": (0, 0), "n2": (1, 8)}
