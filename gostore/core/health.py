@@ -47,6 +47,12 @@ def chunk_health(copies: int, wanted: int, *, away: bool, silent: bool = False) 
     return UNREACHABLE if away else LOST
 
 
+def count_shortfall(copies: Sequence[int], wanted: int, *, away: bool) -> dict[str, int]:
+    """Count the ``missing`` copies and the ``unreachable`` and ``lost`` chunks, given each chunk's number of copies."""
+    counts = {"missing": sum(max(wanted - count, 0) for count in copies), UNREACHABLE: 0, LOST: 0}
+    return counts | {chunk_health(0, wanted, away=away): copies.count(0)}
+
+
 def chunk_summary(*, copies: int, missing: int, unreachable: int, lost: int, exact: bool) -> dict[str, Any]:
     """Return the health of all chunks. The first two arguments count copies, and the next two count chunks."""
     findings = {UNDER_REPLICATED: missing, UNKNOWN: not exact, UNREACHABLE: unreachable, LOST: lost}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Any, Final, Protocol
 
 from gostore.cluster.member_state import NodeState
@@ -66,7 +66,19 @@ async def describe_missing_shard(shards: LocalShards) -> str:
 
 def members_away(view: View) -> list[str]:
     """Return the members that are not online, and whose disks may still hold data."""
-    return [name for name, member in view.members.items() if not member.online and member.state is not NodeState.LEFT]
+    return members_except(view, view.online)
+
+
+def reachable_members(cls: ViewSource) -> dict[str, int]:
+    """Return the incarnation of each member that should answer. Only their copies count toward health."""
+    suspected = cls.suspected()
+    members = cls.view.members
+    return {name: member.incarnation for name, member in members.items() if member.live and name not in suspected}
+
+
+def members_except(view: View, nodes: Collection[str]) -> list[str]:
+    """Return the members other than ``nodes``. A chunk that these nodes lack is lost only if there are none."""
+    return [name for name, member in view.members.items() if name not in nodes and member.state is not NodeState.LEFT]
 
 
 def owners_of(view: View, key: str) -> tuple[str, ...]:

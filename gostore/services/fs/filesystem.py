@@ -105,6 +105,7 @@ class FileSystem:
     ) -> None:
         self._env = env
         self._cls = cls
+        self._incarnation = endpoint.incarnation
         self._local = local
         self._shards = shards
         self._config = config.fs
@@ -187,7 +188,9 @@ class FileSystem:
         Its chunks may have been deleted from the cluster while it was offline.
         """
         self.repair.view_changed()
-        if self._env.name in view.online and self.holder.keys(arriving=True):
+        # The view on disk shows the previous incarnation as online. A collection would be repeated after the join.
+        has_joined = self._env.name in view.online and _life(view, self._env.name) >= self._incarnation
+        if has_joined and self.holder.keys(arriving=True):
             self.collector.want()
 
     @property
@@ -571,7 +574,7 @@ class FileSystem:
         try:
             async with asyncio.timeout(ASK_TIMEOUT_S):
                 holding = sorted({node for nodes in holders.values() for node in nodes})
-                damaged = await self.chunk_census.damaged_copies(holding, away=True)
+                damaged = await self.collector.damaged_copies(holding, away=True)
         except (GoStoreError, TimeoutError):
             return dict.fromkeys(holders, UNKNOWN)
         intact = {key: len(set(nodes).difference(damaged.get(key, ()))) for key, nodes in holders.items()}

@@ -104,6 +104,7 @@ class LocalChunks:
         self.on_corrupt: Callable[[str], None] = lambda _key: None
         self.on_loose: Callable[[], None] = lambda: None
         self.is_copying: Callable[[], bool] = lambda: False  # whether this node's repair is making progress
+        self.collections_seen = 0  # grows whenever any node's garbage collection lists the chunks here
         self.removed = 0  # the number of completed removals
         self.moved = 0  # the number of removals that were begun because the owners have the chunk
 
@@ -432,6 +433,7 @@ class ChunkService:
 
         A page with fewer than ``limit`` keys is the last. ``arriving`` includes the chunks that are being stored.
         """
+        self._holder.collections_seen += bool(arriving)  # Only a collection asks for those.
         keys = self._holder.keys(arriving=arriving)
         first = bisect_left(keys, start)
         page_size = min(max(limit, 1), KEYS_MAX)

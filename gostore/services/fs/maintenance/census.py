@@ -3,7 +3,8 @@
 Repair cannot tell either: it knows only the chunks that its node holds, and does not start without a new membership
 view. So one node, the *taker*, lists the chunks of all reachable members whenever that set of members changes. It then
 asks again only for the chunks that lack copies, until none does. A healthy cluster sends no message for the census, and
-a status only reads its result.
+a status only reads its result. Chunks without any copy are looked for again only after some node has stored a chunk or
+run a collection, which follows the deletion of a file.
 
 After a member has failed, the taker also needs the chunks that files reference. It takes them from the collector's
 scan, which follows a failure anyway, and scans by itself only if no collection does.
@@ -21,11 +22,10 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Final
 
-from gostore.cluster.member_state import NodeState
 from gostore.core.errors import GoStoreError, NotFound
-from gostore.core.health import LOST, chunk_health
+from gostore.core.health import count_shortfall
 from gostore.env import Env
-from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded
+from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, members_except, reachable_members
 from gostore.services.fs.content.chunks import LocalChunks
 from gostore.services.fs.header import WITH_CHUNKS
 from gostore.services.fs.maintenance.gc import COLLECT_SHARE, NODE_TIMEOUT_S, Collector, References, WorkTimer
@@ -39,6 +39,8 @@ CHECK_S: Final = 0.25
 """Seconds between two checks whether a round in progress still asks the right nodes."""
 SCAN_PATIENCE_S: Final = 2.0
 """Seconds for which the census waits for a collection to begin its scan of the headers, if one is to be expected."""
+RECHECK_S: Final = 60.0
+"""Seconds after which absent chunks are looked for in any case, because a collection may not reach the taker."""
 
 
 class Census:
@@ -71,20 +73,14 @@ class Census:
         self._is_listing_due = False
         self._was_partial = False  # whether a member was away in the last round
         self._rounds = 0
-
-    def _reachable(self) -> dict[str, int]:
-        """Return the incarnation of each member that should answer."""
-        suspected = self._cls.suspected()
-        members = self._cls.view.members
-        return {name: member.incarnation for name, member in members.items() if member.live and name not in suspected}
+        self._activity: list[Any] = []  # see _has_activity
 
     def _taker(self) -> str | None:
         suspected = self._cls.suspected()
         return next((name for name in self._cls.view.online if name not in suspected), None)
 
     def _covers_all(self, nodes: Mapping[str, int]) -> bool:
-        members = self._cls.view.members
-        return all(name in nodes or member.state == NodeState.LEFT for name, member in members.items())
+        return not members_except(self._cls.view, nodes)
 
     def report(self) -> dict[str, Any] | None:
         """Return the latest result, or None if another node takes the census.
@@ -96,14 +92,12 @@ class Census:
             return None
         wanted = self._cls.view.copies_wanted
         possible = min(wanted, len(self._counted))
-        is_lost = chunk_health(0, wanted, away=not self._covers_all(self._counted)) == LOST
+        counts = [*self._short.values(), *[0] * len(self._absent)]
         return {
             "nodes": self._counted,
-            "exact": not self._is_scan_due and self._counted == self._reachable(),
-            "missing": sum(max(wanted - copies, 0) for copies in self._short.values()) + wanted * len(self._absent),
+            "exact": not self._is_scan_due and self._counted == reachable_members(self._cls),
+            **count_shortfall(counts, wanted, away=not self._covers_all(self._counted)),
             "restorable": sum(max(possible - copies, 0) for copies in self._short.values()),
-            "unreachable": 0 if is_lost else len(self._absent),
-            "lost": len(self._absent) if is_lost else 0,
             "rounds": self._rounds,
         }
 
@@ -152,13 +146,13 @@ class Census:
 
     async def _round_while_current(self, work: WorkTimer) -> None:
         """Run a round, but abandon it when the reachable members change: it may be waiting for a dead one."""
-        nodes = self._reachable()
+        nodes = reachable_members(self._cls)
         is_restorable = any(copies < len(nodes) for copies in self._short.values())
-        is_due = is_restorable or self._absent or self._is_scan_due or self._is_listing_due
-        if not is_due and nodes == self._counted:
+        is_due = is_restorable or self._is_scan_due or self._is_listing_due or nodes != self._counted
+        if not is_due and not self._absent:
             return
-        task = self._env.tasks.start(self._round(nodes, work), name="fs census round")
-        while not task.done() and nodes == self._reachable():
+        task = self._env.tasks.start(self._round(nodes, work, is_due=is_due), name="fs census round")
+        while not task.done() and nodes == reachable_members(self._cls):
             await asyncio.wait([task], timeout=CHECK_S)
         if task.cancel():
             self.wake()
@@ -171,9 +165,18 @@ class Census:
         is_degraded = len(view.online) < view.copies_wanted or bool(self._cls.suspected())
         return self._repair.status().missing > 0 or (is_degraded and self._holdings != before)
 
-    async def _round(self, nodes: dict[str, int], work: WorkTimer) -> None:
+    async def _has_activity(self, nodes: Iterable[str]) -> bool:
+        """Return whether an absent chunk may have been stored again, or its file deleted, since the previous call."""
+        calls = [partial(self._peers.call, node, "chunks", "mark", timeout_s=NODE_TIMEOUT_S) for node in nodes]
+        marks = [reply.value for reply in await gather_bounded(calls)]
+        before = self._activity
+        self._activity = [marks, self._holder.collections_seen, asyncio.get_running_loop().time() // RECHECK_S]
+        return self._activity != before
+
+    async def _round(self, nodes: dict[str, int], work: WorkTimer, *, is_due: bool) -> None:
         try:
-            await self._count(nodes, work)
+            if is_due or await self._has_activity(nodes):
+                await self._count(nodes, work)
         except GoStoreError as error:
             self._env.log.info("census: %s", error)
             self._require_scan()
@@ -229,9 +232,9 @@ class Census:
 
         Raises the errors of db, and those of a node that should answer if the result depends on it.
         """
-        nodes = self._reachable()
+        nodes = reachable_members(self._cls)
         work = WorkTimer()
-        damaged = await self.damaged_copies(nodes, away=away)
+        damaged = await self._collector.damaged_copies(nodes, away=away)
         if away or self._covers_all(nodes):
             await self._require_headers()
             try:
@@ -243,20 +246,3 @@ class Census:
                 damaged = {key: holders for key, holders in damaged.items() if len(holders) >= copies[key]}
             damaged |= {key: [] for key in await self._collector.confirm_absent(references, copies, nodes, work)}
         return await lost_files(self._collector.scan(ENTRIES, work, projection=WITH_CHUNKS), damaged) if damaged else []
-
-    async def damaged_copies(self, nodes: Iterable[str], *, away: bool) -> dict[str, list[str]]:
-        """Return the holders of the corrupt copies that cannot be healed; with ``away``, of all corrupt copies."""
-        damaged: dict[str, list[str]] = {}
-
-        async def ask(node: str) -> None:
-            try:
-                reply = await self._peers.call(node, "chunks", "lost", away, timeout_s=NODE_TIMEOUT_S)
-            except GoStoreError:
-                if away:
-                    raise
-                return  # A member that does not answer may have an intact copy.
-            for key in reply.value:
-                damaged.setdefault(key, []).append(node)
-
-        await gather_bounded([partial(ask, node) for node in nodes])
-        return damaged
