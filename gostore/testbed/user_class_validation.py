@@ -6,9 +6,11 @@ A policy class fills a *slot*: a replaceable part of the store, such as placemen
 from __future__ import annotations
 
 import importlib
+import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from gostore.core.call_site import user_stacklevel
 from gostore.core.policy_slots import PolicySource
 from gostore.protocol.roles import Role
 from gostore.usercode.capture.from_object import policy_source
@@ -40,7 +42,16 @@ def _serialized(slot: str, policy: Any, names: Sequence[str]) -> dict[str, Any]:
         from gostore.testbed.log_validation import checked_log  # Other stores need none of the protocols' code.
 
         return checked_log(policy)
-    return checked_policy(slot, policy, names).to_wire()
+    source = checked_policy(slot, policy, names)
+    # The built-in Raft declares this, but nodes do not trust an inherited declaration.
+    if slot == "replication" and getattr(policy, "is_linearizable", False) and "is_linearizable" not in vars(policy):
+        warnings.warn(
+            f"with {policy.__name__}, deleted files free no space while a node is down, because is_linearizable is not "
+            "inherited. Set is_linearizable = True in its body if its reads see every acknowledged write, else False",
+            RuntimeWarning,
+            stacklevel=user_stacklevel(),
+        )
+    return source.to_wire()
 
 
 def checked_policy(slot: str, cls: type, names: Sequence[str] = ()) -> PolicySource:

@@ -12,6 +12,21 @@ from gostore.services.db.raft import RaftReplication
 class Mine(RaftReplication):
     """As the default, under another name."""
 
+    is_linearizable = True
+
+
+class Undeclared(RaftReplication):
+    pass
+
+
+def test_a_subclass_that_says_nothing_about_its_reads_gets_one_warning() -> None:
+    with (
+        pytest.warns(RuntimeWarning, match="is_linearizable") as caught,
+        gs.simulate(2, policies={"replication": Undeclared}) as cluster,
+    ):
+        cluster.add_node_sync()
+    assert len(caught) == 1
+
 
 def test_a_cluster_runs_it() -> None:
     with gs.simulate(3, seed=1, policies={"replication": Mine}) as cluster:

@@ -8,9 +8,13 @@ from gostore.services.db.raft import RaftReplication
 
 FILES = {f"/folder{number}/data": f"content {number} ".encode() * 1000 for number in range(12)}
 
+pytestmark = pytest.mark.filterwarnings("ignore:with Inherited, deleted files free no space")
+
 
 class ReadsAnywhere(RaftReplication):
     """Even a node without a replica answers reads while it knows no leader."""
+
+    is_linearizable = False
 
     async def read_barrier(self, deadline_s):
         if self.primary in self._shard.view().online:

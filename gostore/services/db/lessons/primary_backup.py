@@ -17,6 +17,8 @@ from gostore.services.db.raft import RaftReplication
 class PrimaryBackup(RaftReplication):
     """Raft replication in which the leader serves reads without confirming its leadership with a majority."""
 
+    is_linearizable = False
+
     async def read_barrier(self, deadline_s: float) -> None:
         if self.role != "primary":
             await super().read_barrier(deadline_s)

@@ -244,7 +244,7 @@ def test_the_reference_stores_200_files(edited):
 def test_real_processes_keep_a_file_and_refuse_other_policies(edited, tmp_path):
 
     class Builtin(RaftReplication):
-        pass
+        is_linearizable = True
 
     policies = {"replication": edited()}
     with gs.launch(3, path=tmp_path / "log", policies=policies) as store:
