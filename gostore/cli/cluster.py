@@ -177,6 +177,8 @@ async def _shared_settings(connection: Any) -> dict[str, Any]:
         raise Unavailable("no node of the cluster responds; see gostore status")
     status = answers[newest_node]
     shared = {"db.shards": status["shard_count"], "ring.replicas": status["replicas"], **status.get("settings", {})}
+    if "leaders" in status:
+        shared["db.leaders"] = status["leaders"]
     settings: dict[str, Any] = {}
     for setting, value in shared.items():
         section, _, last = setting.partition(".")
@@ -275,7 +277,7 @@ def recover(at: Path, nodes: tuple[str, ...], lost: tuple[str, ...], unsafe: boo
 @click.argument("name")
 @at_option
 @click.option(
-    "--accept-lost-files", is_flag=True, help="Remove an offline node even if it has the last copies of files."
+    "--accept-lost-files", is_flag=True, help="Remove an offline node even if files or shards may be lost with it."
 )
 @command
 def remove(name: str, at: str, accept_lost_files: bool) -> None:
@@ -286,26 +288,10 @@ def remove(name: str, at: str, accept_lost_files: bool) -> None:
     """
     from gostore.recovery.removed_marker import mark_left
 
-    async def retire(cluster: Any) -> None:
-        member = (await cluster.admin.members()).get(name)
-        if not accept_lost_files and member is not None and member["state"] == "offline":
-            _refuse_loss(name, await cluster.fs.lost(away=True))
-        await cluster.admin.remove(name)
-
-    client(at, retire)
+    client(at, lambda cluster: cluster.admin.remove(name, accept_lost_files=accept_lost_files))
     mark_left(Path(at) / name)  # A node that is down cannot write this marker itself.
     report({"removed": name}, title="removed")
     say("The other nodes may still be copying its data. Stop none of them before `gostore status` exits with 0.")
-
-
-def _refuse_loss(name: str, files: list[dict[str, Any]]) -> None:
-    """Raise :class:`BadRequest` if the offline node ``name`` may hold the last copies of ``files``, so it must stay."""
-    if files:
-        more = f" and {len(files) - 1} more" if len(files) > 1 else ""
-        raise BadRequest(
-            f"{name} is offline and may have the last copies of {files[0]['path']}{more}: start it again, and wait "
-            "until `gostore status` exits with 0; or accept the loss with --accept-lost-files"
-        )
 
 
 @click.command()

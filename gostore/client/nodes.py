@@ -53,7 +53,7 @@ class NodeOwner(Protocol):
     @property
     def faults(self) -> ProcessControl: ...
     async def call(self, node: str, service: str, function: str, *args: Any) -> Any: ...
-    async def remove_node(self, name: str) -> None: ...
+    async def remove_node(self, name: str, *, accept_lost_files: bool = False) -> None: ...
     def process_state(self, name: str) -> ProcessState: ...
     def state_of(self, name: str) -> str: ...
     def pid_of(self, name: str) -> int | None: ...
@@ -122,14 +122,17 @@ class NodeHandle(SyncTwins):
 
     restart_sync = sync_twin(restart)
 
-    async def remove(self) -> None:
+    async def remove(self, *, accept_lost_files: bool = False) -> None:
         """Remove the node from the cluster permanently, so that its name can be reused.
 
         A running node hands its data over to the other nodes and exits. If the node is down, the other nodes replace
-        the replicas that it held. Raises :class:`BadRequest` for the last node, and :class:`Timeout` if moving the data
-        takes too long. In that case the move continues, and the call can be repeated.
+        the replicas that it held. Raises :class:`BadRequest` for the last node, and for an offline one whose data may
+        be needed. After a :class:`Timeout`, the data continue to move, and the call can be repeated.
+
+        Args:
+            accept_lost_files: Remove an offline node of a store even if files or shards may be lost with its disk.
         """
-        await self._owner.remove_node(self.name)
+        await self._owner.remove_node(self.name, accept_lost_files=accept_lost_files)
 
     remove_sync = sync_twin(remove)
 

@@ -9,7 +9,7 @@ from typing import Any, Self
 from gostore.client.bootstrap import open_connection
 from gostore.client.cluster_location import Target
 from gostore.client.connection import Connection
-from gostore.client.decommission import retire
+from gostore.client.decommission import guard_removal, retire
 from gostore.client.files import FsHandle
 from gostore.client.io_thread import client_thread
 from gostore.client.objects import DbHandle
@@ -71,12 +71,18 @@ class AdminHandle(SyncTwins):
 
     statistics_sync = sync_twin(statistics)
 
-    async def remove(self, node: str) -> None:
+    async def remove(self, node: str, *, accept_lost_files: bool = False) -> None:
         """Remove a node from the cluster permanently, so that its name can be reused.
 
         A running node hands its data over to the other nodes and exits. If the node is down, the other nodes replace
-        the replicas that it held. Raises the errors of :func:`gostore.client.decommission.retire`.
+        the replicas that it held. Raises the errors of :func:`gostore.client.decommission.guard_removal`.
+
+        Args:
+            node: The name of the node.
+            accept_lost_files: Remove an offline node of a store even if files or shards may be lost with its disk.
         """
+        if not accept_lost_files:
+            await guard_removal(self._connection(), node)
         await retire(self._connection(), node)
 
     remove_sync = sync_twin(remove)

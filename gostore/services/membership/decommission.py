@@ -23,13 +23,13 @@ async def retire(
     state: MembershipState,
     name: str,
     *,
-    expel: Callable[[str, int], Awaitable[None]],
+    expel: Callable[[str, int], Awaitable[None]] | None,
     leave: Callable[[], Coroutine[Any, Any, None]],
 ) -> bool:
     """Start or continue decommissioning the member ``name``, and return whether it has left. Poll until it has.
 
     ``expel`` asks the master (the leader of the membership Raft group) to declare that an offline member has left.
-    ``leave`` decommissions this node itself.
+    Without it, such a member stays. ``leave`` decommissions this node itself.
 
     Raises :class:`NotFound` for an unknown node and :class:`BadRequest` for the last online member. Raises
     :class:`Unavailable` if the member does not reply but is not yet declared dead; retry in that case.
@@ -52,5 +52,6 @@ async def retire(
             raise
         except GoStoreError as error:
             raise Unavailable(f"{name} is {member.state} and does not answer: {error.message}") from None
-    await expel(name, member.incarnation)
+    if expel is not None:
+        await expel(name, member.incarnation)
     return False

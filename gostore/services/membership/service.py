@@ -355,13 +355,22 @@ class MembershipService:
         """Decommission a member and return whether it has left yet. See
         :mod:`gostore.services.membership.decommission`.
         """
+        return await self._decommission(name, self.expel)
+
+    @remote
+    async def drain(self, call: Call, name: str) -> str:
+        """Decommission a member like :meth:`remove`, but not while it is offline. Return its state."""
+        has_left = await self._decommission(name, expel=None)
+        return str(NodeState.LEFT if has_left else self.view.members[name].state)
+
+    async def _decommission(self, name: str, expel: Callable[[str, int], Awaitable[None]] | None) -> bool:
         member = self.view.members.get(name)
         if self.config.log_class and member and any(member.replica in founders for founders in self.view.founders):
             raise BadRequest(
                 f"{name} cannot be removed: it holds a replica of the log {self.config.log_class}, which cannot move "
                 "to another node. Kill the node instead, or use the built-in Raft"
             )
-        return await decommission.retire(self._state, name, expel=self.expel, leave=self._retire)
+        return await decommission.retire(self._state, name, expel=expel, leave=self._retire)
 
     @remote
     async def retire(self, call: Call, name: str, incarnation: int) -> int:
