@@ -13,11 +13,19 @@ from tests.support.store_oracle import files_on, intact_chunks
 class Holdings:
     """What the nodes hold and believe at one moment. It uses no report, and no code of the index."""
 
-    def __init__(self, cluster: Any) -> None:
+    def __init__(self, cluster: Any, *, is_quiet: bool = True) -> None:
         self.names = list(cluster.nodes)
         self.up = {name: node for name, node in cluster.running().items() if cluster.process_state(name) == "running"}
+        self.starting = [name for name in self.names if cluster.process_state(name) == "starting"]
         self.disks = {name: set(intact_chunks(files_on(cluster.sim.node(name).disk._root))) for name in self.names}
+        if not is_quiet:  # A chunk's file counts from the end of its write until the start of its deletion.
+            for name, node in self.up.items():
+                self.disks[name] = set(filter(node.fs.holder._blobs.has, self.disks[name]))
         self.view = max((node.cls.view for node in self.up.values()), key=lambda view: view.epoch)
+
+    def silent(self, name: str) -> tuple[str, ...]:
+        """The cells that are true of a node that does not answer."""
+        return ("down", "unknown") if name in self.starting else ("down",)
 
     def replicas(self, shard: int) -> dict[str, Any]:
         replicas = {name: node.db.replicas[shard] for name, node in self.up.items()}
@@ -57,7 +65,7 @@ class Holdings:
         expected = {name: "held" for name in self.up if chunk in self.disks[name]}
         expected |= dict.fromkeys(self.lacking(chunk), "missing")
         assert {name: cell for name, cell in cells.items() if name in self.up} == expected, (chunk, cells, expected)
-        assert {cell for name, cell in cells.items() if name not in self.up} <= {"down"}, (chunk, cells)
+        assert all(cell in self.silent(name) for name, cell in cells.items() if name not in self.up), (chunk, cells)
         assert cells.keys() >= set(self.view.ring().owners(chunk.encode())), (chunk, cells)
 
     def check_shard(self, shard: int, cells: dict[str, str]) -> None:
@@ -67,7 +75,7 @@ class Holdings:
             cell = cells.get(name)
             where = (shard, name, cells)
             if name not in self.up:
-                assert cell == "down" or (cell is None and name not in owners), where
+                assert cell in self.silent(name) or (cell is None and name not in owners), where
             elif cell in ("held", "leader"):
                 assert name in replicas, where
                 assert cell == "held" or replicas[name].replication.role == "primary", where
@@ -116,9 +124,9 @@ def _check_replicas(graph: nx.DiGraph, truth: Holdings) -> None:
 WORDS = {"online": "up", "offline": "down", "connecting": "joining", "disconnecting": "leaving"}
 
 
-def check_table(cluster: Any, table: dict[str, Any]) -> None:
+def check_table(cluster: Any, table: dict[str, Any], truth: Holdings | None = None) -> None:
     """Raise ``AssertionError`` unless every cell of a view's table is true. The cluster has at most 12 nodes."""
-    truth = Holdings(cluster)
+    truth = truth or Holdings(cluster)
     files = truth.files()
     rows = table["rows"]
     assert table["columns"] == truth.names
@@ -130,13 +138,14 @@ def check_table(cluster: Any, table: dict[str, Any]) -> None:
             assert line["id"] in (f"shard {shard}", *chunks), line
     for row in rows.values():
         for line in row["lines"]:
-            if "cells" in line:
+            if "cells" in line and line["kind"] not in ("value", "role", "entry"):  # See replica_oracle.py for these.
                 _check_line(cluster, truth, line)
     shards = [line for line in rows["database"]["lines"] if line["kind"] == "shard"]
-    assert len(shards) == len(next(iter(truth.up.values())).db.replicas)
-    assert [line["id"] for line in rows["members"]["lines"] if line["kind"] == "belief"] == truth.names
+    has_all_shards = len(shards) == len(next(iter(truth.up.values())).db.replicas)
+    assert has_all_shards or table["selection"]
+    assert sorted(line["id"] for line in rows["members"]["lines"] if line["kind"] == "belief") == sorted(truth.names)
     referenced = {chunk for _, chunks in files.values() for chunk in chunks}
-    knows_all_files = not any(line["is_troubled"] for line in shards)
+    knows_all_files = has_all_shards and not any(line["is_troubled"] for line in shards)
     if knows_all_files:
         assert rows["files"]["ring"]["total"][0] == f"{len(referenced):,}"
         assert len({line.get("follow") for line in rows["files"]["lines"]} & set(files)) >= min(len(files), 5)
@@ -148,7 +157,7 @@ def check_table(cluster: Any, table: dict[str, Any]) -> None:
         cells = [line["cells"].get(name) for line in shards]
         numbers = [int(line["id"].split()[1]) for line in shards if line["cells"].get(name) != "missing"]
         held = sum(name in truth.replicas(number) for number in numbers)
-        assert replicas == {"count": held, "missing": cells.count("missing")}
+        assert not has_all_shards or replicas == {"count": held, "missing": cells.count("missing")}
         assert epoch["count"] == truth.up[name].cls.view.epoch
         assert chunks["count"] == len(truth.disks[name])
         assert not knows_all_files or chunks["missing"] == sum(name in truth.lacking(chunk) for chunk in referenced)
@@ -163,7 +172,7 @@ def _check_line(cluster: Any, truth: Holdings, line: dict[str, Any]) -> None:
         assert cells == {name: WORDS.get(belief, belief) for name, belief in beliefs.items() if belief}, line
     elif line["id"] == "masters":
         for name, cell in cells.items():
-            assert (cell == "down") == (name not in truth.up), line
+            assert (cell in truth.silent(name)) == (name not in truth.up), line
             if cell in ("held", "leader"):
                 roles = [group["role"] for group in truth.up[name].groups.described() if group["name"] == "masters"]
                 assert roles == ["leader"] or (roles and cell == "held"), (name, line)
@@ -172,6 +181,9 @@ def _check_line(cluster: Any, truth: Holdings, line: dict[str, Any]) -> None:
         truth.check_shard(shard, cells)
         applied = {name: replica.machine.applied for name, replica in truth.replicas(shard).items() if name in cells}
         for name, note in line["notes"].items():
+            if note == "former replica":
+                assert name in truth.replicas(shard), line
+                continue
             assert min(int(note[1:].rstrip("+")), 99) == min(max(applied.values()) - applied[name], 99), line
     else:
         _check_news(cluster, truth, line)

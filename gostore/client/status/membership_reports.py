@@ -28,7 +28,7 @@ class MemberReports:
     @property
     def epoch(self) -> int:
         """The highest membership epoch that any node has reported; 0 before the first report."""
-        return max((epoch for epoch, _ in list(self._reports.values())), default=0)  # Any thread may ask.
+        return max((epoch for epoch, _ in self._reports.values()), default=0)
 
     def hear(self, member: str, epoch: int, state: str) -> None:
         """Record a report that ``member`` is in ``state`` in the membership view with this epoch."""

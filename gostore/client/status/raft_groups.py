@@ -194,7 +194,7 @@ def _position(
         last = 0  # A node that replies without mentioning the group holds none of its log.
     if seen is None:
         return {**replica, "last": last, "state": None}
-    if seen["state"] == "replicate" or seen["match"]:
+    if (own or not answers) and (seen["state"] == "replicate" or seen["match"]):  # A match outlives a lost disk.
         last = seen["match"]
     replica = {**replica, "last": last, "state": seen["state"]}
     if "sent_bytes" in seen:

@@ -12,6 +12,7 @@ from gostore.core.errors import NotFound
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.inventory_pages import is_users_container
+from gostore.testbed.index.history import History
 from gostore.testbed.index.records import Repair, RepairCopy, Transaction, TransactionStep
 from gostore.trace.followed_write import seconds_between
 from gostore.trace.rumour import Rumour, find_rumour, is_decision
@@ -37,6 +38,7 @@ class Activity:
         self.counts = {"fs": 0, "db": 0, "cls": 0}
         self.latest: str | None = None
         self.started_ms = 0
+        self.history = History()
         self._shared_clock = shared_clock
         self._lock = threading.Lock()
         self._writes: deque[Event] = deque(maxlen=EVENTS_MAX)
@@ -50,6 +52,7 @@ class Activity:
 
     def add(self, event: Event) -> None:
         """Take note of an event of any kind."""
+        self.history.add_event(event, self.order_of(event))
         service = SERVICE_OF.get(event.kind)
         if service is None or (service == "db" and not is_users_container(event.data["container"])):
             return
@@ -95,12 +98,14 @@ class Activity:
 
     def _repair(self) -> Repair | None:
         with self._lock:
-            events = sorted(self._copies, key=self._order)
+            events = sorted(self._copies, key=self.order_of)
         if not events:
             return None
         copies = tuple(
-            RepairCopy(self._between(events[0], event), event.data["chunk"], event.data["source"], event.node)
-            for event in events
+            RepairCopy(
+                self._between(events[0], e), e.data["chunk"], e.data["source"], e.node, self.order_of(e), e.stamp
+            )
+            for e in events
         )
         return Repair(self._repair_epoch, self._time_of(events[0]), self._copy_count, copies, self._follows_failure)
 
@@ -120,13 +125,13 @@ class Activity:
         """Return, for each arrival of a rumour, what each node then believed about its subject."""
         with self._lock:
             events = [event for event in self._news if event.data.get("member") == rumour.member]
-        pending = deque(sorted(events, key=self._order))
+        pending = deque(sorted(events, key=self.order_of))
         observers = [*(arrival.node for arrival in rumour.arrivals), *rumour.uninformed]
         beliefs = dict.fromkeys(observers, "unknown")
         informed = {}
         steps = []
         for arrival in rumour.arrivals:
-            while pending and self._order(pending[0]) <= self._order(arrival.event):
+            while pending and self.order_of(pending[0]) <= self.order_of(arrival.event):
                 event = pending.popleft()
                 if event.kind != "member":
                     beliefs[event.node] = "suspect" if event.kind == "suspect" else "online"
@@ -144,7 +149,7 @@ class Activity:
 
     def _transactions(self, keys: frozenset[str], limit: int, container: str | None) -> list[Transaction]:
         with self._lock:
-            events = sorted(self._writes, key=self._order)
+            events = sorted(self._writes, key=self.order_of)
         groups: dict[object, list[Event]] = {}
         steps = {(event.node, event.seq): event for event in events if event.kind == "transaction"}
         for event in events:
@@ -153,7 +158,9 @@ class Activity:
             elif not _repeats(event, steps.get((event.node, event.seq - 1))):
                 groups[event.node, event.stamp, event.seq] = [event]
         led = (group for group in reversed(groups.values()) if any(e.data.get("leads", True) for e in group))
-        matching = (group for group in led if _matches(group, keys, container))
+        # A validation without a decision has fallen back to two-phase commit, under another ID.
+        begun = (group for group in led if any(event.data.get("phase") != "validate" for event in group))
+        matching = (group for group in begun if _matches(group, keys, container))
         return [self._transaction(group) for group in islice(matching, limit)]
 
     def _transaction(self, events: list[Event]) -> Transaction:
@@ -162,7 +169,7 @@ class Activity:
         for event in events:
             entries.setdefault((event.data["shard"], event.data.get("phase", "write")), []).append(event)
         steps = tuple(self._step(first, replicas) for replicas in entries.values())
-        outcome = next((step.outcome for step in steps if step.phase != "prepare"), "pending")
+        outcome = next((step.outcome for step in steps if step.phase not in ("prepare", "validate")), "pending")
         keys = {step.shard: step.keys for step in steps}
         name = first.data.get("transaction", "")
         return Transaction(name, self._time_of(first), outcome, keys, first.data["container"], steps)
@@ -182,9 +189,11 @@ class Activity:
             reason=f"{data['key']} has changed or is locked" if is_conflict else data.get("reason", ""),
             # A replica that restarts applies the entry again, so its first report counts.
             applied={replica.node: self._between(first, replica) for replica in reversed(replicas)},
+            order=self.order_of(event),
         )
 
-    def _order(self, event: Event) -> float:
+    def order_of(self, event: Event) -> float:
+        """Return a number that orders the events of all nodes."""
         return event.time_s if self._shared_clock else event.stamp
 
     def _between(self, first: Event, event: Event) -> float:

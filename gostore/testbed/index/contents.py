@@ -109,15 +109,19 @@ class FileTree:
                 del self.users[chunk]
         return entry.referenced
 
+    def lineage(self, key: str) -> list[str]:
+        """Return an entry's key, followed by those of its known ancestors."""
+        keys = {key: None}
+        # Shards are read at different moments, so renames can make the links form a cycle.
+        while (key := self._links.get(key.partition("/")[0], key)) not in keys:
+            keys[key] = None
+        return list(keys)
+
     def path_of(self, key: str) -> str:
         """Return an entry's path. It begins with ``<directory ID>`` if the shard of an ancestor has not been read."""
-        directory, _, path = key.partition("/")
-        visited = set()  # Shards are read at different moments, so renames can make the links form a cycle.
-        while directory in self._links and directory not in visited:
-            visited.add(directory)
-            directory, _, name = self._links[directory].partition("/")
-            path = f"{name}/{path}"
-        return f"/{path}" if directory == ROOT_ID else f"<{directory}>/{path}"
+        keys = self.lineage(key)[::-1]
+        top = keys[0].partition("/")[0]
+        return "/".join(["" if top == ROOT_ID else f"<{top}>", *(one.partition("/")[2] for one in keys)])
 
     def key_of(self, path: str) -> str:
         """Return the key that the entry of a path has or would have."""

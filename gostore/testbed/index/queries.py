@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import copy
 import threading
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
 from gostore.core.health import (
+    AVAILABLE,
     HEALTHY,
     LOST,
     SHORT,
@@ -26,9 +28,11 @@ from gostore.core.health import (
     worst,
 )
 from gostore.core.ring_tokens import shard_key, token_of
-from gostore.testbed.index.activity import Activity
+from gostore.testbed.index.activity import EVENTS_MAX, Activity
 from gostore.testbed.index.contents import FileTree, Listing
-from gostore.testbed.index.records import Chunk, File, KeyPlace, NodeSummary, RepairCopy, Shard, Totals
+from gostore.testbed.index.history import Moment
+from gostore.testbed.index.read_paths import ReadPaths, read_paths
+from gostore.testbed.index.records import Access, Chunk, File, KeyPlace, NodeSummary, Repair, Shard, Totals
 
 BINS: Final = 120
 DOTS_MAX: Final = 300
@@ -43,6 +47,15 @@ class _Assessment(NamedTuple):
     health: str
     missing: int
     lacking: tuple[str, ...]
+
+
+class _Removal(NamedTuple):
+    """A surplus copy that a node has deleted between the polls with the orders ``held`` and ``gone``."""
+
+    node: str
+    chunk: str
+    held: float
+    gone: float
 
 
 class StoreIndex:
@@ -72,6 +85,12 @@ class StoreIndex:
         self._troubled: dict[str, _Assessment] = {}
         self._bins: Counter[int] = Counter()
         self._short_files: dict[str, str] | None = None
+        self._paths = read_paths(self._snapshot, {})
+        self._is_whole = True
+        self._removals: deque[_Removal] = deque(maxlen=EVENTS_MAX)
+        self._doubtful: dict[str, dict[str, str]] = {}  # in a replay, the copies that may have been deleted already
+        self._order = self.activity.history.order  # of the latest poll
+        self._repaired: StoreIndex | None = None  # frozen at the first poll after the latest copy of a repair
 
     def follow(self) -> None:
         """Collect the steps of transactions from now on, if there are nodes to ask."""
@@ -83,6 +102,8 @@ class StoreIndex:
     def update(self, snapshot: Mapping[str, Any]) -> None:
         """Take the shards, the beliefs and the nodes' states from a snapshot."""
         with self._lock:
+            if snapshot.get("beliefs") is not self._snapshot.get("beliefs"):  # One poll is taken several times.
+                self._set_paths(read_paths(snapshot, {node["name"]: reachability(node) for node in snapshot["nodes"]}))
             self._snapshot = snapshot
             self.activity.started_ms = snapshot.get("started_ms") or 0
             shards = self._shards_in(snapshot)
@@ -97,6 +118,12 @@ class StoreIndex:
                 self._states = states
                 self._wanted = wanted
                 self._assess(self._tree.users)
+
+    def _set_paths(self, paths: ReadPaths) -> None:
+        if paths != self._paths:
+            self._paths = paths
+            self._is_whole = bool(paths.up) and paths.is_whole
+            self._short_files = None
 
     def _state_of(self, node: Mapping[str, Any]) -> str:
         disk = self._disks[node["name"]]
@@ -161,7 +188,8 @@ class StoreIndex:
             files = self._tree.files
             by_chunk = {key for chunk in self._short_chunks() for key in self._tree.users[chunk]}
             by_header = (self._headers[shard.number].keys for shard in self._shards if shard.health in SHORT)
-            health = {key: self._health_of(key) for key in by_chunk.union(*by_header) if key in files}
+            suspects = by_chunk.union(*by_header) if self._is_whole else files
+            health = {key: self._health_of(key) for key in suspects if key in files}
 
             def urgency(key: str) -> tuple[int, bool, int, str]:
                 return -STATES.index(health[key]), key not in by_chunk, -files[key].mtime, key
@@ -172,7 +200,16 @@ class StoreIndex:
     def _health_of(self, key: str) -> str:
         entry = self._tree.files[key]
         header = self._shards[entry.shard].health if self._shards else UNKNOWN
-        return worst([header, *(self._assessments[chunk].health for chunk in entry.chunks)])
+        health = worst([header, *(self._assessments[chunk].health for chunk in entry.chunks)])
+        return health if self._access_of(key).is_possible else worst([health, UNREACHABLE])
+
+    def _access_of(self, key: str) -> Access:
+        chunks = self._tree.files[key].chunks
+        if not self._paths.shards or (self._is_whole and self._troubled.keys().isdisjoint(chunks)):
+            return Access()
+        access = self._paths.access(self._tree.lineage(key), map(self._holders, chunks))
+        is_unsure = any(self._assessments[chunk].health == UNKNOWN for chunk in chunks)
+        return access._replace(is_possible=True) if is_unsure else access
 
     def totals(self) -> Totals:
         """Return the numbers of files and chunks, and of those that lack a copy."""
@@ -203,7 +240,7 @@ class StoreIndex:
             if any(link["blocked"] for link in snapshot["links"]):  # Only the nodes know which copies they can reach.
                 return snapshot
             chunks = chunk_summary(
-                copies=sum(node.chunks for node in self.nodes().values() if node.is_up),
+                copies=sum(node.chunks or 0 for node in self.nodes().values() if node.is_up),
                 missing=totals.missing_copies,
                 unreachable=counts[UNREACHABLE],
                 lost=counts[LOST],
@@ -268,13 +305,14 @@ class StoreIndex:
         entry = self._tree.files[key]
         numbers = sorted(range(len(entry.chunks)), key=lambda number: entry.chunks[number] not in self._troubled)
         chunks = tuple(self.chunk(entry.chunks[number], number) for number in sorted(numbers[:chunks_max]))
-        return File(self._tree.path_of(key), entry.size, entry.shard, self._health_of(key), len(entry.chunks), chunks)
+        path = self._tree.path_of(key)
+        return File(path, entry.size, entry.shard, self._health_of(key), len(numbers), chunks, self._access_of(key))
 
     def chunk(self, key: str, number: int = 0) -> Chunk:
         """Return a chunk with its copies. Its health is unknown if no file refers to it."""
         with self._lock:
             health = self._assessments[key].health if key in self._assessments else UNKNOWN
-            copies = _copies(self._states, self._owners.get(key, ()), self._holders(key))
+            copies = _copies(self._states, self._owners.get(key, ()), self._holders(key)) | self._doubtful.get(key, {})
             return Chunk(key, number, _turn(key.encode()), health, copies)
 
     def path_of(self, chunk: str) -> str | None:
@@ -299,28 +337,76 @@ class StoreIndex:
             up = {name for name, state in self._states.items() if state == "up"} - self._offline
             return len(up) >= self._wanted and any(one.health == UNDER_REPLICATED for one in self._troubled.values())
 
+    def _remember(self, order: float) -> None:
+        """Add a poll to the history. ``order`` is that of the latest event before it."""
+        with self._lock:
+            states = {node["name"]: reachability(node) for node in self._snapshot["nodes"]}
+            self.activity.history.add_poll(Moment(order, states, self.nodes(), self._shards, self._paths))
+            self._order = order
+            repair = self.activity.repair()
+            kept = self._repaired
+            if repair is not None and (kept is None or kept._order < repair.copies[-1].order or not kept.is_complete):
+                self._repaired = self.frozen()
+
     def is_mirrored(self) -> bool:
         """Return whether every node should hold every chunk, so that no copy ever moves."""
         return len(self._states) <= self._wanted
 
-    def before(self, copies: Sequence[RepairCopy], *, were_missing: bool = True) -> StoreIndex:
-        """Return a frozen index in which these copies of a repair have not arrived yet.
+    def is_readable(self) -> bool:
+        """Return whether every running member can read every file."""
+        with self._lock:
+            is_listed = self._is_whole and not self.totals().unread_shards
+            return is_listed and all(chunk.health in AVAILABLE for chunk in self._troubled.values())
 
-        Unless they ``were_missing``, the chunks keep their health: a former owner may have held each copy until then.
-        """
+    def frozen(self) -> StoreIndex:
+        """Return a copy that later polls do not change."""
         past = StoreIndex()
         with self._lock:
-            for name in vars(past).keys() - {"_lock", "activity"}:
+            for name in vars(past).keys() - {"_lock", "activity", "_repaired"}:
                 setattr(past, name, copy.copy(getattr(self, name)))
-            past._disks.update({name: copy.copy(disk) for name, disk in self._disks.items()})
-            for disk in past._disks.values():
-                disk.keys = set(disk.keys)
-        past._lock = self._lock  # The listings of the headers are shared.
-        for arrival in copies:
-            past._disks[arrival.node].keys.discard(arrival.chunk)
-        if were_missing:
-            past._assess(arrival.chunk for arrival in copies)
+            past._disks.update({name: replace(one, keys=set(one.keys)) for name, one in self._disks.items()})
+            past._headers.update({shard: replace(one, keys=set(one.keys)) for shard, one in self._headers.items()})
         return past
+
+    def has_seen_start(self, repair: Repair) -> bool:
+        """Return whether a poll has listed the copies of all files before a repair moved any."""
+        start = repair.copies[0].order
+        poll = self.activity.history.poll_before(start)
+        return poll is not None and not self.activity.history.has_changed(poll.order, start, "files")
+
+    def during(self, repair: Repair, done: int) -> tuple[StoreIndex, Moment]:
+        """Return a frozen index, and the nodes' state, at the moment when a repair had made ``done`` copies."""
+        now = repair.copies[max(done - 1, 0)]
+        moment = self.activity.history.at(now.order)
+        past = (self._repaired or self).frozen()
+        past._shards = moment.shards
+        past._states = moment.states
+        past._set_paths(moment.paths)
+        changed = set(past._tree.users)
+        copied = {arrival.chunk for arrival in repair.copies}
+        for key, entry in list(past._tree.files.items()):
+            if entry.mtime > now.stamp and copied.isdisjoint(entry.chunks):  # written later
+                past._tree.put(entry.shard, key, None)
+        pending = {arrival.chunk for arrival in repair.copies[done:]}
+        for removal in past._removals:
+            # A surplus copy is deleted only after all owners have theirs.
+            if now.order <= (removal.gone if removal.chunk in pending else removal.held):
+                past._disks[removal.node].keys.add(removal.chunk)
+            elif now.order <= removal.gone:
+                past._doubtful.setdefault(removal.chunk, {})[removal.node] = UNKNOWN
+        for arrival in reversed(repair.copies[done:]):
+            past._disks[arrival.source].keys.add(arrival.chunk)
+            past._disks[arrival.node].keys.discard(arrival.chunk)
+        has_seen = self.has_seen_start(repair)
+        # Otherwise a former owner may have held each pending chunk, which then keeps its health.
+        past._assess(changed if has_seen or repair.follows_failure else changed - pending)
+        if has_seen and not self.activity.history.has_changed(now.order, past._order, "files"):
+            for name, own in past.nodes().items():
+                if name in moment.nodes and not any(name in nodes for nodes in past._doubtful.values()):
+                    moment.nodes[name] = moment.nodes[name]._replace(
+                        chunks=own.chunks, chunks_missing=own.chunks_missing
+                    )
+        return past, moment
 
 
 def reachability(node: Mapping[str, Any]) -> str:

@@ -15,7 +15,8 @@ from gostore.core.ring_tokens import shard_location, shard_of, token_of
 from gostore.testbed.event_subscriptions import add_subscription
 from gostore.testbed.index.activity import EVENTS_MAX, SERVICE_OF
 from gostore.testbed.index.contents import ROOT_ID, chunks_named
-from gostore.testbed.index.queries import StoreIndex, reachability
+from gostore.testbed.index.history import TOPIC_OF
+from gostore.testbed.index.queries import StoreIndex, _Removal, reachability
 from gostore.testbed.index.records import KeyPlace
 from gostore.testbed.store_cluster import Testbed
 
@@ -64,9 +65,9 @@ class ClusterIndex(StoreIndex):
         self._polled_s = 0.0
         self._polled_conditions: object = None
         self._ring_version: object = None
-        for event in cluster.events.recent(10 * EVENTS_MAX, kinds=SERVICE_OF, wait=False):
+        for event in cluster.events.recent(10 * EVENTS_MAX, kinds=SERVICE_OF | TOPIC_OF, wait=False):
             self.activity.add(event)
-        cluster.events.subscribe(self.activity.add, SERVICE_OF)
+        cluster.events.subscribe(self.activity.add, SERVICE_OF | TOPIC_OF)
 
     def follow(self) -> None:
         self._cluster._read(add_subscription(self._cluster, ["transaction"]))
@@ -83,24 +84,26 @@ class ClusterIndex(StoreIndex):
             for _ in range(POLL_ATTEMPTS_MAX):
                 begun_s = time.monotonic()
                 conditions = self._conditions()
+                order = self.activity.history.order
                 snapshot = self._cluster.snapshot_sync()
                 self.has_more = self.refresh(snapshot)
                 if conditions == self._conditions():
                     break
+            self._remember(order)
             self._polled = snapshot
             self._polled_s = begun_s
             self._polled_conditions = conditions
             return snapshot
 
     def is_latest(self, snapshot: object) -> bool:
-        """Return whether a snapshot is of the latest poll, and no fault, epoch or simulated callback has followed."""
+        """Return whether a snapshot is of the latest poll, and no fault, rumour or simulated callback has followed."""
         return snapshot is self._polled and self._polled_conditions == self._conditions()
 
     def _conditions(self) -> object:
         cluster: Any = self._cluster
         processes = [cluster.process_state(name) for name in list(cluster.nodes)]
-        progress = (cluster.sim.callbacks, cluster.sim.now) if cluster._is_read_directly else cluster._opinions.epoch
-        return cluster._running, processes, cluster.faults.active, progress
+        progress = (cluster.sim.callbacks, cluster.sim.now) if cluster._is_read_directly else None
+        return cluster._running, processes, cluster.faults.active, self.activity.counts["cls"], progress
 
     def read_all(self) -> Mapping[str, Any]:
         """Read the inventories to their ends, and return the last snapshot. Raises :class:`Unavailable`."""
@@ -152,7 +155,10 @@ class ClusterIndex(StoreIndex):
             for name, incarnation in up.items():
                 self._disks[name].version = incarnation if name in disks else None
             for name, (listed, damaged) in disks.items():
-                changed.update(self._disks[name].merge(InventoryPage(*listed)))
+                page = InventoryPage(*listed)
+                removed = [key for key, is_held in page.rows.items() if not is_held and key in self._tree.users]
+                self._removals.extend(_Removal(name, key, self._order, self.activity.history.order) for key in removed)
+                changed.update(self._disks[name].merge(page))
                 changed |= self._unusable[name].symmetric_difference(damaged)
                 self._unusable[name] = set(damaged)
             unread = due - {shard for shard, page in headers.items() if page.is_complete}

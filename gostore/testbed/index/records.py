@@ -2,7 +2,8 @@
 
 ``turn`` is a position on the ring, as a fraction of a turn. ``copies`` maps each node that has or should have a copy to
 ``held``, ``missing``, ``down`` (the node does not answer) or ``unknown`` (its list is not read yet), owners first.
-``time_s`` counts from the cluster's start, and ``offset_s`` from the first step.
+``time_s`` counts from the cluster's start, and ``offset_s`` from the first step. ``order`` places an event in the
+:class:`~gostore.testbed.index.history.History`.
 """
 
 from __future__ import annotations
@@ -20,8 +21,18 @@ class Chunk(NamedTuple):
     copies: dict[str, str]
 
 
+class Access(NamedTuple):
+    """The nodes through which a file can certainly be read or, if there are none, the part that is the ``obstacle``."""
+
+    readers: tuple[str, ...] = ()
+    obstacle: str = ""
+    is_possible: bool = True
+    is_universal: bool = True
+    """Whether all running members can read it. They need not be listed then."""
+
+
 class File(NamedTuple):
-    """A file whose header is in ``shard``. Its health is the worst of that shard and its chunks."""
+    """A file whose header is in ``shard``. Its health is the worst of that shard, its chunks and its access."""
 
     path: str
     size: int
@@ -29,6 +40,7 @@ class File(NamedTuple):
     health: str
     chunk_count: int
     chunks: tuple[Chunk, ...]
+    access: Access
 
 
 class Shard(NamedTuple):
@@ -55,14 +67,14 @@ class Totals(NamedTuple):
 
 
 class NodeSummary(NamedTuple):
-    """The numbers of chunks and shards that a node holds and lacks, and the epoch that it knows."""
+    """The numbers of chunks and shards that a node holds and lacks, and the epoch that it knows; None if unknown."""
 
     is_up: bool
-    chunks: int
+    chunks: int | None
     chunks_missing: int
-    shards: int
+    shards: int | None
     shards_missing: int
-    epoch: int
+    epoch: int | None
 
 
 class KeyPlace(NamedTuple):
@@ -84,6 +96,7 @@ class TransactionStep(NamedTuple):
     keys: tuple[str, ...]
     reason: str
     applied: dict[str, float]
+    order: float
 
 
 class Transaction(NamedTuple):
@@ -104,6 +117,8 @@ class RepairCopy(NamedTuple):
     chunk: str
     source: str
     node: str
+    order: float
+    stamp: int
 
 
 class Repair(NamedTuple):

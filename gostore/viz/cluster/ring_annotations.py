@@ -87,7 +87,7 @@ def _strip(stops: Sequence[Sequence[Any]]) -> list[list[Any]]:
 
 
 def joined_keys(before: Ring, after: Ring) -> dict[str, Any] | None:
-    """Return the ``ranges`` that new nodes own, as ``[start, width, node]``, and ``words`` that say whose they were."""
+    """Return the ``ranges`` that new nodes own, as ``[start, width, node]``, and ``words`` on their share."""
     old_owners = {before["owners"][arc[2]] for arc in before["arcs"]}
     ranges = [[start, width, after["owners"][owner]] for start, width, owner, *_ in after["arcs"]]
     ranges = [one for one in ranges if one[2] not in old_owners]
@@ -100,5 +100,8 @@ def joined_keys(before: Ring, after: Ring) -> dict[str, Any] | None:
         givers[before["owners"][old_arcs[index][2]]] += width
     new_nodes = names_of(list(dict.fromkeys(node for _, _, node in ranges)), 3)
     share = sum(givers.values())
-    words = f"{100 * share:.0f} % of the keys have moved to {new_nodes}, from {names_of(sorted(givers), 5)}"
+    held = sum(width for _, width, *owners in after["arcs"] if {after["owners"][one] for one in owners} - old_owners)
+    giver = f" (from {next(iter(givers))})" if len(givers) == 1 else ""
+    # Shares of the ring, not of the keys: objects move with their shards, and only as fast as they are copied.
+    words = f"{new_nodes}: first owner of {100 * share:.0f} % of the ring{giver}, a replica of {100 * held:.0f} %"
     return {"ranges": ranges, "words": words}

@@ -43,7 +43,7 @@ def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGra
     if kind == "ring":
         _add_ring(graph, index.tokens(snapshot), members)
     elif kind == "replicas":
-        frozen = index.before(())  # A live view may change the index meanwhile.
+        frozen = index.frozen()  # A live view may change the index meanwhile.
         frozen.update(snapshot)
         _add_replicas(graph, frozen, members)
     else:

@@ -1,6 +1,7 @@
 """Replays a transaction, a repair or a rumour in the table, because each is over between two pictures.
 
-A replay is a walkthrough (:mod:`gostore.viz.live.walkthrough`) whose steps also have a ``head`` and a ``table``.
+A replay is a walkthrough (:mod:`gostore.viz.live.walkthrough`) whose steps also have a ``head`` and a ``table``. Each
+table has the facts of its own time (:mod:`gostore.testbed.index.history`).
 """
 
 from __future__ import annotations
@@ -8,18 +9,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.health import AVAILABLE
 from gostore.core.plural import plural
 from gostore.trace.followed_write import format_duration
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture, copies
 from gostore.viz.store_table import rows
 from gostore.viz.store_table.rows import Line, key_names
-from gostore.viz.store_table.table import Table, groups_of, step_table
+from gostore.viz.store_table.table import UNCOUNTED, Table, step_table
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
-    from gostore.testbed.index.records import Repair, RepairCopy, Transaction, TransactionStep
+    from gostore.testbed.index.records import Repair, RepairCopy, Shard, Transaction, TransactionStep
     from gostore.trace.rumour import Rumour
 
 REPAIR_STEPS_MAX: Final = 6
@@ -43,30 +43,38 @@ def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transac
     """Return a step for each log entry of a transaction, at the moment at which the shard's leader applied it."""
     steps = []
     for now, step in enumerate(transaction.steps):
-        lines = [_participant_line(transaction, shard, now) for shard in transaction.keys]
+        moment = index.activity.history.at(step.order)
+        lines = [
+            _participant_line(
+                transaction, moment.shards[shard], now, has_leader="leader" in picture["consensus"]["roles"]
+            )
+            for shard in transaction.keys
+        ]
         lines += [_phase_line(transaction, number, now) for number in range(len(transaction.steps))]
-        ring = rows.shards_on_ring(index.shards(), list(transaction.keys))
-        if now:
-            ring["arrows"] = [[_cause_of(transaction, now).node, step.node, _message_to(transaction, now)]]
-        table = step_table(index, picture, "database", {"lines": lines, "ring": ring})
+        ring = rows.shards_on_ring(moment.shards, list(transaction.keys))
+        if cause := _cause_of(transaction, now):
+            ring["arrows"] = [[cause.node, step.node, _message_to(step, cause)]]
+        table = step_table(moment, picture, "database", {"lines": lines, "ring": ring})
         steps.append(_step(*_describe_phase(transaction, now), step.offset_s, table))
     return _replay("transaction", steps)
 
 
-def _participant_line(transaction: Transaction, shard: int, now: int) -> Line:
-    """Return the replicas that have reported the shard's entries, and how many of these each has yet to apply."""
-    own = [step for step in transaction.steps if step.shard == shard]
-    done = [step for step in transaction.steps[: now + 1] if step.shard == shard]
-    now_s = transaction.steps[now].offset_s
-    cells = {node: "held" for step in own for node in step.applied}
-    cells |= {step.node: "leader" for step in done[-1:] or own[:1]}
+def _participant_line(transaction: Transaction, shard: Shard, now: int, *, has_leader: bool) -> Line:
+    """Return a shard's replicas at a step, and how many of the transaction's entries each has yet to apply."""
+    current = transaction.steps[now]
+    now_s = current.offset_s
+    # Only the leader reports a write within one shard, and a step without a log entry.
+    done = [step for step in transaction.steps[: now + 1] if step.shard == shard.number and len(step.applied) > 1]
+    cells = {node: state for node, state in shard.copies.items() if state != "missing"}
+    if actor := current.node if current.shard == shard.number else shard.leader:
+        cells[actor] = "leader" if has_leader else "held"
     notes = {}
     for node, state in cells.items():
         lag = sum(node not in step.applied or step.applied[node] > now_s for step in done)
         if lag and state == "held":
             notes[node] = rows.lag_note(lag)
-    label = key_names(transaction.keys[shard])
-    name = f"shard {shard}"
+    label = key_names(transaction.keys[shard.number])
+    name = f"shard {shard.number}"
     return {"kind": "shard", "id": name, "label": label, "note": f"in {name}", "cells": cells, "notes": notes}
 
 
@@ -74,7 +82,8 @@ def _phase_line(transaction: Transaction, number: int, now: int) -> Line:
     step = transaction.steps[number]
     is_done = number <= now
     delay = f" +{format_duration(step.offset_s)}" if is_done and number else ""
-    effect = _EFFECTS[step.outcome]
+    is_vote = step.phase == "validate" or _has_refused(step)
+    effect = ("refuse" if _has_refused(step) else "confirm") if is_vote else _EFFECTS[step.outcome]
     keys = key_names(transaction.keys.get(step.shard, ()))
     line: Line = {
         "kind": "step",
@@ -84,24 +93,33 @@ def _phase_line(transaction: Transaction, number: int, now: int) -> Line:
         "cells": {step.node: step.outcome if is_done else "next"},
         "notes": {step.node: step.outcome},
     }
-    if number:
-        line["arrow"] = [_cause_of(transaction, number).node, _message_to(transaction, number)]
+    if cause := _cause_of(transaction, number):
+        line["arrow"] = [cause.node, _message_to(step, cause)]
     return line
 
 
-def _cause_of(transaction: Transaction, number: int) -> TransactionStep:
-    """Return the step that led to another: a refusal or the last vote for the decision, and else the coordinator's."""
-    before = transaction.steps[:number]
-    if transaction.steps[number].phase == "decide":
-        return next((step for step in before if step.outcome == "refused"), before[-1])
-    return [step for step in before if step.shard == before[0].shard][-1]
+def _has_refused(step: TransactionStep) -> bool:
+    return step.outcome == "refused" or bool(step.reason)
 
 
-def _message_to(transaction: Transaction, number: int) -> str:
-    step = transaction.steps[number]
+def _cause_of(transaction: Transaction, number: int) -> TransactionStep | None:
+    """Return a step at the node whose message has led to another: a vote for the decision, or the coordinator's."""
+    steps = transaction.steps
+    step = steps[number]
+    if step.phase == "decide":
+        votes = () if _has_refused(step) else steps[:number]
+        return next(filter(_has_refused, votes), votes[-1] if votes else None)
+    # An ID begins with the coordinating shard, whose own lock need not be the first step.
+    own = [one for one in steps if str(one.shard) == transaction.id.partition(".")[0]]
+    if not own or step in own:
+        return None
+    return own[-1] if step.phase == "finish" else own[0]
+
+
+def _message_to(step: TransactionStep, cause: TransactionStep) -> str:
     if step.phase != "decide":
-        return "prepare" if step.phase == "prepare" else step.outcome
-    if _cause_of(transaction, number).outcome == "refused":
+        return step.outcome if step.phase == "finish" else step.phase
+    if _has_refused(cause):
         return "no"
     return "yes" if step.outcome == "commit" else ""
 
@@ -116,13 +134,17 @@ def _describe_phase(transaction: Transaction, now: int) -> tuple[str, str]:
     why = f"Shard {refusal.shard} refused: {refusal.reason}." if refusal else "Not every shard voted yes in time."
     if step.outcome == "locked":
         return f"Shard {step.shard} locks {keys}, and votes yes.", "The lock stays until the transaction is decided."
-    if step.outcome == "refused" and locked:
+    if step.phase == "validate" and step.outcome == "commit":
+        return f"Shard {step.shard} finds {keys} unchanged, and votes yes.", "Reading needs no lock and no log entry."
+    if _has_refused(step) and step.phase in ("prepare", "validate"):
         return "The transaction cannot commit.", why
     if locked:
         waits = "stays locked until its shard hears" if len(locked) == 1 else "stay locked until their shards hear"
         return f"The transaction is decided: {step.outcome}.", f"{key_names(locked)} {waits} of the decision."
     if step.outcome != "commit":
         return "The transaction has aborted.", f"{why} Nothing was written."
+    if done[0].phase == "validate":
+        return "The transaction has committed.", "It has only read, and each of its shards has confirmed the values."
     if step.phase == "write":
         return "The transaction has committed.", f"It touches only shard {step.shard}, so it needs no locks."
     return "The transaction has committed.", "Each of its shards has applied it, and released its locks."
@@ -134,11 +156,11 @@ def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str
     repair = repair._replace(follows_failure=repair.follows_failure or index.is_mirrored())
     batches = min(len(made), REPAIR_STEPS_MAX)
     ends = [len(made) * batch // batches for batch in range(batches + 1)]
-    path = path or index.path_of(made[-1].chunk) or ""
     steps = []
     for done, following in zip(ends, [*ends[1:], len(made)], strict=True):
-        earlier = index.before(made[done:], were_missing=repair.follows_failure)
-        row = rows.files_row(earlier, groups_of(picture), path)
+        earlier, moment = index.during(repair, done)
+        path = path or earlier.path_of(made[-1].chunk) or ""
+        row = rows.files_row(earlier, {}, path)
         for line in row["lines"]:
             if line["kind"] == "chunk":
                 line["notes"] = {copy.node: "new" for copy in made[:done] if copy.chunk == line["id"]}
@@ -147,24 +169,26 @@ def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str
             row["ring"]["chunks"] = earlier.dots()
         head = f"Repair: {done:,} of {copies(len(made))} made."
         caption = _describe_progress(index, earlier, repair, done)
-        steps.append(_step(head, caption, made[max(done - 1, 0)].offset_s, step_table(earlier, picture, "files", row)))
+        steps.append(_step(head, caption, made[max(done - 1, 0)].offset_s, step_table(moment, picture, "files", row)))
     return _replay("repair", steps)
 
 
 def _describe_progress(present: StoreIndex, earlier: StoreIndex, repair: Repair, done: int) -> str:
-    """Describe a repair after ``done`` copies. The table shows later changes too, so the caption names them."""
+    """Describe a repair after ``done`` copies."""
     waiting = plural(len({copy.chunk for copy in repair.copies[done:]}), "chunk")
     if done == len(repair.copies):
         sentences = ["These copies have all arrived."]
     elif not repair.follows_failure:
         sentences = [f"{waiting} still to be copied to an owner."]
+        if not present.has_seen_start(repair):
+            sentences.append("Not shown: copies that former owners deleted before the view had seen them.")
     else:
         sentences = [f"{waiting} still short of a copy."]
-        if not earlier.totals().unread_shards and all(file.health in AVAILABLE for file in earlier.files(1)):
+        if earlier.is_readable():
             sentences.append("Every file is readable.")
     if lacking := present.totals().short_chunks:
         sentences.append(f"At present, {plural(lacking, 'chunk')} {'lacks' if lacking == 1 else 'lack'} a copy.")
-    if deleted := sum(present.path_of(chunk) is None for chunk in {copy.chunk for copy in repair.copies}):
+    if deleted := sum(earlier.path_of(chunk) is None for chunk in {copy.chunk for copy in repair.copies}):
         sentences.append(f"Not shown: {plural(deleted, 'chunk')} that no known file uses.")
     if repair.count > len(repair.copies):
         sentences.append(f"{repair.count - len(repair.copies):,} later copies are not replayed.")
@@ -186,18 +210,24 @@ def _copy_arrows(index: StoreIndex, path: str, pending: Sequence[RepairCopy], ba
 
 def rumour_replay(index: StoreIndex, picture: Picture, rumour: Rumour) -> Replay:
     """Return a step for each node that has heard a rumour."""
-    rumour = rows.with_all_uninformed(index, rumour)
+    moments = [index.activity.history.at(index.activity.order_of(arrival.event)) for arrival in rumour.arrivals]
+    # When the master decides, nobody else has heard it.
+    rumour = rows.with_uninformed(rumour, [name for name, state in moments[0].states.items() if state == "up"])
     audience = [*(arrival.node for arrival in rumour.arrivals), *rumour.uninformed]
     steps = []
     for count, beliefs in enumerate(index.activity.beliefs_during(rumour), 1):
         arrival = rumour.arrivals[count - 1]
-        lines = [rows.heading("Each column is what that node believes"), rows.belief_line(rumour.member, beliefs)]
+        moment = moments[count - 1]
+        silent = [node for node, state in moment.states.items() if state == "down"]
+        held = {node: belief for node, belief in beliefs.items() if node not in silent}
+        lines = [rows.heading("Each column is what that node believes"), rows.belief_line(rumour.member, held)]
         lines += rows.rumour_lines(rumour, count)
-        summary: dict[str, Any] = {node["id"]: {"word": "\u2013"} for node in picture["nodes"]}
+        summary: dict[str, Any] = dict.fromkeys(moment.states, UNCOUNTED)
         summary |= {node: {"count": rumour.epoch} for node in audience[:count]}
         summary |= {node: {"word": "old", "is_behind": True} for node in audience[count:]}
+        summary |= {node: {"word": "down"} for node in silent}
         row = {"lines": lines, "ring": rows.rumour_on_ring(rumour, count), "summary": summary}
         head = f"{count} of {len(audience)} {'know' if count > 1 else 'knows'} that {rows.news_of(rumour)}."
         caption = f"The master, {audience[0]}, decided it. {rumour.caption(arrival) if count > 1 else ''}".strip()
-        steps.append(_step(head, caption, arrival.time_s, step_table(index, picture, "members", row)))
+        steps.append(_step(head, caption, arrival.time_s, step_table(moment, picture, "members", row)))
     return _replay("rumour", steps)

@@ -10,7 +10,7 @@ from string import ascii_uppercase
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.events import EVENT_KEYS_MAX
-from gostore.core.health import AVAILABLE, HEALTHY, LOST, SHORT, STATES, UNDER_REPLICATED, UNKNOWN, UNREACHABLE
+from gostore.core.health import AVAILABLE, HEALTHY, LOST, SHORT, STATES, UNKNOWN, UNREACHABLE
 from gostore.core.plural import plural
 from gostore.protocol.values import short
 from gostore.viz.cluster.headline import names_of
@@ -32,11 +32,6 @@ STACK_MAX: Final = 5
 NAME_MAX: Final = 24
 
 BELIEFS: Final = {"online": "up", "offline": "down", "connecting": "joining", "disconnecting": "leaving"}
-_FILE_TROUBLES: Final = {
-    UNDER_REPLICATED: "lacks a copy, but is readable",
-    UNREACHABLE: "unreadable: too few holders answer",
-    LOST: "lost: no copy is left",
-}
 _OUTCOMES: Final = {"commit": "committed", "abort": "aborted", "pending": "holds locks"}
 
 Line = dict[str, Any]
@@ -82,7 +77,7 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         lines += _file_lines(file, _worst_chunks(file), shard_line(shards[file.shard], groups))
     if others:
         lacking = totals.short_files - sum(file.health in SHORT for file in listed)
-        note = f"{lacking:,} short of copies, worst first" if lacking else "newest first"
+        note = f"{lacking:,} in trouble, worst first" if lacking else "newest first"
         lines.append(heading(plural(totals.files - len(listed), "more file"), note, is_troubled=bool(lacking)))
         lines += [_brief_line(file, shards[file.shard], groups) for file in others]
     words = ""
@@ -112,12 +107,24 @@ def _worst_chunks(file: File) -> list[Chunk]:
     return sorted(file.chunks, key=_severity, reverse=True)[:CHUNKS_MAX]
 
 
+def _trouble_of(file: File) -> str:
+    """Return a warning, or "". Its part before a colon suffices for a brief line."""
+    access = file.access
+    if file.health == LOST:
+        return "lost: no copy is left"
+    if not access.is_possible:
+        return f"unreadable: {access.obstacle} is out of reach"
+    if access.obstacle:
+        return f"may fail: reads wait for {access.obstacle}"
+    if not access.is_universal:
+        return f"readable through {names_of(access.readers, 3)}"
+    return "lacks a copy, but is readable" if file.health in SHORT else ""
+
+
 def _file_lines(file: File, chunks: Sequence[Chunk], header: Line) -> list[Line]:
     size = format_bytes(file.size) + ("" if file.chunk_count else ", kept in its header")
-    note = _FILE_TROUBLES.get(file.health, size)
-    if file.health == UNREACHABLE and all(chunk.health in AVAILABLE for chunk in file.chunks):
-        note = "unreadable: its header has no quorum"
-    lines = [heading(file.path, note, follow=file.path, is_troubled=file.health in SHORT)]
+    trouble = _trouble_of(file)
+    lines = [heading(file.path, trouble or size, follow=file.path, is_troubled=bool(trouble))]
     lines.append(header | {"label": "header", "note": f"in shard {file.shard}"})
     lines += [_chunk_line(chunk) for chunk in sorted(chunks, key=lambda chunk: chunk.number)]
     if unlisted := file.chunk_count - len(chunks):
@@ -133,9 +140,11 @@ def _brief_line(file: File, shard: Shard, groups: Groups) -> Line:
     """Return the line of the file's part that is worst off."""
     chunk = max(file.chunks, key=_severity, default=None)
     named = {"label": file.path, "follow": file.path, "note": ""}
+    verdict = "some nodes" if file.access.readers else _trouble_of(file).partition(":")[0]
+    warning = {} if file.access.is_universal else {"note": verdict, "is_troubled": True}
     if chunk is None or _severity(shard) > _severity(chunk):
-        return shard_line(shard, groups) | named
-    return _chunk_line(chunk) | named | {"note": letter_of(chunk) if file.chunk_count > 1 else ""}
+        return shard_line(shard, groups) | named | warning
+    return _chunk_line(chunk) | named | {"note": letter_of(chunk) if file.chunk_count > 1 else ""} | warning
 
 
 def _chunks_on_ring(index: StoreIndex) -> dict[str, Any]:
@@ -166,7 +175,7 @@ def shard_line(shard: Shard, groups: Groups) -> Line:
     if group["look"] in LEADERLESS and shard.health != LOST:
         trouble = group["word"]
     elif shard.health in (UNKNOWN, UNREACHABLE, LOST):
-        trouble = "no quorum" if shard.health == UNREACHABLE else shard.health
+        trouble = shard.health
     return {
         "kind": "shard",
         "id": name,
@@ -266,20 +275,22 @@ def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumo
         lines.append(belief_line(subject, about) | {"is_chosen": subject == node})
     ring = {}
     if rumour is not None:
-        rumour = with_all_uninformed(index, rumour)
+        behind = [name for name, own in index.nodes().items() if own.is_up and (own.epoch or 0) < rumour.epoch]
+        rumour = with_uninformed(rumour, behind)
         lines += rumour_lines(rumour, len(rumour.arrivals))
         ring = rumour_on_ring(rumour, len(rumour.arrivals))
     if masters := groups.get("masters"):
         cells = {cell["id"]: _master_state(cell) for cell in masters["cells"]}
+        if beliefs:  # The leader's record of a node that has not answered may predate its restart.
+            cells |= {name: UNKNOWN for name, state in cells.items() if name not in beliefs and state != "down"}
         note = f"term {masters['term']}" if masters["leader"] else masters["word"]
         lines.append({"kind": "shard", "id": "masters", "label": "masters", "note": note, "cells": cells})
     return {"lines": lines, "ring": ring, "words": ""}
 
 
-def with_all_uninformed(index: StoreIndex, rumour: Rumour) -> Rumour:
+def with_uninformed(rumour: Rumour, behind: Iterable[str]) -> Rumour:
     """Add the running nodes that know only an earlier epoch. A rumour omits those that a partition has made offline."""
     counted = {*rumour.uninformed, *(arrival.node for arrival in rumour.arrivals)}
-    behind = [name for name, node in index.nodes().items() if node.is_up and (node.epoch or 0) < rumour.epoch]
     return replace(rumour, uninformed=(*rumour.uninformed, *(name for name in behind if name not in counted)))
 
 

@@ -22,7 +22,8 @@ from gostore.viz.store_table.rows import (
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
-    from gostore.testbed.index.records import KeyPlace
+    from gostore.testbed.index.history import Moment
+    from gostore.testbed.index.records import KeyPlace, NodeSummary
     from gostore.testbed.index.replicas import ShardReplicas
 
 COLUMNS_MAX: Final = 12
@@ -32,6 +33,8 @@ ROWS: Final = {
     "database": {"title": "Database", "service": "db", "unit": "shards held"},
     "members": {"title": "Members", "service": "cls", "unit": "epoch known"},
 }
+UNCOUNTED: Final = {"word": "\u2013"}
+"""A node's summary in a replay, if its number at that time is unknown."""
 _EMPTY_ROW: Final[Row] = {"summary": {}, "lines": [], "ring": {}, "words": "", "replay": ""}
 
 Table = dict[str, Any]
@@ -84,12 +87,14 @@ def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_r
     is_calm = all(look in ("ok", "busy") for look, _ in picture["chips"]) and not picture["links"]
     is_calm &= not is_stopped and all(shard.health == HEALTHY for shard in index.shards())
     state = {"open": open_row, "selection": selection.text, "is_calm": is_calm, "sides": picture["sides"]}
-    return _table(index, picture, rows, columns) | state
+    return _table(index.nodes(), picture, rows, columns) | state
 
 
-def step_table(index: StoreIndex, picture: Picture, name: str, row: Row) -> Table:
+def step_table(moment: Moment, picture: Picture, name: str, row: Row) -> Table:
     """Return the table for one step of a replay, in which only the open row has lines."""
-    return _table(index, picture, {name: row}, _choose_columns(picture, _nodes_in(row))) | {"open": name}
+    nodes = [{"id": node, "look": "gone" if state == "down" else "ok"} for node, state in moment.states.items()]
+    past = picture | {"nodes": nodes}
+    return _table(moment.nodes, past, {name: row}, _choose_columns(past, _nodes_in(row))) | {"open": name}
 
 
 def unobserved_table(present: Table) -> Table:
@@ -98,8 +103,8 @@ def unobserved_table(present: Table) -> Table:
     return present | {"sides": {}, "rows": {name: titles | unknown for name, titles in ROWS.items()}}
 
 
-def _table(index: StoreIndex, picture: Picture, rows: Mapping[str, Row], columns: list[str]) -> Table:
-    summaries = _summaries(index, picture)
+def _table(nodes: Mapping[str, NodeSummary], picture: Picture, rows: Mapping[str, Row], columns: list[str]) -> Table:
+    summaries = _summaries(nodes, picture)
     whole = {name: ROWS[name] | _EMPTY_ROW | {"summary": summaries[name]} | rows.get(name, {}) for name in ROWS}
     if hidden := len(picture["nodes"]) - len(columns):
         rest = f"+{hidden}"
@@ -113,8 +118,7 @@ def _table(index: StoreIndex, picture: Picture, rows: Mapping[str, Row], columns
     return {"columns": columns, "rows": whole, "roles": picture["consensus"]["roles"]}
 
 
-def _summaries(index: StoreIndex, picture: Picture) -> dict[str, dict[str, Any]]:
-    nodes = index.nodes()
+def _summaries(nodes: Mapping[str, NodeSummary], picture: Picture) -> dict[str, dict[str, Any]]:
     newest = max((node.epoch or 0 for node in nodes.values() if node.is_up), default=0)
     summaries: dict[str, dict[str, Any]] = {name: {} for name in ROWS}
     for shown in picture["nodes"]:
@@ -126,7 +130,10 @@ def _summaries(index: StoreIndex, picture: Picture) -> dict[str, dict[str, Any]]
             continue
         summaries["files"][name] = {"count": node.chunks, "missing": node.chunks_missing}
         summaries["database"][name] = {"count": node.shards, "missing": node.shards_missing}
-        summaries["members"][name] = {"count": node.epoch or 0, "is_behind": (node.epoch or 0) < newest}
+        summaries["members"][name] = {"count": node.epoch, "is_behind": (node.epoch or 0) < newest}
+        for summary in summaries.values():
+            if summary[name]["count"] is None:
+                summary[name] = UNCOUNTED
     return summaries
 
 
@@ -153,7 +160,9 @@ def _summarized(row: Row, columns: Sequence[str], rest: str) -> Row:
     """Replace the other nodes by the column ``rest``, which has their totals, or their oldest epoch."""
     others = [cell for node, cell in row["summary"].items() if node not in columns and "count" in cell]
     summary = {node: cell for node, cell in row["summary"].items() if node in columns}
-    if others and "missing" in others[0]:
+    if any(cell == UNCOUNTED for node, cell in row["summary"].items() if node not in columns):
+        summary[rest] = UNCOUNTED
+    elif others and "missing" in others[0]:
         summary[rest] = {part: sum(cell[part] for cell in others) for part in ("count", "missing")}
     elif others:
         summary[rest] = min(others, key=lambda cell: cell["count"])

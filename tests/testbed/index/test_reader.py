@@ -88,7 +88,7 @@ def test_a_repair_can_be_replayed_from_the_missing_copies(cluster):
     copies = index.activity.repair().copies
     assert {copy.chunk for copy in copies} == gone
     for done, copy in enumerate(copies):
-        past = index.before(copies[done:])
+        past, _ = index.during(index.activity.repair(), done)
         assert past.totals().missing_copies == len(gone) - done
         assert past.chunk(copy.chunk).copies.items() >= {(copy.node, "missing"), (copy.source, "held"), ("n3", "down")}
     assert index.totals().missing_copies == 0

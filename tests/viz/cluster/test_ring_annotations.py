@@ -42,7 +42,9 @@ def test_named_tokens_give_the_replicas_of_every_key_and_the_keys_of_a_new_node(
         for key, (owner, turn) in owners.items():
             is_marked = any((turn - start) % 1 < width for start, width, _ in view.ring["joined"]["ranges"])
             assert is_marked == (cluster.locate_sync(key)["owners"][0] != owner)
-        assert re.search(r"% of the keys have moved to n5, from n\d<", view.svg())
+        held = re.search(r"n5: first owner of \d+ % of the ring \(from n\d\), a replica of (\d+) %<", view.svg())[1]
+        ring = cluster.running()["n5"].cls.view.ring()
+        assert int(held) == pytest.approx(sum("n5" in ring.owners(b"%d" % key) for key in range(5000)) / 50, abs=3)
         order = clockwise(view.picture)
         cluster.faults.kill_sync("n2")
         view.step(5)
