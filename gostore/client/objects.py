@@ -5,10 +5,9 @@ from __future__ import annotations
 import asyncio
 import inspect
 import os
-from collections.abc import Awaitable, Callable, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from types import TracebackType
-from typing import TYPE_CHECKING, Final, Self, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast, overload
 
 from gostore.client import backup
 from gostore.client.call_recording import RECORDER, recorded_as
@@ -21,7 +20,7 @@ from gostore.client.watch import Watch
 from gostore.core.errors import BadRequest, Conflict
 from gostore.core.forgotten_await import PendingWork
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Path, Value, VersionedValue, Write
-from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX, Transaction, transact
+from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX, ConflictCount, Transaction, transact
 from gostore.core.sync_wrappers import Runner, read_only, reader_of, shown_as_table, sync_twin
 from gostore.core.transaction_blocks import Block
 from gostore.core.usage_hints import HandleHints
@@ -32,8 +31,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 RETRY_PAUSE_S: Final = 0.01
-"""The base of the backoff between attempts of a transaction, in seconds. It doubles, with jitter, up to 32 times this.
-"""
+RETRY_PAUSE_S_MAX: Final = 0.25
+RETRY_DOUBLINGS_MAX: Final = 5
+"""The pause after a conflict is the attempt's duration, within these bounds in seconds, doubled for each conflict."""
 
 
 class TransactionHandle(ObjectReader, HandleHints, PendingWork):
@@ -354,7 +354,7 @@ class DbHandle(ObjectReader, HandleHints):
             transaction.write(write)
             return (await transaction.commit()).version
 
-        return await transact(self._store(via), write_if_unchanged, pause=self._pause)
+        return await transact(self._store(via), write_if_unchanged, pause=self._backoff())
 
     # coordination
 
@@ -439,7 +439,7 @@ class DbHandle(ObjectReader, HandleHints):
             via: The name of the node that the client asks. By default the client chooses one.
 
         Raises:
-            Conflict: The last attempt has had a conflict too.
+            Conflict: The last attempt has had a conflict too. The error names the contested key.
 
         Example::
 
@@ -455,7 +455,7 @@ class DbHandle(ObjectReader, HandleHints):
         async def attempt(transaction: Transaction) -> T:
             return await _resolved(body(TransactionHandle(self._runner, transaction, via)))
 
-        return await transact(self._store(via), attempt, pause=self._pause, attempts_max=attempts_max)
+        return await transact(self._store(via), attempt, pause=self._backoff(), attempts_max=attempts_max)
 
     def transact_sync(
         self,
@@ -475,14 +475,31 @@ class DbHandle(ObjectReader, HandleHints):
                 run(t._transaction.finish())
             return result
 
-        for number in range(1, attempts_max):
-            with suppress(Conflict):
+        conflicts = ConflictCount(attempts_max)
+        pause = self._backoff()
+        for number in range(1, attempts_max + 1):
+            try:
                 return attempt()
-            run(self._pause(number))
-        return attempt()
+            except Conflict as conflict:
+                conflicts.add(conflict)
+            run(pause(number))
+        raise AssertionError("the last conflict was not raised")
 
-    async def _pause(self, attempt: int) -> None:
-        await asyncio.sleep(RETRY_PAUSE_S * 2.0 ** min(attempt, 5) * self._connection().env.rng.uniform(0.5, 1.0))
+    def _backoff(self) -> Callable[[int], Coroutine[Any, Any, None]]:
+        """Return the pause between the attempts of a transaction that begins now.
+
+        Attempts collide if they overlap, so the pauses that spread them out must grow with the duration of an attempt.
+        """
+        env = self._connection().env
+        begun_ms = env.wall_ms()
+
+        async def pause(attempt: int) -> None:
+            nonlocal begun_ms
+            unit_s = min(max((env.wall_ms() - begun_ms) / 1000, RETRY_PAUSE_S), RETRY_PAUSE_S_MAX)
+            await asyncio.sleep(unit_s * 2 ** min(attempt, RETRY_DOUBLINGS_MAX) * env.rng.uniform(0.5, 1.0))
+            begun_ms = env.wall_ms()
+
+        return pause
 
     @recorded_as("db.run")
     async def run(self, block: Block, *, via: str | None = None) -> list[Value]:

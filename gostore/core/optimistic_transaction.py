@@ -186,7 +186,11 @@ class Transaction:
         _check_strings(container=container, key=key)
         stored = self._seen.get((container, key))
         if stored is None:
-            stored = await self._store.get(container, key, snapshot=self._snapshot)
+            try:
+                stored = await self._store.get(container, key, snapshot=self._snapshot)
+            except Conflict as conflict:
+                conflict.details.update(container=container, key=key)
+                raise
             self._pin(stored.shard, stored.index)
             self._seen[container, key] = stored
             self._reads[PointRead(container, key, stored.version)] = None
@@ -355,6 +359,32 @@ def _accessors(path: Any) -> Path:
     return tuple(path)
 
 
+class ConflictCount:
+    """Counts the conflicts of one transaction's attempts, and raises the last one with advice."""
+
+    def __init__(self, attempts_max: int) -> None:
+        self._attempts_max = attempts_max
+        self._attempts = 0
+        self._contested: dict[str, Any] = {}  # the details of the latest conflict that named a key
+
+    def add(self, conflict: Conflict) -> None:
+        """Count the conflict of an attempt, and raise it if no attempt is left."""
+        self._attempts += 1
+        if conflict.details.get("container") and "key" in conflict.details:
+            self._contested = conflict.details
+        if self._attempts < self._attempts_max:
+            return
+        if self._contested:
+            container, key = self._contested["container"], self._contested["key"]
+            conflict.details.update(container=container, key=key)
+            conflict.message += (
+                f". Attempt {self._attempts} was the last. If {key!r} in {container!r} stays contested, shorten the "
+                "transaction, or let all its users take turns with `async with db.lock(name)`"
+            )
+            conflict.args = (conflict.message,)
+        raise conflict
+
+
 async def transact(
     store: KeyValue,
     body: Callable[[Transaction], Awaitable[T]],
@@ -368,15 +398,15 @@ async def transact(
     random time, because transactions that collided would otherwise collide again. Raises the last ``Conflict`` after
     ``attempts_max`` attempts, and whatever ``body`` raises.
     """
+    conflicts = ConflictCount(attempts_max)
     for attempt in range(1, attempts_max + 1):
         transaction = Transaction(store)
         try:
             async with transaction:
                 result = await body(transaction)
                 await transaction.finish()
-        except Conflict:
-            if attempt == attempts_max:
-                raise
+        except Conflict as conflict:
+            conflicts.add(conflict)
             await pause(attempt)
         else:
             return result
