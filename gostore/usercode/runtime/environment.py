@@ -8,6 +8,7 @@ it is not a security boundary: a grader needs a separate process.
 from __future__ import annotations
 
 import builtins
+import io
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -20,8 +21,10 @@ from gostore.usercode.runtime import virtual_random, virtual_time
 from gostore.usercode.runtime.asyncio_stub import asyncio_module
 from gostore.usercode.runtime.bounded_iterators import ITERTOOLS
 from gostore.usercode.runtime.class_links import build_class
+from gostore.usercode.runtime.file_access import FILE_MODULES, ON_FILE
 from gostore.usercode.runtime.loader import VIRTUAL
 from gostore.usercode.runtime.module_isolation import IsolatedModules, Pickle
+from gostore.usercode.runtime.proxies import ProxyModule
 from gostore.usercode.runtime.step_limit import UNCOUNTED, StepBudget
 from gostore.usercode.runtime.synchronization import QUEUE, THREADING
 from gostore.usercode.runtime.virtual_time import Clock
@@ -39,8 +42,7 @@ _REFUSED_MODULES: Final = {
                     "callbacks run one at a time and must return: use me.timer(name, seconds)"),
     **dict.fromkeys(("socket", "ssl", "select", "selectors", "socketserver", "http", "urllib", "requests", "aiohttp",
                      "httpx", "xmlrpc", "smtplib", "ftplib"), "a node has no sockets: use me.send(to, message)"),
-    **dict.fromkeys(("os", "pathlib", "shutil", "tempfile", "io", "sqlite3", "shelve", "dbm", "glob", "fileinput"),
-                    "a node has no files: use me.save(value) and me.saved"),
+    **dict.fromkeys(FILE_MODULES, _REFUSED_NAMES["open"]),
     **dict.fromkeys(("subprocess", "signal", "ctypes", "resource", "pty"), _OUTSIDE),
 }  # fmt: skip
 
@@ -67,6 +69,7 @@ class ProtocolEnvironment:
         self._hooks: Mapping[str, Any] = getattr(rng, "operand_hooks", {})
         """The builtins by which the model checker's generator watches the uses of its IDs."""
         self.modules = IsolatedModules(self._give, self._print, self._counted(), self._hooks)
+        self.modules.watches_files = self.clock.steady_s is not None
 
     def _counted(self) -> Mapping[str, Any]:
         """Return the builtins that the user's instrumented modules call to count loop iterations and function calls."""
@@ -75,6 +78,7 @@ class ProtocolEnvironment:
     def builtins(self) -> dict[str, Any]:
         """Return the builtins for a protocol node's code, with ``print``, imports and forbidden functions replaced."""
         own = {"print": self._print, "__import__": self._import, "__build_class__": build_class}
+        own[ON_FILE] = self.modules.note_file
         return {**vars(builtins), **self.steps.names, **self._hooks, **_REFUSING, **own, **self._virtual()}
 
     def _virtual(self) -> dict[str, bool]:
@@ -98,6 +102,8 @@ class ProtocolEnvironment:
             return THREADING
         if top == "_queue" and not level:
             return self._give("queue")
+        if top == "io" and not level:
+            return _IO
         if top in _REFUSED_MODULES and not level:
             raise Refused(f"import {name}: {_REFUSED_MODULES[top]}")
         return self.modules.find(name, globals, locals, fromlist, level)
@@ -167,6 +173,7 @@ class ServiceEnvironment(ProtocolEnvironment):
 
     def __init__(self, rng: Rng, clock: Clock) -> None:
         super().__init__(rng, print, clock)
+        self.modules.watches_files = False
 
     def _counted(self) -> Mapping[str, Any]:
         return UNCOUNTED
@@ -190,3 +197,4 @@ def _refusing(name: str, why: str) -> Callable[..., NoReturn]:
 
 _ASYNCIO: Final = asyncio_module(_refusing)
 _REFUSING: Final = {name: _refusing(name, why) for name, why in _REFUSED_NAMES.items()}
+_IO: Final = ProxyModule(io, **dict.fromkeys(("open", "open_code", "FileIO"), _REFUSING["open"]))

@@ -28,6 +28,7 @@ from gostore.usercode.module_origin import GIVEN, SYNCHRONIZATION, imported, is_
 from gostore.usercode.protocol_code import LIBRARY, is_protocol_code, is_protocol_library, leads_to_protocol_library
 from gostore.usercode.runtime.class_links import build_class
 from gostore.usercode.runtime.cluster_start_guard import loading
+from gostore.usercode.runtime.file_access import FILE_MODULES, INDIRECT_MODULES, ON_FILE, watch_files, watched_open
 from gostore.usercode.runtime.line_probes import PROBE
 from gostore.usercode.runtime.original_classes import ORIGINALS, compare_across_copies, share_sentinel
 from gostore.usercode.runtime.output_interface import display
@@ -77,6 +78,9 @@ class IsolatedModules:
         """The node's copies of the user's modules, by name, in the order in which it imported them."""
         self.shared: dict[str, str] = {}
         """The error of each module that could not be loaded again."""
+        self.watches_files = False
+        self.files: dict[str, str] = {}
+        """The first path that each module has used on the real disk, if the node ``watches_files``."""
         self.on_sharing: Callable[[], None] = lambda: None
         self.installed: dict[str, None] = {}
         """The installed packages that the user's code has imported, and of which the node has no copy."""
@@ -92,6 +96,8 @@ class IsolatedModules:
         if not level:
             imported(name)
         module = __import__(name, globals, locals, fromlist, level)
+        if self.watches_files and self.loaded and name.partition(".")[0] in (*FILE_MODULES, *INDIRECT_MODULES):
+            watch_files()
         if not level and (top := name.partition(".")[0]) in GIVEN:
             if name.startswith("numpy.random") and fromlist:
                 return self._given(top).random
@@ -103,6 +109,13 @@ class IsolatedModules:
         if not level and top != "gostore" and is_installed_source(name) and not is_protocol_code(name):
             self.installed[top] = None
         return self.own_module(module)
+
+    def note_file(self, callers: list[str], path: str) -> None:
+        """Attribute the use of a file to the innermost of the user's modules among ``callers``."""
+        module = next((name for name in callers if name in self.loaded), None)
+        if self.watches_files and module is not None and module not in self.files:
+            self.files[module] = path
+            self.on_sharing()
 
     def own_module(self, module: types.ModuleType) -> types.ModuleType:
         """Return what this node sees of an imported module: a private copy, a gateway, or the module itself."""
@@ -136,6 +149,9 @@ class IsolatedModules:
         around = {**vars(builtins), **UNCOUNTED, **self._hooks, "print": self._note, "__import__": self.find}
         if PROBE in self._steps:  # A module may call its own functions while it is loaded.
             around[PROBE] = self._steps[PROBE]
+        if self.watches_files:
+            around["open"] = watched_open
+            around[ON_FILE] = self.note_file
         around["display"] = display
         around["__build_class__"] = build_class
         scope["__builtins__"] = around

@@ -371,3 +371,19 @@ def test_steps_omit_only_the_flow_control_of_the_library(cls, is_shown):
     result = gs.explore(cls, 4, ask={"n1": [("write", 1)]}, always=is_unasked)
     assert result.violation
     assert ("_admission" in str(result)) == is_shown
+
+
+@pytest.mark.parametrize(
+    ("work", "is_named"),
+    [
+        ("open('state', 'w').close()", True),
+        ("pathlib.Path('state').write_text('1')", True),
+        ("sqlite3.connect('state').close()", True),
+        ("sqlite3.connect(':memory:').close(); import colorsys", False),
+    ],
+)
+def test_verdicts_name_a_module_that_uses_real_files(wrap, tmp_path, monkeypatch, work, is_named):
+    monkeypatch.chdir(tmp_path)
+    adapter = wrap(top="import pathlib, sqlite3", work=work)
+    for verdict in search(adapter, 2, nodes=1), search(adapter), gs.run(adapter, 1).verdict:
+        assert ("wrapped_engine uses real files" in str(verdict)) == is_named
