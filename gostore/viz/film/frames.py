@@ -59,8 +59,9 @@ class FilmedStep(NamedTuple):
     """The shortest latency of the messages that it exchanges with other nodes, or infinity."""
     is_save: bool
     """Whether it is the end of a disk write."""
-    released: str
-    """The actions that have waited for that write."""
+    released: dict[int, str]
+    """The actions that have waited for that write, by the callback that has issued them."""
+    callback: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -201,16 +201,19 @@ class _Wave:
     def _describe_actions(self) -> str:
         """Describe the steps that have an effect, or else all. What a disk write releases belongs to its step."""
         steps: list[FilmedStep] = []
-        latest: dict[str, int] = {}
+        positions: dict[str, dict[int, int]] = {}  # in `steps`, by node and callback
         for step in self._steps:
-            if not step.is_save or step.node not in latest:
-                latest[step.node] = len(steps)
+            own = positions.setdefault(step.node, {})
+            if not step.is_save or not own:
+                own[step.callback] = len(steps)
                 steps.append(step)
-            elif step.released:
-                writer = steps[latest[step.node]]
-                steps[latest[step.node]] = writer._replace(
-                    actions=f"{writer.actions},{step.released}", is_routine=False
-                )
+                continue
+            for callback, actions in step.released.items():
+                if callback in own:
+                    issuer = steps[own[callback]]
+                    steps[own[callback]] = issuer._replace(actions=f"{issuer.actions},{actions}", is_routine=False)
+                else:  # The callback belongs to an earlier wave.
+                    steps.append(step._replace(actions=actions, is_routine=False))
         sentences = _Sentences(self._names)
         for step in [step for step in steps if not step.is_routine] or steps:
             sentences.add(step.node, step.actions)

@@ -16,7 +16,7 @@ import math
 from bisect import bisect_right
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import replace
-from itertools import count
+from itertools import count, groupby
 from typing import Final, NamedTuple
 
 from gostore.core.events import Event
@@ -270,7 +270,10 @@ def _filmed_step(step: Step, reason: str, setting: Setting, flights: Sequence[In
         if (flight.sender, flight.number) in messages and flight.sender != flight.receiver
     ]
     is_save = kinds[:1] == ["saved"]
-    released = step._replace(events=step.events[1:])
+    released = {
+        issuer: describe_step(step._replace(events=list(events))).removeprefix(step.node)
+        for issuer, events in groupby(step.events[1:] if is_save else (), lambda event: event.callback)
+    }
     return FilmedStep(
         node=step.node,
         reason=reason.removeprefix(step.node),
@@ -279,7 +282,8 @@ def _filmed_step(step: Step, reason: str, setting: Setting, flights: Sequence[In
         is_routine=is_routine(step, reason),
         latency_s=min(latencies, default=math.inf),
         is_save=is_save,
-        released=describe_step(released).removeprefix(step.node) if is_save and released.events else "",
+        released=released,
+        callback=step.callback,
     )
 
 
