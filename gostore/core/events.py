@@ -443,6 +443,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "error": ("text", "class and message of the exception"),
             "line": ("number", "line in the user's cell or file; 0 if it was raised elsewhere"),
             "text": ("text", "source text of that line"),
+            "limit": ("text", "the limit of GoStore that has caused the exception; otherwise absent"),
         },
     ),
     # faults, policies, tasks
@@ -492,7 +493,7 @@ EVENT_KEYS_MAX: Final = 8
 
 _CALLBACK_KEY: Final = "callback number"
 
-_OPTIONAL: Final = {"recv": {"entries"}, "saved": {"file"}}
+_OPTIONAL: Final = {"recv": {"entries"}, "saved": {"file"}, "node_failed": {"limit"}}
 """The fields that may be absent, by kind of event."""
 
 CALLBACK_TRIGGERS: Final = frozenset({"node_started", "recv", "request", "saved"})

@@ -22,6 +22,7 @@ from gostore.protocol.assumptions import delay_limit_of
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.held_actions import HeldActions, Issuer
 from gostore.protocol.layer_messages import payload_of
+from gostore.protocol.limit_errors import describe_limit
 from gostore.protocol.message_labels import attributes_of, content_of, text_of
 from gostore.protocol.neighbourhood import (
     on_graph,
@@ -605,6 +606,8 @@ class Driver:
             facts = {**failed.facts, "line": line}
         else:
             facts = failure_facts(source, failed.callback, failed.error)
+            if limit := describe_limit(failed.error):
+                facts["limit"] = limit
         self._env.events.publish("node_failed", **facts)
         self._wire.failed(failed.error)
 

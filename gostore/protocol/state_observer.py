@@ -11,13 +11,14 @@ Only the parts that differ are formatted again, so appending to a long log does 
 from __future__ import annotations
 
 import enum
+import functools
 import re
 import sys
 from collections import deque
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import partial
 from operator import is_
-from types import FrameType, ModuleType
+from types import FrameType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
@@ -462,6 +463,11 @@ def _repr(value: Any) -> str:
     try:
         if isinstance(value, enum.Enum):
             return f"{type(value).__name__}.{value.name}"
+        if type(value) is MethodType:  # Its repr contains that of its object, whose changes are not its own.
+            return f"<bound method {value.__qualname__}>"
+        if type(value) is functools.partial:
+            keywords = (f"{name}={_repr(given)}" for name, given in value.keywords.items())
+            return f"functools.partial({', '.join([*map(_repr, (value.func, *value.args)), *keywords])})"
         return repr(value) if type(value) in ATOMS else _ADDRESS.sub("", repr(value))
     except Exception as error:  # a user-defined __repr__ may raise anything, and so does a huge integer
         return f"<{type(value).__name__}: repr raised {type(error).__name__}>"

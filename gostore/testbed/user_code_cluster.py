@@ -60,7 +60,8 @@ class Failure:
     def __str__(self) -> str:
         seed_suffix = "" if self.seed is None else f" [seed {self.seed!r}]"
         source_line = line_below(f"line {self.line}" if self.line else "", self.text)
-        return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{seed_suffix}: {self.error}{source_line}"
+        error = ". ".join(filter(None, [self.error, self.event.data.get("limit")]))
+        return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{seed_suffix}: {error}{source_line}"
 
 
 @hidden_members("is_within_round", "note_round", "origin", "original_programs")

@@ -37,8 +37,8 @@ from gostore.explore.model.step import Step, StepKind, ViolationFound
 from gostore.explore.model.timing import Timing
 from gostore.explore.model.transitions import Event, Message, NodeTransitions, Outcome
 from gostore.explore.model.work_meter import STEP_WORK
+from gostore.protocol.limit_errors import describe_limit
 from gostore.protocol.node import Deliver, Failed
-from gostore.protocol.value_classes import UnsupportedValue
 from gostore.protocol.values import unpack
 from gostore.usercode.runtime.error_reports import failure_facts, line_below
 
@@ -729,10 +729,7 @@ class Rules:
             facts = failure_facts(source, failed.callback, failed.error)
             location = f"line {facts['line']}" if facts["line"] else ""
         below = line_below(location, facts["text"])
-        if isinstance(getattr(failed.error, "__context__", None), UnsupportedValue):
-            below += line_below(
-                "", "GoStore's limit on values has ended this run. It says nothing about the algorithm."
-            )
+        below += line_below("", describe_limit(failed.error))
         return f"{self.nodes.names[node]} failed in {failed.callback}: {facts['error']}{below}"
 
     def is_at_rest(self, state: GlobalState) -> bool:
