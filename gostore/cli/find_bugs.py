@@ -23,6 +23,10 @@ from gostore.cli.common import checking_command, escape_control_characters, prin
 @click.option("--jobs", type=click.IntRange(min=1), help="The number of processes. The default is one per CPU core.")
 @click.option("--no-goals", is_flag=True, help="Check only safety, and neither goals nor deadlocks.")
 @click.option("--timers", type=int, help="The number of timers that may expire in a random run. The default is 200.")
+@click.option(
+    "--may-crash", metavar="ROLE", multiple=True, help="Let a node of this role crash for good, even its only one."
+)
+@click.option("--nodes", type=int, help="The number of nodes in every run. The default is a few small sizes.")
 @checking_command
 def find_bugs(
     where: str,
@@ -32,6 +36,8 @@ def find_bugs(
     jobs: int | None,
     no_goals: bool,
     timers: int | None,
+    may_crash: tuple[str, ...],
+    nodes: int | None,
 ) -> None:
     """Look for a bug in a protocol, and show a short counterexample.
 
@@ -44,7 +50,17 @@ def find_bugs(
     from gostore.usercode.reference_loading import load_reference
 
     _, subject = load_reference(where, "subject", context=where)
-    result = search(subject, limit_s, seed=seed, runs=runs, jobs=jobs, goals=not no_goals, timers=timers)
+    result = search(
+        subject,
+        limit_s,
+        seed=seed,
+        runs=runs,
+        jobs=jobs,
+        goals=not no_goals,
+        timers=timers,
+        may_crash=may_crash,
+        nodes=nodes,
+    )
     if wants_json():
         summary = {"steps": list(result.steps), "token": result.token, "untried": list(result.untried)}
         print_json(summary | {"wall_s": round(result.wall_s, 3)} | result.verdict_fields())

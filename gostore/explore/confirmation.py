@@ -18,7 +18,7 @@ from gostore.explore.diagnosis.step_text import describe_first_draws, describe_s
 from gostore.explore.diagnosis.trace_events import JournalContinuation
 from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.inherited_history import history_after
-from gostore.explore.model.approximations import Cause
+from gostore.explore.model.approximations import Cause, UnconfirmedRun
 from gostore.explore.model.global_state import Rules, ViolationFound
 from gostore.explore.model.step import Step
 from gostore.explore.replay.counterexample import missing_in
@@ -52,7 +52,10 @@ def confirm(config: Setup, findings: Findings) -> Findings:
     if failure.kind == "failed" and not failure.steps:
         raise PolicyError(failure.what)
     if needs_stopped_clocks(config, rules, failure):
-        return findings.with_approximation(Cause.CLOCK, NEEDS_STOPPED_CLOCKS)
+        suspicion = UnconfirmedRun(NEEDS_STOPPED_CLOCKS)
+        suspicion.claim = str(failure.what)
+        suspicion.steps = tuple(map(str, describe_steps(rules, failure.steps)))
+        return findings.with_approximation(Cause.CLOCK, suspicion)
     trace = _trace_of(config, rules, failure)
     kind = _kind_of(rules, failure)
     text = _replayed_violation(trace) if config.start is None else _repeated_violation(trace, rules, failure)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -48,7 +49,14 @@ def can_have_deadline(spec: Specification) -> bool:
     return bool(spec.goals) and not (spec.channels == SYNCHRONOUS or spec.prune or spec.partition)
 
 
-def timely_instance(protocol: Any, size: Size, rng: Random, *, has_lasting_faults: bool) -> Specification | None:
+def timely_instance(
+    protocol: Any,
+    size: Size,
+    rng: Random,
+    *,
+    has_lasting_faults: bool,
+    add_faults: Callable[[Specification], Specification] = lambda spec: spec,
+) -> Specification | None:
     """Return a random test of only the goals, with a fast network, no losses and punctual timers.
 
     With ``has_lasting_faults``, crashed nodes stay down and Byzantine ones are silent. Otherwise, none is Byzantine.
@@ -58,7 +66,7 @@ def timely_instance(protocol: Any, size: Size, rng: Random, *, has_lasting_fault
     spec = adapt_instance(problem, rng, random_instance(problem, protocol, size, rng), size)
     if not can_have_deadline(spec):
         return None
-    spec = for_serving_roles(spec)
+    spec = for_serving_roles(add_faults(spec))
     spec = spec.without("always", "sometimes", "check", *problem.check_options()).replace(
         channels=without_losses(spec).channels,
         max_delay_s=min(MAX_DELAY_S, spec.max_delay_s or MAX_DELAY_S),

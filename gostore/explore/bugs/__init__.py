@@ -45,6 +45,7 @@ def find_bugs(
     jobs: int | None = None,
     goals: bool = True,
     timers: int | None = None,
+    may_crash: str | Sequence[str] = (),
 ) -> Exploration:
     """Look for a bug in a protocol, and return a short counterexample that a simulation has confirmed.
 
@@ -83,6 +84,8 @@ def find_bugs(
         goals: If False, neither goals nor deadlocks are checked, and safety gets all the time instead of at least half.
         timers: The number of timers that may expire in a random run, up to 1,000. The default is 200, or that of a
             specification. A class that counts ticks may need more.
+        may_crash: The name of a role, or several, of which one node may crash for good even if the declared tolerance
+            allows none. By default, the only node of a role crashes only if it also restarts.
 
     Returns:
         The same kind of result as :func:`gostore.explore`. For a violation, its ``spec`` is the instance that shows it,
@@ -100,6 +103,7 @@ def find_bugs(
             from gostore.explore.bugs.search import BugSearch
             from gostore.explore.caveats import with_caveats
 
-        return with_caveats(BugSearch(subject, limit_s, seed, runs, jobs, interrupts, nodes, goals, timers).perform)
+        search = BugSearch(subject, limit_s, seed, runs, jobs, interrupts, nodes, goals, timers, may_crash)
+        return with_caveats(search.perform)
 
     return interrupts.run(run)

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+import time
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
 from typing import Any, Final, NamedTuple, TypeVar
 
 from gostore.check.specification import Specification
+from gostore.core.errors import ConfigError
 from gostore.explore.bugs.class_search import ClassSearch
 from gostore.explore.bugs.instances import Instances, has_tampering
 from gostore.explore.findings import Findings
@@ -23,6 +25,7 @@ from gostore.explore.goal_time import GoalTime
 from gostore.explore.interrupts import Interrupts
 from gostore.explore.limits import SearchLimits
 from gostore.explore.memory_limit import MemoryLimit
+from gostore.explore.model.approximations import UnconfirmedRun
 from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.explore.model.work_meter import WorkMeter
@@ -48,6 +51,9 @@ LARGER_WEIGHT: Final = 0.35
 CONFIRMATION_OVERTIME: Final = 0.45
 CONFIRMATION_S_MIN: Final = 3.0
 """The share of ``limit_s`` after the last run by which a replay must have confirmed it, and the least such time."""
+
+TIMED_SHARE: Final = 0.7
+"""The share of the remaining time in which timed runs may confirm a counterexample of a class that reads its clock."""
 
 T = TypeVar("T")
 
@@ -107,9 +113,9 @@ class BatchSampler:
         """Yield the reports of ``batch``, and call ``on_run`` after each run."""
         memory = MemoryLimit(nodes=NODES_MAX)
 
-        def limits(work: WorkMeter) -> SearchLimits:
+        def limits(work: WorkMeter, end_s: float = self.end_s) -> SearchLimits:
             return SearchLimits(
-                self.end_s,
+                end_s,
                 sys.maxsize,
                 self.limit_s,
                 memory,
@@ -121,10 +127,40 @@ class BatchSampler:
             )
 
         with memory.applied():  # A fork does not inherit the timer that limits a callback.
-            if self.instances.is_fixed:
-                yield _sample_specification(self.instances, batch, limits, on_run)
-            else:
-                yield from _ClassBatch(self.instances, batch, limits).reports(on_run)
+            is_suspected = False
+            with closing(self._reports(batch, limits, on_run)) as reports:
+                for report in reports:
+                    yield report
+                    if not is_suspected and _needs_time(report):
+                        is_suspected = True
+                        if confirmed := self._timed_violation(batch, limits, on_run):
+                            yield confirmed
+                            return
+
+    def _reports(
+        self,
+        batch: Batch,
+        limits: Callable[[WorkMeter], SearchLimits],
+        on_run: Callable[[], None],
+        *,
+        is_timed: bool = False,
+    ) -> Generator[Report, None, None]:
+        if self.instances.is_fixed:
+            yield _sample_specification(self.instances, batch, limits, on_run, -1 if is_timed else 0)
+        else:
+            yield from _ClassBatch(self.instances, batch, limits, is_timed=is_timed).reports(on_run)
+
+    def _timed_violation(
+        self, batch: Batch, limits: Callable[..., SearchLimits], on_run: Callable[[], None]
+    ) -> Report | None:
+        """Repeat ``batch`` in the timed model, to confirm a counterexample that depends on the clocks' readings."""
+        now_s = time.monotonic()
+        shorter = partial(limits, end_s=now_s + TIMED_SHARE * (self.end_s - now_s))
+        try:
+            with closing(self._reports(batch, shorter, on_run, is_timed=True)) as reports:
+                return next((report for report in reports if report.parts[-1].violation), None)
+        except ConfigError:  # Rounds and the oracle for crashes rule out time. The verdict shows the counterexample.
+            return None
 
     def spec_of(self, report: Report) -> Specification:
         """Return the instance to which ``report`` belongs."""
@@ -132,6 +168,10 @@ class BatchSampler:
         if report.requests is not None and spec.ask and not self.instances.is_fixed:
             spec = spec.replace(ask={one: spec.ask[one][:count] for one, count in report.requests.items()} or None)
         return spec.replace(crashes=report.tolerated) if report.tolerated else spec
+
+
+def _needs_time(report: Report) -> bool:
+    return any(isinstance(text, UnconfirmedRun) for _, text in report.parts[-1].approximations)
 
 
 def _report(batch: Batch, number: int, parts: list[Findings], tolerated: Any) -> Report:
@@ -147,10 +187,14 @@ def _sent_by(findings: Findings) -> dict[Any, int] | None:
 
 
 def _sample_specification(
-    instances: Instances, batch: Batch, limits: Callable[[WorkMeter], SearchLimits], on_run: Callable[[], None]
+    instances: Instances,
+    batch: Batch,
+    limits: Callable[[WorkMeter], SearchLimits],
+    on_run: Callable[[], None],
+    number: int,
 ) -> Report:
     """Sample the only instance until the runs of ``batch`` are done, one is wrong, or a limit is reached."""
-    spec = instances.drawn(batch.number, 0)
+    spec = instances.drawn(batch.number, number)
     config = setup_for(spec)
 
     def is_done(session: RandomSession) -> bool:
@@ -162,13 +206,18 @@ def _sample_specification(
         return RandomSession(config, sampling_budget(config.spec), seed, limits(config.parts.work)).run(is_done)
 
     with loaded_classes_released():
-        return _report(batch, 0, config.settled(attempt), config.spec.crashes if spec.crashes == TOLERATED else None)
+        return _report(
+            batch, number, config.settled(attempt), config.spec.crashes if spec.crashes == TOLERATED else None
+        )
 
 
 class _ClassBatch:
     """The two searches of a ``batch`` for a class: one of its smallest instances, and one of the larger ones."""
 
-    def __init__(self, instances: Instances, batch: Batch, limits: Callable[[WorkMeter], SearchLimits]) -> None:
+    def __init__(
+        self, instances: Instances, batch: Batch, limits: Callable[[WorkMeter], SearchLimits], *, is_timed: bool = False
+    ) -> None:
+        self._is_timed = is_timed
         self._instances = instances
         self._batch = batch
         self._limits = limits
@@ -212,7 +261,7 @@ class _ClassBatch:
 
     def _configs_of(self, index: int) -> Iterator[tuple[int, Setup]]:
         """Yield the instances of the search with this ``index``."""
-        for number in count(index, 2):
+        for number in count(index - 2, -2) if self._is_timed else count(index, 2):
             if has_tampering(self._batch.number, number) or not self._searches[index].has_malformed_reply:
                 yield self._compiled(number)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from random import Random
@@ -23,7 +23,14 @@ from gostore.explore.confirmation import plain_trace
 from gostore.explore.diagnosis.untried import Tried, describe_unseen, describe_untried, untried_line
 from gostore.explore.findings import Findings
 from gostore.explore.limits import SearchLimits
-from gostore.explore.model.approximations import Approximation, Approximations, Cause, LongStall, is_suspicion
+from gostore.explore.model.approximations import (
+    Approximation,
+    Approximations,
+    Cause,
+    LongStall,
+    UnconfirmedRun,
+    is_suspicion,
+)
 from gostore.explore.report import bounds_of, describe_bounds
 from gostore.explore.result import Exploration
 from gostore.explore.sampling.fault_sampler import FaultSampler
@@ -81,7 +88,7 @@ def clean_verdict(
     record = Approximations([*stalls[:1], *record])
     record.add(Cause.SAMPLING, f"no violation in {size}, which cannot show that a property holds")
     tried = Tried.together(filter(None, [exhaustive._tried, sampled.tried]))
-    untried = (*omitted, *describe_untried(largest, tried))
+    untried = (*omitted, *describe_untried(largest, tried, is_class=problem is not None))
     if instances:  # An interrupt may have cut off all reports.
         untried += tuple(describe_unseen(largest, tried, problem))
     idle = _idle_properties(specs, sampled, tried)
@@ -106,6 +113,10 @@ def clean_verdict(
         deadlines.describe(),
     ]
     lines = [verdict, ["Bounds:", *bounds, describe_broken(largest.broken_assumptions)], [untried_line(untried)]]
+    if problem is None and untried:
+        lines[-1].append(
+            "To change the faults or the properties, pass spec.replace(...) in place of the specification."
+        )
     texts = [" ".join(filter(None, sentences)) for sentences in lines if any(sentences)]
     exhaustive_states = exhaustive.states if clock_error_of(exhaustive.spec) is None else 0
     checked = CheckCoverage(
@@ -115,11 +126,21 @@ def clean_verdict(
         tuple(record),
     )
     return replace(
-        exhaustive, outcome=INCONCLUSIVE, summary=" ".join(texts), _display="\n".join(texts), reason=record.text(),
+        exhaustive, outcome=INCONCLUSIVE, summary=" ".join(texts), reason=record.text(),
+        _display="\n".join([texts[0], *_show_undecided(entries), *texts[1:]]),
         checked=checked, spec=largest, states=steps, complete=False, wall_s=wall_s, remedies=(), untried=untried,
         witnesses=tuple(witnesses.values()), stopped=stopped, vacuous=record.text(Cause.VACUOUS), never="",
         _show_stall=partial(_show_stall, *stalled[0]) if stalls else None,
     )  # fmt: skip
+
+
+def _show_undecided(entries: Iterable[Approximation]) -> Iterator[str]:
+    """Yield the lines of the shortest counterexample that running clocks have neither confirmed nor excluded."""
+    runs = [text for _, text in entries if isinstance(text, UnconfirmedRun) and text.steps]
+    if runs:
+        run = min(runs, key=lambda run: len(run.steps))
+        yield f"This counterexample is undecided, as no run with running clocks has confirmed it: {run.claim}"
+        yield from (f"{number:4}. {step}" for number, step in enumerate(run.steps, 1))
 
 
 def _show_stall(spec: Specification, stall: LongStall) -> Witness:

@@ -32,6 +32,7 @@ from gostore.check.witnesses import Unmet
 from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
 from gostore.explore.bugs.batches import BatchSampler
+from gostore.explore.bugs.spared_roles import with_crashes_of
 from gostore.explore.confirmation import describe_late_replay
 from gostore.explore.findings import FailureKind, Findings, Violation
 from gostore.explore.limits import SHRINKING_OVERTIME, SearchLimits
@@ -306,7 +307,10 @@ class DeadlineStage:
     def _instance(self, rng: Random, number: int) -> Specification | None:
         is_larger = number % LARGER_EVERY == LARGER_EVERY - 1
         sizes = reversed(self._sampler.instances.sizes[: 2 if is_larger else 1])
-        draw = partial(timely_instance, self._subject, rng=rng, has_lasting_faults=number % 2 == 1)
+        add_faults = partial(with_crashes_of, roles=self._sampler.instances.may_crash)
+        draw = partial(
+            timely_instance, self._subject, rng=rng, has_lasting_faults=number % 2 == 1, add_faults=add_faults
+        )
         return next((spec for size in sizes for _ in range(DRAWS_MAX) if (spec := draw(size)) is not None), None)
 
     def _confirmed(self, stall: Stall, seed: str) -> Findings:

@@ -11,6 +11,7 @@ from gostore.check.specification import TIMERS_MAX, Specification
 from gostore.core.errors import ConfigError
 from gostore.core.usage_hints import first_argument_hint
 from gostore.core.user_arguments import is_exact_int
+from gostore.explore.bugs.spared_roles import chosen_roles, describe_spared, with_crashes_of
 from gostore.explore.model.object_states import NODES_MAX
 from gostore.explore.sampling.outages import READS_PER_OUTAGE
 from gostore.problems.declaration import declared_problem, problem_of
@@ -48,7 +49,13 @@ class Instances:
     """
 
     def __init__(
-        self, subject: Any, seed: int | str, nodes: Any = None, goals: bool = True, timers: int | None = None
+        self,
+        subject: Any,
+        seed: int | str,
+        nodes: Any = None,
+        goals: bool = True,
+        timers: int | None = None,
+        may_crash: Any = (),
     ) -> None:
         if type(goals) is not bool:
             raise ConfigError(f"goals = {goals!r:.60}: expected True, or False to check only safety")
@@ -56,6 +63,7 @@ class Instances:
             raise ConfigError(f"timers = {timers!r:.60}: expected a number of expiries, from 0 to {TIMERS_MAX:,}")
         self.goals = goals
         self.timers = timers
+        self.may_crash = chosen_roles(subject, may_crash)
         self.is_fixed = isinstance(subject, Specification)
         self.subject = subject
         self.seed = seed
@@ -88,6 +96,8 @@ class Instances:
             spec = spec.without("sometimes").replace(retries=0)
         else:
             spec = specification_for(self.subject, self.sizes[0], self.seed, is_small=True)
+            if self.may_crash:
+                spec = with_crashes_of(spec, self.may_crash).replace(restarts=False)
         if self.timers is not None and self.timers < spec.timer_budget:
             spec = spec.replace(timers=self.timers)
         return self._with_chosen_goals(_with_time(spec))
@@ -99,12 +109,17 @@ class Instances:
         """Name what no instance has."""
         if not self.goals:
             yield "goals and deadlocks (leave out goals=False)"
+        if roles_in(self.subject):
+            yield from describe_spared(self.small())
         if self.sizes and not roles_in(self.subject) and all(count_of(size) % 2 for size in self.sizes):
             least = max(assumptions_of(self.subject).nodes_min or 0, EVEN_NODES)
             yield f"an even number of nodes, of which half are no majority (pass nodes={least + least % 2})"
 
     def drawn(self, batch: int, number: int) -> Specification:
-        """Return the instance with this ``number`` within a ``batch``. Every second one has the smallest size."""
+        """Return the instance with this ``number`` within a ``batch``. Every second one has the smallest size.
+
+        The instances with negative numbers model time, with perfect clocks.
+        """
         spec = self._with_chosen_goals(self._drawn(batch, number))
         # A problem's test that has its own budget relies on it.
         takes_timers = self.timers is not None and (self.is_fixed or spec.has_default_timers)
@@ -113,12 +128,14 @@ class Instances:
     def _drawn(self, batch: int, number: int) -> Specification:
         if self.is_fixed:
             spec: Specification = self.subject
-            return _with_time(spec.replace(clock_resolution_s=None, clock_ticks=None))  # Random runs draw exact times.
+            spec = spec.replace(clock_resolution_s=None, clock_ticks=None)  # Random runs draw exact times.
+            return _with_time(spec, is_wanted=number < 0)
         seed = f"{self.seed} {batch} {number}"
         sizes = self.sizes
         larger = sizes[1:] or sizes
         size = larger[(batch + number // 2) % len(larger)] if number % 2 else sizes[0]
-        spec = _with_varied_crashes(_with_time(specification_for(self.subject, size, seed)), Random(seed))
+        spec = with_crashes_of(specification_for(self.subject, size, seed), self.may_crash)
+        spec = _with_varied_crashes(_with_time(spec, is_wanted=number < 0), Random(seed))
         if has_tampering(batch, number):
             spec = _with_tampering(spec)
         if (batch + number) % RETRYING_EVERY == RETRYING_EVERY - 1 and declared_problem(self.subject).exactly_once:
@@ -156,10 +173,10 @@ def clock_error_of(spec: Specification) -> float | None:
     return assumptions_of(spec.protocol).clock_error_s
 
 
-def _with_time(spec: Specification) -> Specification:
-    """Model time if the class bounds its clocks' error. Without time, the clocks would differ by any amount."""
+def _with_time(spec: Specification, *, is_wanted: bool = False) -> Specification:
+    """Model time on request, or if the class bounds its clocks' error, as they would otherwise differ by any amount."""
     has_bound = clock_error_of(spec) is not None
-    return spec.replace(clock_drift=0) if has_bound and not spec.is_timed else spec
+    return spec.replace(clock_drift=0) if (has_bound or is_wanted) and not spec.is_timed else spec
 
 
 def _with_varied_crashes(spec: Specification, rng: Random) -> Specification:

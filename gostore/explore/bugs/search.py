@@ -75,12 +75,12 @@ class BugSearch:
 
     def __init__(
         self, subject: Any, limit_s: Any, seed: Any, runs: Any, jobs: Any, interrupts: Interrupts, nodes: Any = None,
-        goals: bool = True, timers: int | None = None,
+        goals: bool = True, timers: int | None = None, may_crash: Any = (),
     ) -> None:  # fmt: skip
         limit_s, seed, runs, jobs = map(from_numpy_scalar, (limit_s, seed, runs, jobs))
         _validate(limit_s, seed, runs, jobs)
         self._seed = choose_seed(seed)
-        self._instances = Instances(subject, self._seed, nodes, goals, from_numpy_scalar(timers))
+        self._instances = Instances(subject, self._seed, nodes, goals, from_numpy_scalar(timers), may_crash)
         self._is_limit_given = limit_s is not None
         self._runs: float = runs or math.inf
         self._limit_s: float = limit_s or (math.inf if runs else LIMIT_S)

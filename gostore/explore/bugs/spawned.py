@@ -32,7 +32,15 @@ _Outcome = list[Report] | None
 
 def pack_subject(instances: Instances) -> PickledFunction | None:
     """Return a function that makes ``instances`` in another process, or None if their subject cannot be sent."""
-    function = partial(Instances, instances.subject, instances.seed, instances.nodes, instances.goals, instances.timers)
+    function = partial(
+        Instances,
+        instances.subject,
+        instances.seed,
+        instances.nodes,
+        instances.goals,
+        instances.timers,
+        instances.may_crash,
+    )
     try:
         return pack_with_modules(function, [ValueIdentity(function)])[0]
     except GoStoreError:  # cloudpickle is missing, or a property uses something like a lock

@@ -106,9 +106,13 @@ def _merged(tables: Iterable[dict[K, bool]]) -> dict[K, bool]:
     return merged
 
 
-def describe_untried(spec: Specification, tried: Tried) -> tuple[str, ...]:
-    """Return a noun phrase for each thing that the executions of ``spec``, or of others like it, have not tried."""
-    return *_faults(spec, tried), *_requests(spec, tried), *_methods(tried)
+def describe_untried(spec: Specification, tried: Tried, *, is_class: bool = False) -> tuple[str, ...]:
+    """Return a noun phrase for each thing that the executions of ``spec``, or of others like it, have not tried.
+
+    ``is_class`` says that the user has given ``gs.find_bugs`` a class, and so has no specification to pass a field to.
+    """
+    advice = "search gs.problems.specify(..., {})" if is_class else "pass {}"
+    return *_faults(spec, tried, advice), *_requests(spec, tried, advice), *_methods(tried)
 
 
 def describe_unseen(spec: Specification, tried: Tried, problem: Problem | None) -> Iterator[str]:
@@ -140,15 +144,15 @@ def untried_line(untried: Iterable[str]) -> str:
     return listed and f"Not tried: {listed}."
 
 
-def _faults(spec: Specification, tried: Tried) -> Iterator[str]:
+def _faults(spec: Specification, tried: Tried, advice: str) -> Iterator[str]:
     models = [assumptions_of(group.protocol) for group in groups_of(spec.protocol, spec.names)]
     faults = {model.faults for model in models}
     if spec.crash_budget and not tried.crashes:
         yield "crashes"
     elif not faults.isdisjoint(_CRASH_MODELS) and not tried.crashes:
-        yield "crashes, which the class declares (pass crashes=1)"
+        yield f"crashes, which the class declares ({advice.format('crashes=1')})"
     if "byzantine" in faults and not tried.byzantine:
-        yield "Byzantine nodes, which the class declares (pass byzantine=)"
+        yield f"Byzantine nodes, which the class declares ({advice.format('byzantine=')})"
     if tried.byzantine and not tried.forgery:
         yield "messages that no correct node would send"
     if not tried.losses and any(model.channels in _LOSSY for model in models):
@@ -184,14 +188,14 @@ def _lines(tried: Tried) -> Iterator[str]:
         yield f"{noun} {listed} of {where}, which no random run reached"
 
 
-def _requests(spec: Specification, tried: Tried) -> Iterator[str]:
+def _requests(spec: Specification, tried: Tried, advice: str) -> Iterator[str]:
     if not any((spec.ask or {}).values()):
         return
     if not (spec.retries or tried.retries):
         yield "retried requests"
     checks_replies = spec.check is not None and not is_delivery_check(spec.check)
     if tried.crashes and checks_replies and spec.deadlock and not spec.goals:
-        yield "whether a request waits for ever after a crash (pass eventually=)"
+        yield f"whether a request waits for ever after a crash ({advice.format('eventually=')})"
 
 
 def _methods(tried: Tried) -> Iterator[str]:

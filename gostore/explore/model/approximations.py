@@ -64,9 +64,10 @@ class LongStall(str):
 
 
 class UnconfirmedRun(str):
-    """The text of an entry about a counterexample that no simulation can have."""
+    """The text of an entry about a counterexample whose steps have another result if the clocks run."""
 
-    __slots__ = ()
+    claim: str = ""
+    steps: Sequence[str] = ()
 
 
 class UnfinishedStart(str):

@@ -43,6 +43,7 @@ from gostore.explore.model.id_uses import NOT_AN_ID, IdUses
 from gostore.explore.model.node_instance import CALLS, CLOCK, LIFE, NAMES, HiddenStateFound, NodeInstance
 from gostore.explore.model.random_branches import (
     BRIEF_RUNS_MAX,
+    BRIEF_STARTS_MAX,
     RUNS_MAX,
     SAMPLING_RUNS_MAX,
     Batches,
@@ -285,7 +286,7 @@ class LocalCallbacks:
 
         # These flags record whether the callback creates or receives a set, whose order may then need a probe.
         NEW_SETS.was_created = NEW_SETS.was_received = False
-        result = self._branches(node, draws, execute)
+        result = self._branches(node, draws, execute, BRIEF_STARTS_MAX)
         if result.object_id < 0:  # The start has failed.
             return result
         started, _ = self._states[result.object_id]
@@ -313,7 +314,11 @@ class LocalCallbacks:
         return result._replace(batches=batches)  # The first run's actions include what was printed while loading.
 
     def _branches(
-        self, node: int, draws: Draws, execute: Callable[[Probe | Draws], tuple[Batches, Callable[[], CallbackResult]]]
+        self,
+        node: int,
+        draws: Draws,
+        execute: Callable[[Probe | Draws], tuple[Batches, Callable[[], CallbackResult]]],
+        brief_runs_max: int = BRIEF_RUNS_MAX,
     ) -> CallbackResult:
         """Return the result of a callback for ``draws``, or its distinct results for all draws if there are none.
 
@@ -339,7 +344,7 @@ class LocalCallbacks:
         approximations: dict[Approximation, None] = {}
         runs_max = SAMPLING_RUNS_MAX if answers.kind == SAMPLING else RUNS_MAX
         if answers.samples_draws:
-            runs_max = min(runs_max, BRIEF_RUNS_MAX)
+            runs_max = min(runs_max, brief_runs_max)
         only_durations = draws_only_durations(self._programs[node].source.source)
         for result, timer_ranges, gap in branches_of(run, runs_max, self._new_probe, only_durations=only_durations):
             if not result.draws:  # The callback draws nothing, so this is its only result.

@@ -41,6 +41,9 @@ SAMPLING_RUNS_MAX: Final = 12
 BRIEF_RUNS_MAX: Final = 64
 """The same for the exhaustive stage of ``gs.find_bugs``, and for the replay of a random run."""
 
+BRIEF_STARTS_MAX: Final = 13
+"""The same for the start of a node, each run of which loads the user's modules again."""
+
 DRAWS_MAX: Final = 24
 """The number of draws in one callback that are choices. It ends a loop that draws until it likes the result."""
 

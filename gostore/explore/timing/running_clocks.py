@@ -3,6 +3,9 @@
 In that model a clock advances only when a timer of its node expires. So two requests get the same reading, and one
 node's clock stands still while another's runs. A counterexample that needs this is an artifact. Its steps are therefore
 taken again with perfect clocks, which advance together and show a later time in each step. Timers may still be late.
+
+Another result proves nothing, because a class that polls its clock then acts at other ticks. ``gs.find_bugs`` therefore
+goes on with timed runs (:mod:`gostore.explore.bugs.batches`).
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ from gostore.explore.timing.ticks import MOMENT_S
 from gostore.explore.walk import TokenStep, Walk, encode_steps
 
 NEEDS_STOPPED_CLOCKS: Final = UnconfirmedRun(
-    "the search stopped at a counterexample that is possible only if the clocks do not advance"
+    "the search stopped at a counterexample that may be possible only if the clocks do not advance"
 )
 
 
