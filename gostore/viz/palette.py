@@ -1,9 +1,9 @@
 """The colour-blind-safe palette of the views, in which each colour has one meaning.
 
-The colours are Okabe and Ito's ("Color Universal Design", 2008). Five of them identify nodes; with more nodes, textures
-distinguish those of the same colour. Vermilion marks faults: dropped, partitioned, suspected. Everything else is drawn
-in the text colour and distinguished by shape and label. If a user's graph has many groups, they get evenly spaced hues
-of similar lightness.
+The colours are Okabe and Ito's ("Color Universal Design", 2008). Five of them identify the first nodes. Further nodes
+have other colours, which not every eye tells apart, and therefore textures too. Vermilion marks faults: dropped,
+partitioned, suspected. Everything else is drawn in the text colour and distinguished by shape and label. If a user's
+graph has many groups, they get evenly spaced hues of similar lightness.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ DROP: Final = "#D55E00"
 """Vermilion, which is reserved for faults such as dropped messages, partitions and suspicions."""
 
 IDENTITIES: Final = OKABE_ITO[:5]
+_NODE_COLORS: Final = (*IDENTITIES, "#8A5CD6", "#8C9A1E", "#A06A48", "#1FBFB8", "#C23B86", "#9C9CF0", "#62BE55")
 TEXTURES: Final = 8
 """Number of node textures: none, plus seven patterns that the front end and the static image draw over a colour."""
 
@@ -51,7 +52,8 @@ debugger and the live view share them.
 
 def identities(count: int) -> list[tuple[str, int]]:
     """Return (colour, texture) for ``count`` nodes in launch order. The pairs repeat after 40 nodes."""
-    return [(IDENTITIES[i % len(IDENTITIES)], i // len(IDENTITIES) % TEXTURES) for i in range(count)]
+    slots = (number % (len(IDENTITIES) * TEXTURES) for number in range(count))
+    return [(_NODE_COLORS[slot % len(_NODE_COLORS)], slot // len(IDENTITIES)) for slot in slots]
 
 
 def node_identities(names: Sequence[str], *, by_name: bool = False) -> list[tuple[str, int]]:

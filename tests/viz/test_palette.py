@@ -20,6 +20,10 @@ def test_few_nodes_take_the_palette_for_all_eyes() -> None:
     assert colors(3) == list(OKABE_ITO[:3])
 
 
+def test_twelve_nodes_differ_without_their_textures() -> None:
+    assert len({color for color, _ in identities(12)}) == 12
+
+
 def test_many_colours_are_about_equally_light() -> None:
     def luminance(color: str) -> float:
         red, green, blue = (int(color[i : i + 2], 16) / 255 for i in (1, 3, 5))
