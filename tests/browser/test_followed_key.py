@@ -54,6 +54,9 @@ def scenes(store, nodes):
         store.expect("[data-entry=overwritten]", "x = 8")
     yield "healed"
     store.follow("shared")
+    store.execute("for balance in (100, 20, 20):\n    await db.set('bank', 'shared', balance)")
+    store.wait("both withdrawals", lambda: store.text("[data-entry=applied]").count("shared = 20") == 6)
+    yield "lost_update"
     store.execute(CONFLICT)
     store.expect("[data-entry='no effect']", "shared = 70")
     yield "conflict"

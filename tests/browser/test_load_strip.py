@@ -24,3 +24,5 @@ def test_a_lost_majority_appears_as_failures_in_the_dock(tools, lab, chromium):
         assert store.find(".gs-load-faults")[0].get_attribute("d").count("M") == 2
         assert chromium.execute_script(IS_IN_WINDOW, store.find(".gs-load-strip")[0])
         assert store.illegible() == []
+        store.click(".gs-to-lecture")
+        store.wait("the charts", lambda: chromium.execute_script(IS_IN_WINDOW, store.find(".gs-load-strip")[0]))

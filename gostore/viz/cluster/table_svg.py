@@ -74,7 +74,7 @@ def _split_words(lines: list[Any], letters: int) -> list[Any]:
             split.append(line | {"note": ""} if line["kind"] == "shard" else line)
         elif line.get("rank", 0) < LOG_INDEXES_MAX:
             states = line["looks"] if line["kind"] == "entry" else {}
-            notes = {node: ", ".join(filter(None, [states.get(node), note])) for node, note in line["notes"].items()}
+            notes = line["notes"] | {node: state for node, state in states.items() if state != "applied"}
             for label, words, color in ((line["label"], line["cells"], INK), (line.get("note", ""), notes, MUTED)):
                 cells = {node: short(text, letters) for node, text in words.items()}
                 split += [{"kind": "words", "label": label, "cells": cells, "color": color}] if cells else []

@@ -11,7 +11,7 @@ from gostore.protocol.values import short
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.store_table.log_lines import AlignedLogs
-from gostore.viz.store_table.rows import NAME_MAX, Groups, Line, Row, key_heading, shard_line
+from gostore.viz.store_table.rows import NAME_MAX, Groups, Line, Row, heading, key_heading, shard_line
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
@@ -25,11 +25,12 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
     has_faults = bool(picture["links"])
     lines = []
     news = []
-    for shard in (shard for shard in index.shards() if shard.number in followed):
+    shards = {shard.number: shard for shard in index.shards()}
+    for shard in filter(None, map(shards.get, followed)):
         keys, reports, unknown = followed[shard.number]
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
         silent |= dict.fromkeys(unknown, UNKNOWN)
-        members = shard_line(shard, groups) | {"is_chosen": True}
+        members: Line = shard_line(shard, groups) | {"is_chosen": True}
         if shard.health in AVAILABLE:
             members["notes"] |= {node: "former replica" for node in reports if node not in shard.copies}
         logs = AlignedLogs(reports, roles.get("leader", ""))
@@ -41,6 +42,8 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
                 news.append(_describe_stale(key, values))
         if len(followed) == 1 and has_leader:
             lines += [_role_line(reports, silent, roles), *logs.lines()]
+    if not has_leader:
+        lines.append(heading("All replicas are equal", "each serves reads and writes"))
     return {"lines": lines, "news": next(filter(None, news), "")}
 
 

@@ -41,9 +41,10 @@ class AlignedLogs:
         """Return a line for each chosen index. A table that lacks room omits those with the highest ``rank``."""
         newest = sorted({index for index, _ in self._entries}, reverse=True)
         divergence = [index for index in newest if self._differs(index)][-1:]
-        pinned = [entry.position for entry in (self._uncommitted(), self._overwritten) if entry]
+        stuck = [entry.position] if (entry := self._uncommitted()) else []
+        lost = [self._overwritten.position] if self._overwritten else []
         followed = [entry.position for entry in reversed(self._effects)]
-        ranked = list(dict.fromkeys([*divergence, *pinned, *followed[:1], *newest[:1], *followed[1:3], *newest]))
+        ranked = list(dict.fromkeys([*divergence, *stuck, *followed[:1], *lost, *newest[:1], *followed[1:3], *newest]))
         lines = []
         for index in sorted(ranked[:INDEXES_MAX]):
             line = {"kind": "entry", "label": f"log {index}", "index": index, "rank": ranked.index(index)}

@@ -105,6 +105,7 @@ def unobserved_table(present: Table) -> Table:
 
 def _table(nodes: Mapping[str, NodeSummary], picture: Picture, rows: Mapping[str, Row], columns: list[str]) -> Table:
     summaries = _summaries(nodes, picture)
+    whole: dict[str, Row]
     whole = {name: ROWS[name] | _EMPTY_ROW | {"summary": summaries[name]} | rows.get(name, {}) for name in ROWS}
     if hidden := len(picture["nodes"]) - len(columns):
         rest = f"+{hidden}"
@@ -112,9 +113,8 @@ def _table(nodes: Mapping[str, NodeSummary], picture: Picture, rows: Mapping[str
         columns = [*columns, rest]
     lines = whole["database"]["lines"]
     if any(line["kind"] == "value" for line in lines):  # Words need the room of the nodes that hold nothing.
-        whole["database"]["columns"] = [
-            node for node in columns if any(node in line.get("cells", ()) for line in lines)
-        ]
+        holders = {node for line in lines for node in line.get("cells", ())}
+        whole["database"]["columns"] = [node for node in columns if node in holders]
     return {"columns": columns, "rows": whole, "roles": picture["consensus"]["roles"]}
 
 

@@ -63,8 +63,12 @@ function shardMarks(stage, { shards = [] }) {
     if (!name) return [square];
     const away = Math.sign(x - stage.cx) * 36 * stage.zoom;
     const hasRoom = Math.abs(x + 2 * away - stage.cx) < stage.cx;
-    const baseline = Math.max(y + (hasRoom ? 4 : -9) * stage.zoom, 12 * stage.zoom);
-    return [square, label(hasRoom ? x + away : x - away / 4, baseline, name, "gs-data-label")];
+    if (hasRoom) return [square, label(x + away, Math.max(y + 4 * stage.zoom, 12 * stage.zoom), name, "gs-data-label")];
+    // At the stage's edge, the label moves up or down until it is clear of the ring.
+    const inner = Math.min(stage.cx - 60 * stage.zoom, stage.outer);
+    const rise = Math.max(Math.sqrt(stage.outer ** 2 - inner ** 2), Math.abs(y - stage.cy)) + 16 * stage.zoom;
+    const middle = stage.cx + Math.sign(away) * (stage.cx - 30 * stage.zoom);
+    return [square, label(middle, stage.cy + (y > stage.cy ? rise : -rise) + 4 * stage.zoom, name, "gs-data-label")];
   });
 }
 
@@ -101,8 +105,9 @@ export function dataMarks(stage, data) {
 /** Move each label off other text, or else remove it; the table has the same facts. @param {Element} stage */
 export function separateLabels(stage) {
   for (const text of stage.querySelectorAll(".gs-data-label")) {
-    const others = [...stage.querySelectorAll("text, .gs-disc, .gs-totals span")]
+    const others = [...stage.querySelectorAll("text, .gs-disc, .gs-totals span, .gs-services, .gs-ring-note")]
       .filter((other) => other !== text && getComputedStyle(other).visibility === "visible")
+      .concat(...stage.querySelectorAll(".gs-client rect")) // which appears with the next request
       .map((other) => other.getBoundingClientRect());
     const { left, right, top, bottom, height } = text.getBoundingClientRect();
     const limit = stage.getBoundingClientRect();

@@ -6,7 +6,7 @@
 import { button, html, put, rebuild, say, svg } from "./dom.js";
 import { drawServices } from "./service_rows.js";
 
-const LINE_PX = { least: 13, scrolling: 18, most: 26 };
+const LINE_PX = { least: 13, paged: 15, scrolling: 18, most: 26 };
 const WORD_COLUMN_PX = 48; // a narrower column has symbols instead of words
 const LETTER_PX = 7;
 /** @type {Record<string, string>} */
@@ -328,7 +328,7 @@ export class StoreTable {
     const fitsAll = count * leastPx * this.zoom <= height;
     const hasValues = Boolean(this.row?.columns); // whose lines come in pairs
     const pairs = Math.floor(height / (2 * LINE_PX.least * this.zoom));
-    const page = hasValues ? 2 * pairs : Math.floor(height / (LINE_PX.scrolling * this.zoom));
+    const page = hasValues ? 2 * pairs : Math.floor(height / (Math.max(leastPx, LINE_PX.paged) * this.zoom));
     const shown = fitsAll ? count : page;
     const linePx = Math.min(height / Math.max(shown, 1), (hasValues ? LINE_PX.scrolling : LINE_PX.most) * this.zoom);
     this.hiddenLines = count - shown;
@@ -378,8 +378,11 @@ export class StoreTable {
         if (notes[node]?.startsWith("−")) entries.set(this.isNarrow ? "□ lags" : "□ −n: entries not yet applied", []);
       }
     }
+    if (entries.has("down")) entries.delete("× down");
     const sorted = [...entries].sort();
     if (hasLog) for (const state of ENTRY_STATES) sorted.push([state, ["entry", state]]);
+    const hasLag = lines.some(({ notes = {} }) => Object.values(notes).some((note) => note.startsWith("−")));
+    if (hasLog && hasLag) sorted.push(["−n: lag", []]);
     rebuild(this.key, sorted, () =>
       sorted.map(([words, [kind = "", state = ""]]) => html("span", { "data-mark": kind, "data-state": state }, words)),
     );
