@@ -15,5 +15,8 @@ Show = Sequence[str] | Callable[[Any], Any] | None
 Layout = Selector | Callable[..., Any] | Mapping[Any, Any] | bool | None
 """The name of a layout, a value of the nodes, a layout function of networkx, or the position of each node."""
 
+GraphSource = str | Callable[[Any], object]
+"""The name of one of a store's graphs, or a function of the cluster that returns a networkx graph."""
+
 UPDATE_S: Final = 0.1
 """Seconds between two updates to the front end while the cluster is active."""

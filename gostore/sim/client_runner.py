@@ -15,11 +15,12 @@ import inspect
 import math
 import threading
 import weakref
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from typing import Any, Final, NoReturn, TypeVar
 
 from gostore.client.interrupts import wake_on_signals
-from gostore.core.errors import GoStoreError, Unavailable
+from gostore.core.errors import GoStoreError, NotSupported, Unavailable
 from gostore.core.tracebacks import hide_internal_frames
 from gostore.sim import determinism_guard
 from gostore.sim.errors import LimitError, add_seed_and_time
@@ -65,6 +66,7 @@ class SimRunner:
         """The functions that :meth:`observe_in` has yet to call, each with its virtual time."""
         self._can_pause = False
         self._is_observing = False
+        self._reader: int | None = None  # the thread that is within reading()
 
     def observe_in(self, delay_s: float, observer: Callable[[], None]) -> None:
         """Call ``observer`` once, between two callbacks, at most this virtual time from now. Nothing is scheduled."""
@@ -72,6 +74,23 @@ class SimRunner:
         self.observers[observer] = min(due_s, self.observers.get(observer, math.inf))
         if self._can_pause:
             self._scheduler.pause_at = min(self._scheduler.pause_at, due_s)
+
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        """Keep the simulation at one moment. This thread's blocking calls go to :meth:`read` meanwhile."""
+        with self._turn:
+            outer, self._reader = self._reader, threading.get_ident()
+            try:
+                yield
+            finally:
+                self._reader = outer
+
+    def refuse_while_reading(self) -> None:
+        if self._reader == threading.get_ident():
+            raise NotSupported(
+                "a view's function cannot send requests or wait in a simulation, because that would change the run; "
+                "read cluster.graph(), snapshot_sync() or instances()"
+            )
 
     def read(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         """Run a coroutine that never waits. It takes no task or callback, so it leaves no mark in the trace."""
@@ -81,7 +100,7 @@ class SimRunner:
                 return _run_by_hand(coroutine)
             with self._scheduler.stepping():
                 asyncio._set_running_loop(world.client().loop)  # The nodes' reports read its clock.
-                return _run_by_hand(coroutine)
+                return _run_by_hand(coroutine, self.refuse_while_reading)
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
         """Run ``coroutine`` in the simulation and return its result, yielding to the outer event loop regularly.
@@ -127,6 +146,8 @@ class SimRunner:
         if self._inside():
             coroutine.close()
             raise RuntimeError("a _sync method was called inside the simulation; await the coroutine instead")
+        if self._reader == threading.get_ident():
+            return self.read(coroutine)
         task = self._begin(coroutine)
         if task is None:
             return _run_by_hand(coroutine)
@@ -239,7 +260,7 @@ class SimRunner:
                     world.close()
 
 
-def _run_by_hand(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run_by_hand(coroutine: Coroutine[Any, Any, T], on_wait: Callable[[], None] = lambda: None) -> T:
     """Run a coroutine without an event loop, so that recorded data stays readable after the simulation is closed.
 
     Raises :class:`Unavailable` if the coroutine needs to wait.
@@ -254,4 +275,5 @@ def _run_by_hand(coroutine: Coroutine[Any, Any, T]) -> T:
             raise
     if inspect.getcoroutinestate(coroutine) != inspect.CORO_CLOSED:
         coroutine.close()
+    on_wait()
     raise Unavailable("this simulated cluster was stopped; start a new one with gs.simulate")

@@ -264,6 +264,10 @@ class SimProtocolCluster(SimMembership):
     def _network_model(self) -> NetworkModel:
         return self.sim.net
 
+    def _check_may_ask(self) -> None:
+        self._check_running()
+        self._sim_runner.refuse_while_reading()
+
     async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:
         """Send a request to a node once, from a client in ``region``, and return the reply."""
         operation, identity, kind, args, data = request

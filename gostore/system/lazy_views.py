@@ -17,6 +17,7 @@ from gostore.system.extras import how_to_install
 HOMES: Final = {
     "ClusterView": "gostore.viz.live.widget",
     "HistoryDiagram": "gostore.viz.history_diagram",
+    "LiveGraphView": "gostore.viz.live.live_graph",
     "Recording": "gostore.viz.live.film_player",
     "Steps": "gostore.viz.debugger.step_player",
     "attribute_changes": "gostore.testbed.attribute_history",

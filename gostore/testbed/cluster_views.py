@@ -7,7 +7,7 @@ in :mod:`gostore.viz`, and is loaded on first use.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Any, Unpack, cast
+from typing import TYPE_CHECKING, Any, Unpack, cast, overload
 
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
@@ -16,7 +16,7 @@ from gostore.core.notebook_markup import html_output
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import from_numpy_scalar, is_number
-from gostore.core.view_arguments import UPDATE_S, Encoding, Layout, Show
+from gostore.core.view_arguments import UPDATE_S, Encoding, GraphSource, Layout, Show
 from gostore.system.lazy_views import load_view
 from gostore.testbed.cluster_queries import ClusterQueries
 from gostore.testbed.cluster_text import summary_html, summary_line
@@ -36,7 +36,16 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from gostore.protocol.layer_views import Hide
-    from gostore.public_types import ClusterView, Diagram, DiagramOptions, FilmPlayer, PlotOptions, Report, SpaceTime
+    from gostore.public_types import (
+        ClusterView,
+        Diagram,
+        DiagramOptions,
+        FilmPlayer,
+        GraphView,
+        PlotOptions,
+        Report,
+        SpaceTime,
+    )
     from gostore.testbed.base import Cluster
 
 
@@ -112,9 +121,20 @@ class ClusterViews(ClusterQueries):
         """Return the network links that have an injected fault, as dictionaries for the cluster's status snapshot."""
         return describe_faulty_links(self.faults, self.nodes.topology)
 
+    @overload
+    def view(
+        self, graph: None = ..., *, color: Encoding = ..., label: Encoding = ..., edges: Encoding = ...,
+        log: Encoding = ..., chart: Encoding = ..., figure: Encoding = ..., layout: Layout = ..., show: Show = ...,
+        hide: Hide = ..., dock: bool = ..., update_s: float | None = ...,
+    ) -> ClusterView: ...  # fmt: skip
+    @overload
+    def view(
+        self, graph: GraphSource, *, layout: str | None = ..., dock: bool = ..., update_s: float | None = ...
+    ) -> GraphView: ...
     @suggests_keywords
     def view(
         self,
+        graph: GraphSource | None = None,
         *,
         color: Encoding = None,
         label: Encoding = None,
@@ -126,8 +146,8 @@ class ClusterViews(ClusterQueries):
         show: Show = None,
         hide: Hide = None,
         dock: bool = False,
-        update_s: float = UPDATE_S,
-    ) -> ClusterView:
+        update_s: float | None = None,
+    ) -> ClusterView | GraphView:
         """Return a notebook widget that draws the cluster and keeps the drawing up to date.
 
         For your own class, ``color``, ``label``, ``edges``, ``log``, ``chart`` and ``layout`` each select a value of
@@ -150,6 +170,9 @@ class ClusterViews(ClusterQueries):
             cluster.view(color="value", label={"double": lambda node: 2 * node.value})
 
         Args:
+            graph: The store's ``"ring"``, ``"replicas"`` or ``"gossip"``, or a function that takes the cluster and
+                returns a networkx graph. The result is then a :class:`~gostore.GraphView` that follows the cluster,
+                once a second by default. It takes only ``dock``, ``update_s`` and that class's ``layout``.
             color: The value that colours each node. Numbers get a colour scale; other values, and integers named
                 ``color``, get a colour each. The default is the node's role, which is an enumeration, a ``leader`` that
                 names the node itself, a granted lock, or a flag.
@@ -179,12 +202,20 @@ class ClusterViews(ClusterQueries):
             BadRequest: An argument fits no node.
             NotSupported: The notebook packages are not installed.
         """
-        self._prepare_for_view()
-        view: ClusterView = load_view("ClusterView", "view")(
-            self, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
-            figure=figure, dock=dock, update_s=update_s,
-        )  # fmt: skip
-        return view
+        encodings = {
+            "color": color, "label": label, "edges": edges, "log": log, "chart": chart, "figure": figure, "show": show,
+            "hide": hide,
+        }  # fmt: skip
+        if graph is None:
+            self._prepare_for_view()
+            update_s = UPDATE_S if update_s is None else update_s
+            view = load_view("ClusterView", "view")(self, layout=layout, dock=dock, update_s=update_s, **encodings)
+            return cast("ClusterView", view)
+        if given := [name for name, value in encodings.items() if value is not None]:
+            raise BadRequest(f"a graph's view does not take {given[0]}=; let a function set the graph's attributes")
+        self._start_for_view()
+        view = load_view("LiveGraphView", "view")(self, graph, layout=layout, dock=dock, update_s=update_s)
+        return cast("GraphView", view)
 
     def _prepare_for_view(self) -> None:
         # watch() removes the filter of idle traffic, but a view needs one unless messages were collected before it.
@@ -192,6 +223,9 @@ class ClusterViews(ClusterQueries):
         idle_filter = self.events.idle_filter if has_messages else IdleTrafficFilter()
         self._read(self.watch(*SEEN))
         self.events.idle_filter = idle_filter
+        self._start_for_view()
+
+    def _start_for_view(self) -> None:
         if self.backend == "simulation" and not (self._running or self._stopped):
             # Unlike real processes, a simulation that nobody stops costs nothing.
             cast("Cluster", self).start_sync()

@@ -7,16 +7,16 @@ cluster.
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import TYPE_CHECKING, Any, Unpack, overload
 
 from gostore.client.cluster_location import Target, parse_seeds, read_connection
 from gostore.client.store_client import StoreClient
 from gostore.core.errors import ConfigError
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.usage_hints import suggests_keywords
-from gostore.core.view_arguments import UPDATE_S, Encoding, Layout, Show
+from gostore.core.view_arguments import Encoding, GraphSource, Layout, Show
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from gostore.client.nodes import Nodes
     from gostore.core.events import Event
     from gostore.protocol.layer_views import Hide
-    from gostore.public_types import ClusterView, DiagramOptions, PlotOptions, Report, SpaceTime
+    from gostore.public_types import ClusterView, DiagramOptions, GraphView, PlotOptions, Report, SpaceTime
     from gostore.testbed.attached import AttachedCluster, AttachedFaults
     from gostore.testbed.membership import ClsHandle
     from gostore.trace import Journal
@@ -141,9 +141,20 @@ class Client(StoreClient):
 
     call_owner_sync = sync_twin(call_owner)
 
+    @overload
+    def view(
+        self, graph: None = ..., *, color: Encoding = ..., label: Encoding = ..., edges: Encoding = ...,
+        log: Encoding = ..., chart: Encoding = ..., figure: Encoding = ..., layout: Layout = ..., show: Show = ...,
+        hide: Hide = ..., dock: bool = ..., update_s: float | None = ...,
+    ) -> ClusterView: ...  # fmt: skip
+    @overload
+    def view(
+        self, graph: GraphSource, *, layout: str | None = ..., dock: bool = ..., update_s: float | None = ...
+    ) -> GraphView: ...
     @suggests_keywords
     def view(
         self,
+        graph: GraphSource | None = None,
         *,
         color: Encoding = None,
         label: Encoding = None,
@@ -155,11 +166,14 @@ class Client(StoreClient):
         show: Show = None,
         hide: Hide = None,
         dock: bool = False,
-        update_s: float = UPDATE_S,
-    ) -> ClusterView:
+        update_s: float | None = None,
+    ) -> ClusterView | GraphView:
         """Return a notebook widget that draws the cluster and keeps the drawing up to date, like ``cluster.view``.
 
         Args:
+            graph: The store's ``"ring"``, ``"replicas"`` or ``"gossip"``, or a function that takes the cluster and
+                returns a networkx graph. The result is then a :class:`~gostore.GraphView` that follows the cluster,
+                once a second by default. It takes only ``dock``, ``update_s`` and that class's ``layout``.
             color: The value that colours each node. Numbers get a colour scale; other values, and integers named
                 ``color``, get a colour each. The default is the node's role, which is an enumeration, a ``leader`` that
                 names the node itself, a granted lock, or a flag.
@@ -189,9 +203,10 @@ class Client(StoreClient):
             BadRequest: An argument fits no node.
             NotSupported: The notebook packages are not installed.
         """
-        return self.cluster.view(
-            color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show, hide=hide,
-            figure=figure, dock=dock, update_s=update_s,
+        view: Callable[..., ClusterView | GraphView] = self.cluster.view  # It checks the combination of arguments.
+        return view(
+            graph, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout, show=show,
+            hide=hide, figure=figure, dock=dock, update_s=update_s,
         )  # fmt: skip
 
     def graph(self, kind: str | None = None, *, plain: bool = False) -> nx.DiGraph:

@@ -198,6 +198,9 @@ class ProtocolCluster(GraphCluster):
 
     # requests
 
+    def _check_may_ask(self) -> None:
+        self._check_running()
+
     async def ask(
         self,
         node: Hashable,
@@ -249,7 +252,7 @@ class ProtocolCluster(GraphCluster):
             raise BadRequest(f"ask({node!r}, {kind!r}): the kind of a request is a string, such as 'enter'")
         check_number("timeout_s", timeout_s)
         attempt_s = attempt_timeout_of(retry)  # None without retries
-        self._check_running()
+        self._check_may_ask()
         send: Callable[..., Awaitable[Any]] = self._ask
         if region is not None:
             send = partial(self._ask, region=self._client_region(region))

@@ -24,7 +24,7 @@ SCRIPTS: Final = (
 )  # fmt: skip
 STYLES: Final = (
     "frame", "stage", "panels", "words", "rewind", "walkthrough", "lecture", "scenes", "protocol",
-    "network", "film", "fold", "state_figures", "mistakes", "table", "store_layout",
+    "network", "film", "fold", "state_figures", "mistakes", "table", "store_layout", "graph",
 )  # fmt: skip
 _PALETTE: Final = f"const TYPE_COLORS = {json.dumps(TYPE_COLORS)};\n"
 _IMPORT: Final = re.compile(r'^import (\{[\w\s,]*\}) from "(\.[\w./]+)";$', re.MULTILINE)

@@ -14,7 +14,7 @@ from gostore.core.plural import plural
 from gostore.system.browser_stubs import refuse_without
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, graph_of
-from gostore.viz.cluster.svg import MARGIN_PX, MIDDLE, RING_PX, draw_log, svg_of
+from gostore.viz.cluster.svg import MARGIN_PX, MIDDLE, RING_PX, draw_legend, draw_log, svg_of
 from gostore.viz.cluster.view_model import Picture, cluster_picture, graph_picture, ring_of
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
@@ -95,6 +95,8 @@ def plot_cluster(
 def _title(picture: Picture, health: Mapping[str, Any] | None) -> str:
     """Return a figure's title. A second line reports lost or unreachable data, which the ring does not show."""
     title = " · ".join([picture["title"], *picture["facts"]])
+    if picture["mode"] == "graph" and picture["note"]:
+        return f"{title}\nonly {picture['note']} are drawn"
     if health is None:
         return title
     damage = []
@@ -110,8 +112,8 @@ def _draw_picture(
     refuse_without("matplotlib", "plot()", "use cluster.view() or gs.GraphView(graph) here")
     from matplotlib.transforms import Affine2D
 
-    svg = svg_of({**picture, "title": ""}, ring, stable=True, paper="none")
-    bottom_px = MIDDLE[1] + RING_PX / 2
+    svg = svg_of({**picture, "title": "", "note": ""}, ring, stable=True, paper="none")
+    bottom_px = MIDDLE[1] + RING_PX / 2 + draw_legend(picture | {"note": ""}, 0)[1]
     for table in picture.get("logs", ()):
         cells, bottom_px = draw_log(table, MARGIN_PX, bottom_px, LOG_COLUMNS)
         svg = printable("".join([svg.removesuffix("</svg>"), *cells, "</svg>"]))
@@ -122,11 +124,10 @@ def _draw_picture(
     if ax is None:
         # Bypass pyplot, which would keep the figure alive. The axes display the figure in a notebook.
         from matplotlib.backends.backend_agg import FigureCanvasAgg
-        from matplotlib.figure import Figure
 
-        from gostore.viz.savable_axes import NotebookAxes
+        from gostore.viz.savable_axes import NotebookAxes, NotebookFigure
 
-        figure = Figure(figsize=(5, 5 + 2.1 * extra), layout="constrained")
+        figure = NotebookFigure(figsize=(5, 5 + 2.1 * extra), layout="constrained")
         FigureCanvasAgg(figure)
         ax = figure.add_subplot(axes_class=NotebookAxes)
     ax.set_aspect("equal")

@@ -19,6 +19,18 @@ class ReproducibleFigure(Figure):
         write_figure(super().savefig, fname, **options)
 
 
+class NotebookFigure(Figure):
+    """A figure that a notebook displays even if pyplot, which registers the display of figures, was never used."""
+
+    def _repr_png_(self) -> bytes:
+        out = io.BytesIO()
+        self.savefig(out, format="png")
+        return out.getvalue()
+
+    def __repr__(self) -> str:
+        return super().__repr__().replace(type(self).__name__, "Figure", 1)  # nbval compares this text
+
+
 class SavableAxes(Axes):
     """Matplotlib axes with a :meth:`save` method that writes their figure to a file."""
 
@@ -39,6 +51,4 @@ class NotebookAxes(SavableAxes):
     name = "gostore_shown"
 
     def _repr_png_(self) -> bytes:
-        out = io.BytesIO()
-        cast(Figure, self.get_figure(root=True)).savefig(out, format="png")
-        return out.getvalue()
+        return NotebookFigure._repr_png_(cast(NotebookFigure, self.get_figure(root=True)))

@@ -25,14 +25,17 @@ def thin_out(picture: dict[str, Any]) -> None:
     for node in picture["nodes"]:
         node["facts"].insert(0, ["name", node["id"]])
         node["state"] = ""
-        if len(node["label"]) > LETTERS_MAX:
-            node["label"] = f"…{node['label'][1 - LETTERS_MAX :]}"
+        node["label"] = shorten(node["label"])
         if _covers_disc(node, discs) or any(_overlap(node, other) for other in reversed(labelled)):
             node["label"] = ""
         else:
             labelled.append(node)
     for link in picture["links"]:
         link["directed"] = False  # Arrowheads would hide the small discs.
+
+
+def shorten(label: str) -> str:
+    return label if len(label) <= LETTERS_MAX else f"…{label[1 - LETTERS_MAX :]}"
 
 
 def _covers_disc(node: dict[str, Any], discs: list[tuple[float, float]]) -> bool:

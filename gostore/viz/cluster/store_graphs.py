@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final
 
 import networkx as nx
@@ -14,6 +15,7 @@ from gostore.core.value_flattening import plain_fields
 from gostore.testbed import Testbed
 from gostore.testbed.index import StoreIndex, cluster_index
 from gostore.viz.cluster.networkx_graph import TOKENS, ClusterGraph, turn_of, width_of
+from gostore.viz.cluster.stable_places import spread_on_line
 from gostore.viz.figures import plot
 from gostore.viz.palette import DROP, GONE, INK, MUTED
 
@@ -27,12 +29,26 @@ COLUMN_X: Final = 0.85
 Members = dict[str, dict[str, Any]]
 
 
+class LiveReader:
+    """A live view that reads graphs. It shares polls up to the age ``age_s_max``, and its vertices stay in place."""
+
+    def __init__(self, age_s_max: float) -> None:
+        self.age_s_max = age_s_max
+        self.lines: dict[object, dict[str, float]] = {}  # the places in each column or circle
+
+
+LIVE_READER: Final[ContextVar[LiveReader | None]] = ContextVar("live reader", default=None)
+
+
 def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGraph:
     """Return one of a store's three graphs; see :meth:`gostore.testbed.Testbed.graph`."""
     if kind not in KINDS:
         raise BadRequest(f"kind must be one of {', '.join(KINDS)}, got {kind!r:.100}; or leave it out")
     index = cluster_index(cluster)
-    snapshot = index.read_all() if kind == "replicas" else cluster.snapshot_sync()
+    reader = LIVE_READER.get()
+    snapshot: Mapping[str, Any] | None = None if reader is None else index.poll(reader.age_s_max)
+    if snapshot is None or (kind == "replicas" and index.has_more):
+        snapshot = index.read_all() if kind == "replicas" else cluster.snapshot_sync()
     if not snapshot["running"]:
         raise Unavailable(f"the graph {kind!r} is read from the nodes; ask for it while the cluster runs")
     members = {
@@ -117,22 +133,30 @@ def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> Non
 
 def _arrange_in_columns(graph: nx.DiGraph) -> None:
     """Place files, their chunks and shards, the nodes, and the shards without a file from left to right."""
-    columns: dict[int, list[dict[str, Any]]] = {}
+    columns: dict[int, list[str]] = {}
     for name, data in graph.nodes(data=True):
         is_unused = data["kind"] == "shard" and not graph.pred[name]
-        columns.setdefault(3 if is_unused else data["layer"], []).append(data)
-    for place, (_, column) in enumerate(sorted(columns.items())):
-        x = COLUMN_X * (2 * place / max(len(columns) - 1, 1) - 1)
-        for row, data in enumerate(column):
-            data["pos"] = (x, 1 - (2 * row + 1) / len(column))
+        columns.setdefault(3 if is_unused else data["layer"], []).append(name)
+    layers = sorted(columns) if LIVE_READER.get() is None else [0, 1, 2, 3]  # A live view leaves room for files.
+    for place, layer in enumerate(layers):
+        x = COLUMN_X * (2 * place / max(len(layers) - 1, 1) - 1)
+        for name, fraction in _spread(layer, columns.get(layer, [])).items():
+            graph.nodes[name]["pos"] = (x, 1 - 2 * fraction)
+
+
+def _spread(line: object, names: list[str], *, is_circle: bool = False) -> dict[str, float]:
+    lines = reader.lines if (reader := LIVE_READER.get()) else {}
+    lines[line] = spread_on_line(names, lines.get(line, {}), is_circle=is_circle)
+    return lines[line]
 
 
 def _add_gossip(graph: nx.DiGraph, index: StoreIndex, members: Members, snapshot: Mapping[str, Any]) -> None:
     beliefs = snapshot["beliefs"]
-    for number, node in enumerate(snapshot["nodes"]):
+    turns = _spread("gossip", [node["name"] for node in snapshot["nodes"]], is_circle=True)
+    for node in snapshot["nodes"]:
         name = node["name"]
         epoch = node["epoch"] if name in beliefs else None
-        position = _on_circle(number / len(members))
+        position = _on_circle(turns[name])
         graph.add_node(name, **members[name], epoch=epoch, heard_from=None, heard_after_s=None, pos=position)
     rumour = index.activity.rumour()
     graph.graph["news"] = None if rumour is None else rumour.news

@@ -84,6 +84,8 @@ def svg_of(
         picture = picture | {"table": step["table"], "story": story}
         walkthrough = None
     height = RING_PX + 2 * MARGIN_PX + 30 + (HEADLINE_PX if full else 0)
+    legend, legend_px = draw_legend(picture, height)
+    height += legend_px
     frames = [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in before]
     frames.append(_moment(picture, ring or {}, stable=stable, pulses=pulses, walkthrough=walkthrough))
     parts = [
@@ -92,8 +94,31 @@ def svg_of(
         _textures(picture),
         f'<rect width="{width}" height="{height}" fill="{paper}"/>',
         animate_frames(frames),
+        *legend,
     ]
     return printable("".join([*parts, "</svg>"]))
+
+
+def draw_legend(picture: Picture, top: int) -> tuple[list[str], int]:
+    """Return the elements of a graph's legend, its note and its error, and their height in pixels."""
+    if picture["mode"] != "graph":
+        return [], 0
+    notes = [[words, "none", "line"] for words in (picture["note"], picture.get("error")) if words]
+    parts = []
+    x = math.inf
+    height = 0
+    for words, color, shape in [*picture.get("legend", ()), *notes]:
+        width = 30 + 6.2 * len(words)
+        if x + width > RING_PX + MARGIN_PX:
+            x = MARGIN_PX
+            height += 16
+        y = top + height - 14
+        dashes = ' stroke-dasharray="4 2"' if shape == "dashed" else ""
+        stroke_px = {"thin": 1, "dot": 8}.get(shape, 2)
+        parts.append(f'<path d="M{x:g} {y}L{x + 14:g} {y}" stroke="{color}" stroke-width="{stroke_px}"{dashes}/>')
+        parts.append(text_at(x + 18, y + 4, words, size=11))
+        x += width
+    return parts, height
 
 
 def _moment(

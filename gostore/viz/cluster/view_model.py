@@ -110,23 +110,31 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
     }
 
 
-def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> Picture:
+def graph_picture(
+    graph: nx.Graph,
+    *,
+    layout: str = "auto",
+    title: str = "",
+    places: Mapping[Hashable, tuple[float, float]] | None = None,
+) -> Picture:
     """Build the view model of any networkx graph.
 
     These node attributes are drawn: ``label``, ``color`` (a CSS colour, or a number, where equal numbers get the same
     colour), ``state`` (text under the label), ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`) and ``pos``
     (x, y). All others are listed when the node is selected. The edge attributes are ``color``, ``width`` (pixels),
-    ``label`` and ``dashed``.
+    ``label`` and ``dashed``. The graph's attribute ``legend`` maps words to the nodes' colours.
 
     The layout ``ring`` puts the nodes on a circle in their order, and in ``spring`` their distances follow the
     hops between them. ``tree`` has a row for each hop from the nodes without an incoming edge, or else from the first
     node. ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
-    ``spring``. Raises ``ValueError`` for any other layout.
+    ``spring``. Raises ``ValueError`` for any other layout. ``places`` replaces the layout.
     """
     names = list(graph)
     ids = node_ids(names)
-    positions, force_layout = _positions(graph, names, layout)
-    tints = _tints([_color_of(graph.nodes[name]) for name in names])
+    positions, force_layout = ([places[name] for name in names], False) if places else _positions(graph, names, layout)
+    legend = graph.graph["legend"] if isinstance(graph.graph.get("legend"), Mapping) else {}
+    tints = _tints([*legend.values(), *(_color_of(graph.nodes[name]) for name in names)])
+    keys = [[str(words), tints.pop(0), "dot"] for words in legend]
     nodes = [
         _plain_node(ids[name], graph.nodes[name], position, tint)
         for name, position, tint in zip(names, positions, tints, strict=True)
@@ -156,7 +164,9 @@ def graph_picture(graph: nx.Graph, *, layout: str = "auto", title: str = "") -> 
     }
     if graph.graph.get("store_graph") in ("ring", "replicas"):
         thin_out(picture)
-    return picture
+        if not graph.graph.get("complete", True):
+            picture["facts"].append("incomplete")
+    return picture | {"legend": keys} if keys else picture
 
 
 def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[list[float]]:

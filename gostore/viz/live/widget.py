@@ -24,10 +24,11 @@ from gostore.core.plural import plural
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
 from gostore.system.gc_tuning import fewer_collections
+from gostore.viz.cluster.graph_annotations import annotate_store_graph
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text
-from gostore.viz.cluster.view_model import graph_picture, node_ids, ring_of
+from gostore.viz.cluster.view_model import Picture, graph_picture, node_ids, ring_of
 from gostore.viz.film.captions import Position
 from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.frames import Film, Frame
@@ -324,11 +325,14 @@ def film_of(view: ClusterView, *, checks_figures: bool = True) -> Film:
 class GraphView(PictureView):
     """A view of any networkx graph, drawn like a cluster. Assign :attr:`graph` to draw another or a changed graph.
 
+    ``cluster.view("ring")`` and ``cluster.view(function)`` return one that follows the cluster.
+
     Args:
         graph: The networkx graph. :func:`gostore.viz.cluster.view_model.graph_picture` lists the attributes that are
             drawn.
         layout: ``"auto"``, ``"ring"``, ``"spring"`` or ``"tree"``.
         title: The title of the picture.
+        dock: If true, the view appears beside the notebook instead of below the cell.
 
     Raises:
         ValueError: The layout is unknown.
@@ -340,28 +344,57 @@ class GraphView(PictureView):
         gs.GraphView(nx.balanced_tree(2, 3), layout="tree")
     """
 
-    def __init__(self, graph: nx.Graph, *, layout: str = "auto", title: str = "") -> None:
+    graph = traitlets.Any()
+    """The displayed graph, a trait that can be observed and linked. Assign a graph to redraw the view."""
+    docking = traitlets.Dict().tag(sync=True)
+    error: Exception | None = None
+    """The exception that has prevented the latest update from a cluster, if any."""
+
+    def __init__(self, graph: nx.Graph, *, layout: str = "auto", title: str = "", dock: bool = False) -> None:
         self._layout = layout
         self._title = title
-        self._graph = graph
-        super().__init__(picture=graph_picture(graph, layout=layout, title=title), ring=_graph_ring(graph))
+        self.graph = graph
+        super().__init__(docking={"wanted": bool(dock), "since_s": time.time()})
+        self.on_msg(lambda _, content, __: self._receive(content))
 
     def __repr__(self) -> str:
-        return f"<GraphView of {plural(len(self._graph), 'node')}>"
+        return f"<GraphView of {plural(len(self.graph), 'node')}>"
 
-    @property
-    def graph(self) -> nx.Graph:
-        """The displayed graph. Assign a graph to redraw the view."""
-        return self._graph
-
-    @graph.setter
-    def graph(self, graph: nx.Graph) -> None:
-        """Replace the displayed graph and redraw the view."""
-        picture = graph_picture(graph, layout=self._layout, title=self._title)
-        self._graph = graph
+    @traitlets.validate("graph")
+    def _draw(self, proposal: Any) -> nx.Graph:
+        """Draw an assigned graph. Unlike an observer, a validator also sees one that was changed in place."""
+        graph = proposal["value"]
+        picture = self._picture_of(graph)
+        annotate_store_graph(picture, graph)
         self.ring = _graph_ring(graph)
         self.picture = picture
+        self._on_drawn()
+        return graph
+
+    def _picture_of(self, graph: nx.Graph) -> Picture:
+        return graph_picture(graph, layout=self._layout, title=self._title)
+
+    def _on_drawn(self) -> None:
         self._keep()
+
+    def _receive(self, content: Any) -> None:
+        if content == {"type": "close"}:
+            self.close()
+
+    def refresh(self) -> None:
+        """Draw the graph again. A view of a cluster first reads it anew, even while it is out of sight."""
+        self.graph = self.graph
+
+    def dock(self) -> None:
+        """Move the displayed view into the dock beside the notebook, in place of the view that is there."""
+        self.docking = {"wanted": True, "since_s": time.time()}
+
+    def close(self) -> None:
+        """Stop updating the view. The last image stays."""
+        if self.comm is not None:
+            self.send({"type": "closed"})
+            self._keep()
+        super().close()
 
     def pulse(self, start: Hashable, end: Hashable, kind: str = "call") -> None:
         """Animate a message along an edge.
@@ -377,9 +410,9 @@ class GraphView(PictureView):
         if kind not in ("call", "copy", "gossip", "drop"):
             raise ValueError(f"kind must be one of call, copy, gossip, drop, got {kind!r}")
         for node in (start, end):
-            if node not in self._graph:
+            if node not in self.graph:
                 raise ValueError(f"{node!r} is not in the graph")
-        ids = node_ids(list(self._graph))
+        ids = node_ids(list(self.graph))
         self.send({"type": "tick", "pulses": [[ids[start], ids[end], kind, 1]]})
 
 

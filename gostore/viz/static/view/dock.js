@@ -8,6 +8,7 @@ extend(
       const docking = this.model.get("docking");
       if (!docking || docking.since_s === this.dockedSince) return;
       this.dockedSince = docking.since_s;
+      if (this.picture.mode === "graph" && !docking.wanted) return; // a graph accompanies the docked view
       const isNewest = DOCK.view ? docking.since_s >= (DOCK.view.dockedSince ?? 0) : docking.wanted && window.innerWidth >= DOCK_WINDOW_MIN;
       if (isNewest && this.layout === "page") this.setLayout("beside");
     }

@@ -116,6 +116,14 @@ extend(
     drawEdge(layer, line, edge, curve) {
       const [, , kx, ky, x2, y2] = curve;
       put(line, { "stroke-width": edge.width, ...(edge.dashed ? { "stroke-dasharray": "5 4" } : {}) });
+      if (edge.on_ring) {
+        const [from, to] = [this.place(edge.a), this.place(edge.b)];
+        const turns = (turnOf(to) - turnOf(from) + 1) % 1 || Number(from === to);
+        const [middle, end] = [0.5, 1].map((part) => at(this.cx, this.cy, this.reach, turnOf(from) + part * turns));
+        const arc = `A${this.reach} ${this.reach} 0 0 1`;
+        put(line, { d: `M${from.x} ${from.y}${arc} ${middle}${arc} ${end}` });
+      }
+      line.classList.toggle("gs-unrelated", ![null, edge.a, edge.b].includes(this.selected));
       if (edge.color) line.style.stroke = edge.color;
       if (edge.directed) {
         const length = Math.hypot(x2 - kx, y2 - ky) || 1;

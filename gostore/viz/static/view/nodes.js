@@ -1,5 +1,7 @@
 // -- the stage's nodes: discs, names and states
 
+import { drawLegend, placeLabels } from "../modules/graph_labels.js";
+
 // Return a node's position on the circle, as a fraction of a clockwise turn from the top.
 const turnOf = ({ data }) => (Math.atan2(data.x, -data.y) / (2 * Math.PI) + 1) % 1;
 
@@ -71,10 +73,12 @@ extend(
       put(parts.weave, { r: px(r), stroke: data.texture ? `url(#${this.id}-${data.texture})` : "none" });
       put(parts.halo, { r: px(r + 9 * k) });
       put(parts.crown, { r: px(r + 5 * k), visibility: data.master ? "inherit" : "hidden" });
-      say(parts.name, data.label);
-      say(parts.state, data.state);
-      this.placeLabel(node);
-      put(parts.group, { "aria-label": parts.name.getAttribute("visibility") === "hidden" ? data.label : "" });
+      if (this.mode !== "graph") {
+        say(parts.name, data.label);
+        say(parts.state, data.state);
+        this.placeLabel(node);
+        put(parts.group, { "aria-label": parts.name.getAttribute("visibility") === "hidden" ? data.label : "" });
+      }
       const asked = this.asked?.includes(id) ?? false;
       // A holder keeps its place in the preference list when a node before it is down or lacks its copy.
       const rank = asked ? (this.asked === this.tokens?.owners ? this.tokens.ranks : this.asked).indexOf(id) : -1;
@@ -130,30 +134,22 @@ extend(
       const two = inside && r >= 23 * k && data.state.length * 5.7 * k < 2 * r - k;
       const calm = data.look === "ok";
       let name = { x: 0, y: two ? 0 : 4 * k, "text-anchor": "middle" };
-      // There is free space on the side that faces away from the centre.
-      const length = Math.hypot(data.x, data.y);
-      const [ux, uy] = length > 0.1 ? [data.x / length, data.y / length] : [0, 1];
-      const anchor = Math.abs(ux) < 0.3 ? "middle" : ux > 0 ? "start" : "end";
-      const outside = { x: px(ux * (r + 6 * k)), y: px(uy * (r + 11 * k) + 4 * k), "text-anchor": anchor };
-      let state = two ? { x: 0, y: 14 * k, "text-anchor": "middle" } : outside;
-      if (!inside) {
-        name.y = -r - 5 * k;
-        if (!two) state = { x: 0, y: r + 13 * k, "text-anchor": "middle" };
-      }
+      if (!inside) name.y = -r - 5 * k;
       const wanted = this.hovered === data.id || this.selected === data.id;
       const crowded = !inside && r < 9 * k;
       put(parts.name, { ...name, transform: "", visibility: crowded && calm && !wanted ? "hidden" : "inherit" });
       parts.name.classList.toggle("gs-outside", !inside);
       node.two = two;
-      if (!two && this.mode === "cluster") return; // see drawStates
-      put(parts.state, { ...state, visibility: two || !calm ? "inherit" : "hidden" });
-      parts.state.classList.toggle("gs-outside", !two);
+      if (!two) return; // see drawStates
+      put(parts.state, { x: 0, y: 14 * k, "text-anchor": "middle", visibility: "inherit" });
+      parts.state.classList.remove("gs-outside");
     }
 
     // Draw the states that do not fit into their discs, towards the centre. Neighbours in the same state share one
     // label.
     drawStates() {
-      if (this.mode !== "cluster" || this.spokes || this.columns) return;
+      if (this.mode === "graph") return placeLabels([...this.nodes.values()], this);
+      if (this.spokes || this.columns) return;
       if (this.tree) return this.nodes.forEach((node) => node.two || put(node.parts.state, { visibility: "hidden" }));
       const k = this.zoom;
       const nodes = [...this.nodes.values()].sort((a, b) => turnOf(a) - turnOf(b));

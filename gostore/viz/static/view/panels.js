@@ -102,7 +102,7 @@ class Detail {
   show(picture, id, ticker, subject) {
     const node = picture.nodes.find((candidate) => candidate.id === id);
     this.close.hidden = !node && !subject;
-    say(this.title, node ? node.label : subject ? subject.title : picture.mode === "cluster" ? "Cluster" : "Nodes");
+    say(this.title, node ? (node.tag?.text ?? node.label) : subject ? subject.title : picture.mode === "cluster" ? "Cluster" : "Nodes");
     this.element.style.setProperty("--c", node ? node.color : "transparent");
     let facts = node ? node.facts : (subject?.facts ?? picture.summary);
     if (node?.values) facts = [facts[0], ...picture.columns.map((name, i) => [name, node.values[i]]).filter(([, value]) => value), ...facts.slice(1)];

@@ -126,7 +126,7 @@ extend(
       if (id === null) this.tip.hidden = true;
       else {
         const node = this.nodes.get(id);
-        const words = [node.data.label, node.data.state].filter(Boolean).join(" · ");
+        const words = [node.data.tag?.text ?? node.data.label, node.data.state].filter(Boolean).join(" · ");
         this.showTip(node.x, node.y - node.r - 10, words);
       }
     }

@@ -157,7 +157,7 @@ class Stage {
     for (const node of this.nodes.values()) {
       node.x = this.cx + node.data.x * reachX;
       node.y = this.cy + node.data.y * reachY;
-      node.r = this.disc;
+      node.r = node.data.r ?? this.disc;
     }
     this.tree = this.walking?.walkthrough.places;
     if (this.tree) this.placeTree();
@@ -242,6 +242,7 @@ class Stage {
 
   select(id) {
     this.selected = id;
+    if (this.mode === "graph") this.drawFixed();
     this.drawHeld();
     for (const node of this.nodes.values()) this.drawNode(node);
   }

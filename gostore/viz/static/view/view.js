@@ -192,7 +192,7 @@ class View {
     event.stopPropagation();
     if (this.protocol.dialog.open || this.scenes.key(event) || this.walk.key(event)) return;
     const plain = !event.altKey && !event.target.matches("input[type=text], .gs-mistakes select");
-    if (plain && KEYS[event.key]) {
+    if (plain && KEYS[event.key] && this.picture.mode !== "graph") {
       event.preventDefault();
       const button = this.root.querySelector(KEYS[event.key]);
       if (button && !button.closest(".gs-sim-clock[hidden]")) button.click();
@@ -404,7 +404,7 @@ class View {
     this.heard = performance.now();
     const picture = this.model.get("picture");
     if (!picture.nodes) return;
-    if (!this.recorded) {
+    if (!this.recorded && picture.mode !== "graph") {
       const { isNewRun, hasJumped } = this.steps.apply(picture);
       if (isNewRun) this.film.cutAt(picture.time_s);
       if (hasJumped) this.ticker.replace([]);
@@ -474,9 +474,11 @@ class View {
     put(this.root, { "data-narrated": "chapter" in picture, "data-captioned": Boolean(picture.caption), "data-marked": Boolean(picture.is_marked) });
     say(this.title, picture.title);
     put(this.title, { title: picture.name });
-    this.showFacts([...picture.facts, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
+    const notices = picture.mode === "graph" ? [picture.note, picture.status === "live" ? "" : picture.status] : [];
+    this.showFacts([...picture.facts, ...notices, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
     this.showChips(picture.chips);
-    this.legend.showTypes(picture.types);
+    if (picture.mode === "graph") drawLegend(this.legend.element, picture);
+    else this.legend.showTypes(picture.types);
     if (picture.motion) this.ticker.labels = new Map(picture.nodes.map(({ id, label }) => [id, label]));
     this.protocol.apply(picture);
     this.stage.apply(picture);
@@ -516,7 +518,7 @@ class View {
     facts.forEach((fact, i) => {
       const term = Object.keys(terms).find((word) => fact.includes(word));
       const span = this.facts.children[i] ?? this.facts.appendChild(html("span", {}));
-      if (term && !span.dataset.term) learn(span, terms[term]);
+      if (term && this.picture.mode !== "graph" && !span.dataset.term) learn(span, terms[term]);
       say(span, fact);
     });
   }

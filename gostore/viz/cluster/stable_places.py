@@ -1,0 +1,53 @@
+"""Keeps the vertices of a changing graph in their places, and finds room for new ones. Positions are in -1..1."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Hashable, Iterable, Mapping
+from itertools import pairwise
+from random import Random
+from typing import Final, TypeVar
+
+Place = tuple[float, float]
+K = TypeVar("K", bound=Hashable)
+
+NEW_MAX: Final = 100
+"""With more new vertices at once, all are laid out afresh, because each new one is compared with every other."""
+CANDIDATES: Final = 40
+ATTRACTION: Final = 0.1
+"""The room that a new vertex gives up for each unit by which it comes closer to its neighbours."""
+
+
+def can_extend(known: Mapping[K, object], names: Iterable[K]) -> bool:
+    are_new = [name not in known for name in names]
+    return not all(are_new) and sum(are_new) <= NEW_MAX
+
+
+def spread_on_line(names: list[K], known: Mapping[K, float], *, is_circle: bool = False) -> dict[K, float]:
+    """Return a fraction of a line or a circle for each name. A new one gets the middle of the widest gap."""
+    if not can_extend(known, names):
+        return {name: (row + (0 if is_circle else 0.5)) / len(names) for row, name in enumerate(names)}
+    places = {name: known[name] for name in names if name in known}
+    for name in [name for name in names if name not in known]:
+        taken = sorted(places.values())
+        # Mirroring the outermost places makes each end of a line the middle of a gap.
+        ends = [*taken, taken[0] + 1] if is_circle else [-taken[0], *taken, 2 - taken[-1]]
+        middle = sum(max(pairwise(ends), key=lambda gap: gap[1] - gap[0])) / 2
+        places[name] = middle % 1 if is_circle else min(middle, 1.0)
+    return places
+
+
+def find_room(places: Mapping[K, Place], neighbours: Iterable[K], *, on_circle: bool) -> Place:
+    """Return the best of some random places: one that keeps its distance from all, but is near the neighbours."""
+    rng = Random(len(places))
+    near = [places[name] for name in neighbours if name in places]
+    enough = 1.5 / math.sqrt(len(places))
+
+    def score(spot: Place) -> float:
+        room = min(enough, *(math.dist(spot, place) for place in places.values()))
+        return room - ATTRACTION * enough * sum(math.dist(spot, place) / len(near) for place in near)
+
+    spots = [(rng.uniform(-1, 1), rng.uniform(-1, 1)) for _ in range(CANDIDATES)]
+    if on_circle:
+        spots = [(math.sin(math.pi * x), math.cos(math.pi * x)) for x, _ in spots]
+    return max(spots, key=score)
