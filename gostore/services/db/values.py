@@ -63,6 +63,7 @@ def read_packed(packed: bytes | None, path: Path) -> tuple[Value, bool]:
 def project_rows(rows: list[list[Any]], projection: Projection) -> list[list[Any]]:
     """Apply a projection to a scan's rows of [key, version, packed value]. The last stays, as the next page's bound."""
     wanted = projection.wanted.encode()
+    has_omitted = False
 
     def omit(fields: dict[str, Any]) -> dict[str, Any]:
         nonlocal has_omitted
