@@ -10,6 +10,8 @@ part            client operations                             property checked
                 range, and write some of those objects;
                 half of the objects are in one shard
 accounts        transfers, and sums of all balances           the sum is constant, and no balance is negative
+token           transactions that delete and recreate a       each committed search finds exactly one token
+                token, and that get or scan its two places
 counters        blind additions                               each acknowledged addition is applied exactly once
 pulse           one write in every shard, after healing       the time that this takes (progress)
 ==============  ============================================  ====================================================
@@ -42,6 +44,8 @@ BALANCE: Final = 100
 CELLS: Final = ("p/0", "p/1", "p/2", "q/0", "q/1", "q/2")
 CELL_RANGES: Final = ("p/", "q/")
 """The key prefixes for range reads. Each lies within one shard, so a range costs no more to read than one object."""
+TOKEN_PLACES: Final = ("p/token", "q/token")
+"""Exactly one of these keys exists. An absent key has no version, so the cells cannot test reads of deleted keys."""
 COUNTERS: Final = 3
 FILES: Final = ("f0", "f1", "f2", "f3", "d0/f", "d1/f")
 """The names of the files that clients use. A subdirectory is created and removed together with its file."""
@@ -99,7 +103,7 @@ class Workload:
 
     ``registers`` and ``files`` are histories to check for linearizability. ``cells`` lists the transactions to check
     for serializability, and ``counters`` records the additions to each counter. ``sums`` counts the reads of all bank
-    accounts, and ``wrong_sums`` describes those that were inconsistent.
+    accounts, and ``wrong_sums`` describes those that were inconsistent, and any wrong count of tokens.
     """
 
     def __init__(self, testbed: Testbed, rng: Rng, now: Callable[[], float]) -> None:
@@ -126,6 +130,8 @@ class Workload:
         for container in ("registers", "accounts", "counters", "pulse"):
             await db.create_container(container)
         await db.create_container("cells", separator="/")
+        await db.create_container("tokens", separator="/")
+        await db.set("tokens", TOKEN_PLACES[0], True)
         async with db.transaction() as transaction:
             for number in range(ACCOUNTS):
                 transaction.set("accounts", f"a{number}", BALANCE)
@@ -141,7 +147,7 @@ class Workload:
         loop = asyncio.get_running_loop()
         jobs = (
             *(self._write, self._write_together, self._read, self._read, self._delete),
-            *(self._transfer, self._sum, self._transact, self._transact, self._count),
+            *(self._transfer, self._sum, self._transact, self._transact, self._count, self._chase_token),
             *(self._store, self._store, self._load, self._load, self._remove),
         )
         while (left_s := stop_s - loop.time()) > 0:
@@ -216,6 +222,41 @@ class Workload:
             raise
         counter.doubtful -= amount
         counter.added += amount
+
+    # the token
+
+    async def _chase_token(self, client: str) -> None:
+        """Search for the token while it moves to the place already searched, and commit while it moves back."""
+        first, second = self._rng.sample(TOKEN_PLACES, 2)
+        await self._move_token(first, second)
+        search = self._testbed.db.transaction()
+        await search.get("accounts", f"none{self._unique()}")  # The first read chooses the coordinator: vary it.
+        found = await self._tokens_at(search, first)
+        await self._move_token(second, first)
+        found += await self._tokens_at(search, second)
+        moving = self._move_token(first, second)
+        for result in await asyncio.gather(self._commit_search(client, search, found), moving, return_exceptions=True):
+            if result is not None and not isinstance(result, Conflict):  # The search is expected to conflict.
+                raise result
+
+    async def _find_token(self, client: str) -> None:
+        search = self._testbed.db.transaction()
+        await self._commit_search(client, search, sum([await self._tokens_at(search, key) for key in TOKEN_PLACES]))
+
+    async def _commit_search(self, client: str, search: TransactionHandle, found: int) -> None:
+        await search.commit()
+        if found != 1:
+            self.wrong_sums.append(f"{client} found {found} tokens in a transaction that committed, but there is one")
+
+    async def _tokens_at(self, search: TransactionHandle, key: str) -> int:
+        if self._rng.random() < 0.5:
+            return len(await search.scan("tokens", key))
+        return int(await search.get("tokens", key, default=False))
+
+    async def _move_token(self, source: str, target: str) -> None:
+        async with self._testbed.db.transaction() as transaction:
+            transaction.delete("tokens", source)
+            transaction.set("tokens", target, True)
 
     # cells
 
@@ -346,6 +387,7 @@ class Workload:
             counter.final = await db.get("counters", name, default=0)
         await self._insist(lambda: self._attempt("last", list(CELLS), [], CELL_RANGES))
         await self._insist(lambda: self._sum("last"))
+        await self._insist(lambda: self._find_token("last"))
 
     async def _insist(self, transaction: Callable[[], Awaitable[None]]) -> None:
         """Run ``transaction``, retrying a few times after a conflict, and raise the last conflict if all attempts fail.

@@ -291,6 +291,11 @@ def phantoms() -> Any:
     return patch.object(transaction_validation, "_range_clash", lambda store, locks, read: None)
 
 
+@bug("services.db.coordinator", "a reader's absent keys and ranges are validated only once", dense("loss"))
+def validated_once() -> Any:
+    return patch.object(coordinator, "can_recur", lambda read: False)
+
+
 @bug("services.db.state_machine", "a request that is in the log twice is applied twice: no sessions", slow_turnover)
 def no_sessions() -> Any:
     return patch.object(state_machine.ShardMachine, "_once", lambda self, request, execute, *args: execute(*args))

@@ -191,6 +191,7 @@ KINDS = {
 
 PHRASES = {
     "saw the balances": "constant sum of accounts",
+    " tokens in a transaction ": "exactly one token",
     " shut down after an error ": "no unexpected shutdown",
     " ended with status ": "no unexpected shutdown",
     "cannot be applied": "no unexpected shutdown",
