@@ -21,6 +21,9 @@ from gostore.services.db.transaction_validation import LockTable, Place
 LOCK_WAIT_S: Final = 2.0
 """Seconds that a request waits for a cross-shard transaction's lock. More gives fewer conflicts but slower replies."""
 
+WAIT_SHARE: Final = 0.8
+"""The share of its remaining time for which a cross-shard transaction waits. The rest is for its log entry."""
+
 LOCK_WAITERS_MAX: Final = 4096
 """The maximum requests per shard that wait for a lock or a backup. Further ones fail with ``Unavailable``."""
 
@@ -93,10 +96,10 @@ class LockQueue:
     async def wait_turn(self, locks: LockRequest, deadline_s: float) -> None:
         """Let a cross-shard transaction wait for the writers of what it reads, then for the readers of what it writes.
 
-        It waits for at most half of its remaining time, and then leaves the outcome to the log.
+        If the time runs out, it leaves the outcome to the log.
         """
         now_s = asyncio.get_running_loop().time()
-        until_s = now_s + min(LOCK_WAIT_S, (deadline_s - now_s) / 2)
+        until_s = now_s + min(LOCK_WAIT_S, WAIT_SHARE * (deadline_s - now_s))
         with suppress(Conflict):
             await self.wait(lambda: self.claimed(locks), until_s)
             if self.has_only_readers(locks):
