@@ -38,12 +38,11 @@ class RemoteKeyValue:
         self,
         function: str,
         *args: Any,
-        repeatable: bool = True,
         timeout_s: float | None = None,
         first: str | None = None,
     ) -> Any:
         reply = await self._connection().call(
-            "db", function, *args, via=self._via, repeatable=repeatable, timeout_s=timeout_s, first=first
+            "db", function, *args, via=self._via, repeatable=True, timeout_s=timeout_s, first=first
         )
         return reply.value
 
@@ -60,7 +59,7 @@ class RemoteKeyValue:
         await self._ask("create_container", name, {"separator": separator, "replication": replication})
 
     async def drop_container(self, name: str) -> None:
-        await self._ask("drop_container", name, repeatable=False)
+        await self._connection().call("db", "drop_container", name, via=self._via, trial=("containers",))
 
     async def containers(self) -> dict[str, dict[str, Any]]:
         return dict(await self._ask("containers"))

@@ -74,4 +74,6 @@ class Request:
         message = "; ".join(reasons)
         if last.definite and self.may_have_run:
             return Timeout(f"{message} (an earlier attempt may have succeeded)")
+        if isinstance(last, Unavailable) and not last.definite:
+            message += " (the operation may have succeeded)"
         return error_from_wire([last.code, message, last.definite, last.details])

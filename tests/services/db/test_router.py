@@ -32,7 +32,9 @@ def ask(*answers: Any) -> tuple[Any, list[bool]]:
 
     async def scenario() -> Any:
         env = SimpleNamespace(name="n1", rng=random.Random(1), events=Events("n1", stamp=int, time_s=float))
-        presence = SimpleNamespace(**dict.fromkeys(("relay", "is_silent", "has_failed"), lambda name: None))
+        presence = SimpleNamespace(
+            **dict.fromkeys(("relay", "is_silent", "is_unreachable", "has_failed"), lambda name: None)
+        )
         endpoint: Any = SimpleNamespace(env=env, call=call, pace=Pace(), presence=presence)
         router = Router(endpoint, lambda shard: ("n2", "n3"), call)  # type: ignore[arg-type]
         return await router.call_again(0, "commit", args, asyncio.get_running_loop().time() + 0.1)
