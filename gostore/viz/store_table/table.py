@@ -100,7 +100,7 @@ def step_table(moment: Moment, picture: Picture, name: str, row: Row) -> Table:
 def unobserved_table(present: Table) -> Table:
     """Return the table for a moment before the view was opened."""
     unknown = _EMPTY_ROW | {"lines": [heading("Not recorded", "the view was opened later")]}
-    return present | {"sides": {}, "rows": {name: titles | unknown for name, titles in ROWS.items()}}
+    return present | {"sides": {}, "services": [], "rows": {name: titles | unknown for name, titles in ROWS.items()}}
 
 
 def _table(nodes: Mapping[str, NodeSummary], picture: Picture, rows: Mapping[str, Row], columns: list[str]) -> Table:
