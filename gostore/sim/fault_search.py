@@ -59,7 +59,6 @@ from gostore.sim.host_program import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.watched_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
-from gostore.testbed.user_code_cluster import UserCodeCluster
 
 if TYPE_CHECKING:
     from gostore.protocol import NodesArgument
@@ -157,7 +156,7 @@ class _Search:
 
         rng = Random(f"fault search {seed}")
         cluster = calm.cluster
-        if not isinstance(cluster, UserCodeCluster):
+        if self._trials.tests_store:
             for steps in self._store_schedules(rng, calm, faults, max_down):
                 yield self._trials.run(seed, steps)
             return

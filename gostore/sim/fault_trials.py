@@ -46,6 +46,8 @@ class TrialRunner:
     evaluated at its end.
     """
 
+    tests_store = False
+
     def __init__(
         self, create: Callable[..., Any], workload: Workload | None, check: Any, specs: Sequence[Specification]
     ) -> None:

@@ -12,7 +12,7 @@ import inspect
 import traceback
 from collections.abc import AsyncIterator, Callable, Hashable, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, fields, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
@@ -23,6 +23,7 @@ from gostore.core import replay_token
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
 from gostore.core.replay_token import TokenKind
 from gostore.faults.nemesis import CRASH_STOP, Step
+from gostore.protocol.notices import CAVEATS
 from gostore.services.user.life_cycle import RESTART_PAUSE_S_MAX
 from gostore.sim.fault_search_result import FaultSearchResult, Moment, Trial
 from gostore.sim.fault_trials import NO_EXCEPTION, TrialRunner, Workload, run_workload
@@ -74,6 +75,8 @@ class RunToken(NamedTuple):
 class StoreTrialRunner(TrialRunner):
     """Runs a test of the store under many schedules. ``replay`` is the token of the only run, if there is one."""
 
+    tests_store = True
+
     def __init__(
         self,
         create: Callable[..., Any],
@@ -86,6 +89,8 @@ class StoreTrialRunner(TrialRunner):
             raise BadRequest(f"setup must be an async function of the cluster, got {setup!r:.60}")
         super().__init__(create, workload, check, specs=())
         self._setup = setup
+        self._suppressed = ""
+        """The first exception of a remote function. If the test handles it, it may be a deliberate refusal."""
         self.replayed = None if replay is None else RunToken.parse(replay)
         self._patience_s = self.replayed.patience_s if self.replayed else None
         """How long the test may go on after the faults. A run without faults shows what is enough."""
@@ -150,6 +155,7 @@ class StoreTrialRunner(TrialRunner):
         super()._perform(trial, watchers)
         cluster = trial.cluster
         error = trial.error
+        self._suppressed = self._suppressed or cluster._service_client.first_exception
         has_lost_nodes = any(isinstance(step, Step) and step.word == CRASH_STOP for step in trial.schedule)
         if failed := cluster.events.of_kind("policy_failed"):
             trial.fail(NO_EXCEPTION, f"a policy fails at {failed[0].node}: {failed[0].data['error']}")
@@ -171,6 +177,9 @@ class StoreTrialRunner(TrialRunner):
     def with_replay(self, result: FaultSearchResult) -> StoreSearchResult:
         """Return the result of the search with the means to repeat its run."""
         values = {field.name: getattr(result, field.name) for field in fields(result)}
+        if result and self._suppressed:
+            note = f"Note: the test has handled an exception of a remote function: {self._suppressed.splitlines()[0]}"
+            values["checked"] = replace(result.checked, bounds={**result.checked.bounds, CAVEATS: [note]})
         return StoreSearchResult(**values, _begin_again=partial(self._begin, result.seed, result.schedule))
 
     def _begin(self, seed: int | str, schedule: list[Any]) -> SimCluster:

@@ -21,6 +21,7 @@ from gostore.client.service_calls import (
     route_to_owner,
     suggest_timeout,
 )
+from gostore.core.errors import PolicyError
 from gostore.core.limits import size_at_least
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_discovery import value_classes_in
@@ -51,6 +52,7 @@ class ServiceClient:
         self.classes = ClientClasses(self._value_classes)
         self.history = History(MODEL, now=lambda: proxy._time()[0])
         self.history.seed = getattr(cluster, "seed", None)
+        self.first_exception = ""  # that a remote function has raised, other than the errors of GoStore
         self._recorder = RequestRecorder()
         self._history_bytes = 0  # an estimate that never shrinks, so a full history stays full
 
@@ -127,6 +129,8 @@ class ServiceClient:
             result = decode_value(reply.value, self.classes)
         except BaseException as error:
             suggest_timeout(error)
+            if isinstance(error, PolicyError):
+                self.first_exception = self.first_exception or error.message
             self.history.raised(operation, error)
             raise
         else:

@@ -99,6 +99,18 @@ def test_a_workload_that_suppresses_its_own_mistake_is_inconclusive():
     assert "no service 'tickets'" in search(take_tickets).reason
 
 
+class ThreeTickets(SavedTickets):
+    @gs.remote
+    async def take(self):
+        return "-abc"[await super().take()]
+
+
+def test_a_suppressed_exception_of_a_remote_function_is_noted():
+    result = search(take_tickets, services=[ThreeTickets], seeds=1, faults="none")
+    assert result
+    assert "IndexError" in result.summary
+
+
 @gs.service("bank")
 class Bank:
     @gs.remote
