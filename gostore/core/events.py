@@ -199,7 +199,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         {
             "transaction": ("name", "id of the transaction"),
             "shard": ("number", "the shard"),
-            "phase": ("word", "prepare; decide, in the coordinating shard; or finish, in each of the others"),
+            "phase": ("word", "prepare, or validate if it only reads; decide at the coordinator; finish elsewhere"),
             "outcome": ("word", "locked or refused after prepare, otherwise commit or abort"),
             "container": ("name", "container of the first key"),
             "keys": ("keys", "the first keys that are locked or released, or the key that has caused a refusal"),

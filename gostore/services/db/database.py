@@ -545,7 +545,7 @@ class Database:
         """Commit a transaction that :meth:`_parts` has split, and return its version in each shard that it wrote.
 
         A single part is one log entry in its shard. With several, the first part's shard coordinates a two-phase
-        commit.
+        commit, or only a validation if nothing is written.
         """
         if not parts:  # The transaction has neither reads nor writes.
             return CommitResult({})
