@@ -83,7 +83,8 @@ class Holdings:
                 assert cell == ("missing" if name in owners else None), where
                 # A learner or a former member has a part of the log, but is not a voter for all replicas.
                 is_voter = all(name in replica.replication.status().members for replica in replicas.values())
-                assert not (name in replicas and is_voter and replicas[name].machine.store.objects), where
+                is_ready = name in replicas and replicas[name].replication.role != "recovering"
+                assert not (is_ready and is_voter and replicas[name].machine.store.objects), where
 
 
 def check_graphs(cluster: Any) -> None:

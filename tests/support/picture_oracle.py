@@ -160,6 +160,7 @@ class PictureOracle:
             elif line["kind"] == "shard":
                 replicas = record.shards[int(line["id"].split()[1])]
                 voters = {name for name in replicas if all(name in own.members for own in replicas.values())}
+                voters -= {name for name in voters if replicas[name].role == "recovering"}  # It is still being filled.
                 assert voters & known <= held <= set(replicas), where
                 assert all(replicas[name].role == "primary" for name in held if cells[name] == "leader"), where
             elif line["kind"] == "belief":

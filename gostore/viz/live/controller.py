@@ -500,7 +500,7 @@ class LiveViewController(StoreFollowing, Filming):
 
     def _with_inventory(self, snapshot: dict[str, Any]) -> dict[str, Any]:
         """Read the followed keys, and give the snapshot the index's health, so that headline and table agree."""
-        self._read_index(snapshot)
+        self._read_index()
         return snapshot if self._index is None else self._index.with_chunk_health(snapshot)
 
     def _refresh(self) -> None:
@@ -582,7 +582,7 @@ class LiveViewController(StoreFollowing, Filming):
                 self._navigator.close()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
-        if self._index is not None:
+        if self._index is not None and self._store is None:  # A poll updates the index itself.
             self._index.update(self._snapshot)
         self._former_tokens |= first_tokens(self._snapshot)
         graph = ClusterGraph({**self._snapshot, "below": self._gauges.below, "former_tokens": self._former_tokens})

@@ -203,14 +203,13 @@ class StoreFollowing(Following):
         self._read_counts: Mapping[str, int] = {}
         self._short_chunks = 0
 
-    def _read_index(self, snapshot: dict[str, Any]) -> None:
+    def _read_index(self) -> None:
         """Read the followed keys, at the moment of a poll."""
         if (index := self._index) is None:
             return
         counts = dict(index.activity.counts)
         has_changed = counts != self._read_counts
         self._read_counts = counts
-        index.update(snapshot)
         if self._selection.places:
             self._renew_keys(has_changed=has_changed)
 

@@ -268,3 +268,39 @@ def test_nodes_behind_a_partition_have_not_heard_the_news(view):
     view.step(8)
     view.open_row = "members"
     assert nodes_with(lines(view.picture, "text")[0], "not yet") == {"n4", "n5"}
+
+
+def test_the_files_stay_open_during_a_repair_that_follows_a_write(view):
+    cluster = view.cluster
+    cluster.wait_settled_sync()
+    cluster.faults.kill_sync(cluster.locate_file_sync("/a")["chunks"][0]["held"][0])
+    cluster.run(transfer(cluster))
+    view.step(0.01)
+    assert "alarm" in view.picture["table"]["rows"]["files"]["ring"]
+    assert view.open_row == "files"
+
+
+def test_a_write_within_one_shard_is_replayed_with_the_replicas_of_its_time(view):
+    cluster = view.cluster
+    cluster.wait_settled_sync()
+    cluster.db.set_sync("bank", "bob", 1)
+    place = cluster.locate_sync("bob", container="bank")
+    cluster.faults.kill_sync(place["leader"])
+    view.step(4)
+    view.follow_transaction("bob")
+    (shard,) = lines(view.walkthrough["steps"][0], "shard")
+    assert shard["cells"] == dict.fromkeys(place["holders"], "held") | {place["leader"]: "leader"}
+
+
+def test_a_transaction_that_only_reads_is_replayed_without_locks(view):
+    async def read():
+        async with view.cluster.db.transaction() as transaction:
+            for key in ("alice", "bob"):
+                await transaction.get("bank", key, default=0)
+
+    view.cluster.run(read())
+    view.follow_transaction("alice", "bob")
+    *votes, decision = view.walkthrough["steps"]
+    assert ["unchanged" in vote["head"] for vote in votes] == [True, True]
+    assert "only read" in decision["caption"]
+    assert {line["label"]: line["notes"] for line in lines(decision, "shard")} == {"alice": {}, "bob": {}}
