@@ -1,152 +1,208 @@
-"""Commit batching: transactions that one client commits in the same event loop iteration share one request.
+"""The way of a client's commits and reads: through flow control, and then in batches (:mod:`gostore.client.batching`).
 
-One request with 30 transactions costs a node several times less than 30 requests. Batching adds no delay: a batch is
-sent as soon as the iteration that gathered it ends, and a single transaction is sent as an ordinary commit. Each
-transaction keeps its own request id and its own outcome. A batch is not atomic, and its transactions may be applied in
-any order.
-
-A transaction that fails with a retryable error is retried individually, at other nodes, until its deadline (see
-:mod:`gostore.client.connection`).
+Each transaction keeps its own request id, deadline and outcome. A batch is not atomic, and its transactions may be
+applied in any order. A transaction is first sent with all others for the same leader. If that fails with a retryable
+error, it is sent with those for the same shard, and finally by itself, until its deadline.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.client.batching import ALONE, BATCH_SIZE_BYTES_MAX, Batcher, Destination, uncertain
 from gostore.comm import wire
-from gostore.core.errors import BadRequest, Forgotten, GoStoreError, Timeout, Unavailable, Unreachable, error_from_wire
+from gostore.comm.admission import BATCHED, HEAVY, SINGLE, UNIT_BYTES
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported, UnknownFunction, error_from_wire
+from gostore.core.flow_control import UNANSWERED, Turn
+from gostore.core.keyvalue import Path, RangeRead, Read, RequestId, VersionedValue, Write
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
 
-BATCH_MAX: Final = 64
-"""The maximum number of transactions in one request. More would delay the first one and save little."""
-
-BATCH_SIZE_BYTES_MAX: Final = 64 * 1024
-"""The maximum size of one batch of transactions. A larger transaction is sent individually."""
-
-AGAIN: Final = (Unreachable, Unavailable, Timeout, Forgotten)
+AGAIN: Final = UNANSWERED
 """The errors after which a commit may be retried at another node."""
 
-ALONE: Final = object()
-"""A sentinel result: the transaction was the only one in its batch, so it was not sent and the caller sends it."""
-
-Item = tuple[list[Any], list[Any], list[Any]]
-"""A transaction in its wire format: ``(reads, writes, request id)``."""
-
-Answers = list[Any]
-"""The outcome of each transaction of a batch: ``[[shard, version], ...]``, an error, or :data:`ALONE`."""
-
-
-class _CommitBatch:
-    """A batch of serialized transactions to commit with one request, with a future for the outcome of each."""
-
-    __slots__ = ("answers", "items", "size")
-
-    def __init__(self) -> None:
-        self.items: list[bytes] = []
-        self.size = 0
-        self.answers: list[asyncio.Future[Any]] = []
+ASK_AGAIN_S: Final = 60.0
+"""For how long a node gets no batch of reads if its release or its replication policy knows none."""
 
 
 class CommitBatcher:
-    """Batches the concurrent commits of one connection into shared requests."""
+    """Sends the commits and the reads of one connection. Those with a timeout of their own are sent at once."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
-        self._gathering: dict[str | None, _CommitBatch] = {}
+        self._batcher = Batcher(connection)
+        self._unbatched_until_s: dict[str, float] = {}  # by node
 
-    async def commit(self, item: Item, via: str | None, timeout_s: float | None, *, repeated: bool = False) -> Any:
+    async def commit(
+        self,
+        reads: Sequence[Read],
+        writes: Sequence[Write],
+        request_id: RequestId | None,
+        via: str | None,
+        timeout_s: float | None,
+        *,
+        repeated: bool = False,
+    ) -> Any:
         """Commit a transaction and return the cluster's reply, ``[[shard, version], ...]``.
 
         ``repeated`` says that the transaction was sent before and may have taken effect. Raises the same errors as
         :meth:`Connection.call`.
         """
+        connection = self._connection
+        body = ([read.to_wire() for read in reads], [write.to_wire() for write in writes])
         try:
-            packed = wire.pack(item)
+            head = wire.pack((*body, None))[:-1]  # [reads, writes, request id], without the one byte of None
         except (TypeError, ValueError, OverflowError) as error:
             raise BadRequest(f"a value cannot be sent: {error}") from None
-        if repeated or timeout_s is not None or len(packed) > BATCH_SIZE_BYTES_MAX:
-            earlier_error = Timeout("no node was asked; an earlier attempt may have succeeded") if repeated else None
-            return await self._commit_single(item, via, timeout_s, after=earlier_error)
-        loop = asyncio.get_running_loop()
-        start_s = loop.time()
-        answer = await self._gather(packed, via, loop)
-        if answer is ALONE:
-            return await self._commit_single(item, via, None)
-        if not isinstance(answer, GoStoreError):
-            return answer
-        left_s = self._connection.timeout_s - (loop.time() - start_s)
-        if not isinstance(answer, AGAIN) or left_s <= 0.0:
-            raise answer
-        return await self._commit_single(item, via, left_s, after=answer)
+        places = [(one.container, one.start if isinstance(one, RangeRead) else one.key) for one in (*writes, *reads)]
+        if repeated or timeout_s is not None or not places:
+            first = connection.leader(*places[0]) if places and via is None else None
+            with _Numbered(connection, request_id) as request:
+                wait_s = connection.timeout_s if timeout_s is None else timeout_s
+                return await self._commit_single(
+                    (*body, request), via, first, wait_s, uncertain() if repeated else None
+                )
+        container, key = places[0]
+        shard = await self._find_shard(container, key)
+        shards = {shard, *(connection.routes.shard(*place) for place in places[1:])} if len(places) > 1 else None
+        is_wide = shards is not None and len(shards) > 1
+        cost = (HEAVY if is_wide else BATCHED) + len(head) // UNIT_BYTES
+        lane = (via, container, frozenset(shards) if shards and is_wide else shard)
+        async with Turn(connection.window, lane, "wide" if is_wide else "commit", cost, connection.timeout_s) as turn:
+            # The id is drawn after the wait, because shards keep all outcomes from the oldest pending id on.
+            with _Numbered(connection, request_id) as request:
+                first = connection.leader(container, key) if via is None else None
+                failure: GoStoreError | None = None
+                # A batch is answered as a whole, so whatever is likely to be slow travels alone.
+                if not is_wide and len(head) <= BATCH_SIZE_BYTES_MAX and (first is None or self._has_company()):
+                    packed = head + wire.pack(request)
+                    is_apart = first is None and (turn.lane.is_stalled or self._has_failed_node())
+                    destination = Destination("commits", via, first, lane if is_apart else None)
+                    reply, failure = await self._commit_in_batches(packed, destination, container, turn)
+                    if reply is not None:
+                        return reply
+                left_s = turn.deadline_s - asyncio.get_running_loop().time()
+                return await self._commit_single((*body, request), via, first, left_s, failure)
+
+    async def _commit_in_batches(
+        self, packed: bytes, destination: Destination, container: str, turn: Turn
+    ) -> tuple[Any, GoStoreError | None]:
+        """Return (reply, None), or else (None, the error so far) if the transaction must be sent by itself."""
+        failure = None
+        while (answer := await self._batcher.ask(destination, packed, len(packed), turn.deadline_s)) is not ALONE:
+            if isinstance(answer, GoStoreError):
+                failure = answer
+            else:
+                reply, error = answer
+                if error is None:
+                    return reply, None
+                failure = error_from_wire(error)
+            if not isinstance(failure, AGAIN) or asyncio.get_running_loop().time() >= turn.deadline_s:
+                raise failure
+            if destination.lane is not None or failure is answer:
+                break
+            self._connection.routes.doubt(container)
+            destination = destination._replace(lane=turn.key, repeated=not failure.definite)
+        return None, failure
 
     async def _commit_single(
-        self, item: Item, via: str | None, timeout_s: float | None, after: GoStoreError | None = None
+        self, item: Sequence[Any], via: str | None, first: str | None, timeout_s: float, after: GoStoreError | None
     ) -> Any:
-        first = None
-        if via is None and (touched := item[1] or item[0]):
-            first = self._connection.leader(*touched[0][1:3])
         reply = await self._connection.call(
             "db", "commit", *item, via=via, repeatable=True, tells_repeats=True, timeout_s=timeout_s, after=after,
             first=first,
         )  # fmt: skip
         return reply.value
 
-    def _gather(self, packed: bytes, via: str | None, loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
-        """Add a serialized transaction to the batch for the next request, and return a future for its outcome.
+    async def get(
+        self,
+        container: str,
+        key: str,
+        path: Path,
+        snapshot: Mapping[int, int],
+        consistency: str,
+        via: str | None,
+        timeout_s: float | None,
+    ) -> VersionedValue:
+        """Read an object or a part of it. Raises the same errors as :meth:`Connection.call`."""
+        connection = self._connection
+        args = (container, key, path, list(snapshot.items()), consistency)
+        needs_leader = consistency == "linearizable"  # Any replica can answer a stale read, which relieves the leader.
+        if timeout_s is not None:
+            first = connection.leader(container, key) if needs_leader and via is None else None
+            return await self._get_single(args, via, first, timeout_s, None)
+        shard = await self._find_shard(container, key)
+        may_batch = needs_leader and not path and shard not in snapshot
+        lane = (via, container, shard, needs_leader)
+        async with Turn(connection.window, lane, "get", BATCHED if may_batch else SINGLE, connection.timeout_s) as turn:
+            has_company = self._has_company()
+            first = connection.leader(container, key) if needs_leader and (via is None or has_company) else None
+            failure = None
+            if first and may_batch and has_company and via in (None, first) and self._takes_reads(first, turn):
+                destination = Destination("gets", via, first)
+                answer = await self._batcher.ask(destination, (container, key), len(key), turn.deadline_s)
+                if isinstance(answer, str) and answer != first and via is None:  # The shard has this new leader.
+                    connection.routes.doubt(container)
+                    first = answer
+                    destination = Destination("gets", via, first)
+                    answer = await self._batcher.ask(destination, (container, key), len(key), turn.deadline_s)
+                if isinstance(answer, list):
+                    found = VersionedValue.from_wire(answer)
+                    if found.shard not in snapshot:  # The cached route may have been out of date.
+                        return found
+                elif isinstance(answer, UnknownFunction | NotSupported):
+                    self._unbatched_until_s[first] = turn.since_s + ASK_AGAIN_S
+                elif isinstance(answer, AGAIN):
+                    failure = answer
+            left_s = turn.deadline_s - asyncio.get_running_loop().time()
+            return await self._get_single(args, via, first, left_s, failure)
 
-        The outcome is the reply, an error, or :data:`ALONE`: no other transaction joined the batch, so the caller must
-        send this one itself.
-        """
-        batch = self._gathering.get(via)
-        if batch is None or len(batch.items) >= BATCH_MAX or batch.size + len(packed) > BATCH_SIZE_BYTES_MAX:
-            batch = self._gathering[via] = _CommitBatch()
-            loop.call_soon(self._flush, via, batch)
-        future: asyncio.Future[Any] = loop.create_future()
-        batch.items.append(packed)
-        batch.size += len(packed)
-        batch.answers.append(future)
-        return future
+    def _has_company(self) -> bool:
+        return self._connection.window.count > 1 or self._batcher.is_crowded
 
-    def _flush(self, via: str | None, batch: _CommitBatch) -> None:
-        if self._gathering.get(via) is batch:
-            del self._gathering[via]
-        if len(batch.items) == 1:
-            _resolve(batch, [ALONE])
-            return
-        try:
-            task = self._connection.env.tasks.start(self._send(via, batch), name="db-commits")
-        except RuntimeError:
-            _fail_all(batch, Unavailable("the connection is closed"))
-            return
-        # No caller may wait forever, even if the task is cancelled before it starts.
-        task.add_done_callback(
-            lambda _: _fail_all(
-                batch, Timeout("the connection was closed before the answer arrived; the commit may have succeeded")
-            )
+    def _takes_reads(self, node: str, turn: Turn) -> bool:
+        return turn.since_s >= self._unbatched_until_s.get(node, 0.0)
+
+    async def _get_single(
+        self, args: Sequence[Any], via: str | None, first: str | None, timeout_s: float, after: GoStoreError | None
+    ) -> VersionedValue:
+        reply = await self._connection.call(
+            "db", "get", *args, via=via, repeatable=True, timeout_s=timeout_s, first=first, after=after
         )
+        return VersionedValue.from_wire(reply.value)
 
-    async def _send(self, via: str | None, batch: _CommitBatch) -> None:
-        try:
-            reply = await self._connection.call(
-                "db", "commits", batch.items, via=via, repeatable=True, tells_repeats=True
-            )
-        except GoStoreError as error:
-            _fail_all(batch, error)
-        else:
-            _resolve(batch, [value if error is None else error_from_wire(error) for value, error in reply.value])
+    async def _find_shard(self, container: str, key: str) -> int | None:
+        """Return a key's shard, or None if it is unknown. A node is asked only if calls could block each other."""
+        if not (isinstance(container, str) and isinstance(key, str)):
+            name, value = ("key", key) if isinstance(container, str) else ("container", container)
+            raise BadRequest(f"{name} = {value!r:.50}: expected a string")
+        routes = self._connection.routes
+        window = self._connection.window
+        shard = routes.shard(container, key)
+        if shard is None and (window.may_queue or (window.count and self._has_failed_node())):
+            await routes.fetch(container)
+            return routes.shard(container, key)
+        return shard
+
+    def _has_failed_node(self) -> bool:
+        return any(map(self._connection.is_avoided, self._connection.members))
 
 
-def _fail_all(batch: _CommitBatch, error: GoStoreError) -> None:
-    if all(future.done() for future in batch.answers):
-        return
-    serialized = error.to_wire()  # Each caller needs its own exception object.
-    _resolve(batch, [error_from_wire(serialized) for _ in batch.items])
+class _Numbered:
+    """A context manager that gives a commit a request id, unless it has one, and settles the new id at the end."""
 
+    __slots__ = ("_own", "_request")
 
-def _resolve(batch: _CommitBatch, answers: Answers) -> None:
-    for future, answer in zip(batch.answers, answers, strict=True):
-        if not future.done():
-            future.set_result(answer)
+    def __init__(self, connection: Connection, given: RequestId | None) -> None:
+        self._own = None if given else connection.requests
+        self._request = given or connection.requests.new()
+
+    def __enter__(self) -> list[Any]:
+        return self._request.to_wire()
+
+    def __exit__(self, kind: object, error: object, trace: object) -> None:
+        if self._own is not None:
+            self._own.settle(self._request)

@@ -19,6 +19,12 @@ if TYPE_CHECKING:
 FRESH_S: Final = 5.0
 """The age, in seconds, at which cached leaders are refreshed on next use. Less sends fewer calls to an old leader."""
 
+DOUBTED_FRESH_S: Final = 0.5
+"""The same age once a supposed leader has declined an operation."""
+
+FETCH_WAIT_S: Final = 0.3
+"""The longest wait for a route. Calls work without it."""
+
 CONTAINERS_MAX: Final = 256
 """The maximum number of containers with cached leaders. While all are in use, other containers get no hints."""
 
@@ -46,6 +52,7 @@ class LeaderCache:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._routes: dict[str, _Route] = {}
+        self._fetches: dict[str, asyncio.Event] = {}  # by container; set when the wait for its fetch ends
 
     def leader(self, container: Any, key: Any) -> str | None:
         """Return the cached leader of the key's shard, or None. Invalid names give None; a node will reject them."""
@@ -55,13 +62,32 @@ class LeaderCache:
         route = self._routes.get(container)
         if route is None or now_s - route.asked_s >= FRESH_S:
             route = self._renew(container, route, now_s)
+        shard = self.shard(container, key)
+        return None if route is None or shard is None else route.leaders[shard]
+
+    def shard(self, container: Any, key: Any) -> int | None:
+        """Return the key's shard if the container's route is cached, and the names are valid."""
+        route = self._routes.get(container) if isinstance(container, str) and isinstance(key, str) else None
         if route is None or not route.leaders:
             return None
         separator = None if type(key) is WholeKey else route.separator
         try:
-            return route.leaders[shard_of(key, separator, len(route.leaders))]
+            return shard_of(key, separator, len(route.leaders))
         except UnicodeEncodeError:
             return None
+
+    async def fetch(self, container: str) -> None:
+        """Wait briefly for a container's route, unless an attempt to fetch it has just failed."""
+        self.doubt(container)
+        if container in self._fetches:
+            await self._fetches[container].wait()
+
+    def doubt(self, container: str) -> None:
+        """Refresh a container's route in the background, unless it is new."""
+        now_s = asyncio.get_running_loop().time()
+        route = self._routes.get(container)
+        if container not in self._fetches and (route is None or now_s - route.asked_s >= DOUBTED_FRESH_S):
+            self._renew(container, route, now_s)
 
     def _renew(self, container: str, route: _Route | None, now_s: float) -> _Route | None:
         """Start fetching the shard leaders of a container (a key-value collection) in the background.
@@ -77,7 +103,10 @@ class LeaderCache:
         self._routes.pop(container, None)  # Keep the dictionary ordered by the time of the last fetch.
         self._routes[container] = route
         with suppress(RuntimeError):  # The connection is closing.
-            self._connection.env.tasks.start(self._ask(container), name="db-route")
+            task = self._connection.env.tasks.start(self._ask(container), name="db-route")
+            ended = self._fetches.setdefault(container, asyncio.Event())
+            task.get_loop().call_later(FETCH_WAIT_S, ended.set)
+            task.add_done_callback(lambda _: self._fetches.pop(container, ended).set())
         return route
 
     async def _ask(self, container: str) -> None:

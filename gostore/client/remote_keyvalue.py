@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import Any, Final, TypeVar
 
 from gostore.client.connection import Connection
 from gostore.core.errors import BadRequest, Conflict, TooLarge
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Page, Path, Read, RequestId, VersionedValue, Write
 from gostore.core.limits import Limits
 from gostore.core.values import check_value, pack_checked
+
+T = TypeVar("T")
 
 LOCKED_PAUSE_S: Final = (0.005, 0.25)
 """The initial and the maximum backoff, in seconds, before retrying a write-only commit that hit a lock. It doubles."""
@@ -34,24 +36,11 @@ class RemoteKeyValue:
     def limits(self) -> Limits:
         return self._connection().limits
 
-    async def _ask(
-        self,
-        function: str,
-        *args: Any,
-        timeout_s: float | None = None,
-        first: str | None = None,
-    ) -> Any:
+    async def _ask(self, function: str, *args: Any, timeout_s: float | None = None) -> Any:
         reply = await self._connection().call(
-            "db", function, *args, via=self._via, repeatable=True, timeout_s=timeout_s, first=first
+            "db", function, *args, via=self._via, repeatable=True, timeout_s=timeout_s
         )
         return reply.value
-
-    async def _read(self, function: str, *args: Any, timeout_s: float | None, first: str | None = None) -> Any:
-        try:
-            return await self._ask(function, *args, timeout_s=timeout_s, first=first)
-        except TooLarge as error:
-            error.definite = True  # An oversized reply is normally indefinite, but a read has no effect.
-            raise
 
     async def create_container(
         self, name: str, *, separator: str | None = None, replication: str | None = None
@@ -74,12 +63,8 @@ class RemoteKeyValue:
         consistency: str = "linearizable",
         timeout_s: float | None = None,
     ) -> VersionedValue:
-        args = (container, key, list(path), _pairs(snapshot), consistency)
-        # Any replica can answer a stale read, which relieves the leader.
-        any_node = self._via is not None or consistency != "linearizable"
-        first = None if any_node else self._connection().leader(container, key)
-        wire = await self._read("get", *args, timeout_s=timeout_s, first=first)
-        return VersionedValue.from_wire(wire)
+        commits = self._connection().commits
+        return await _read(commits.get(container, key, path, snapshot or {}, consistency, self._via, timeout_s))
 
     async def scan(
         self,
@@ -92,8 +77,9 @@ class RemoteKeyValue:
         snapshot: Mapping[int, int] | None = None,
         timeout_s: float | None = None,
     ) -> Page:
-        wire = await self._read("scan", container, prefix, start, end, limit, _pairs(snapshot), timeout_s=timeout_s)
-        return Page.from_wire(wire)
+        indices = list((snapshot or {}).items())
+        page = await _read(self._ask("scan", container, prefix, start, end, limit, indices, timeout_s=timeout_s))
+        return Page.from_wire(page)
 
     async def commit(
         self,
@@ -136,19 +122,14 @@ class RemoteKeyValue:
     ) -> CommitResult:
         connection = self._connection()
         connection.limits.check(len(reads) + len(writes), writes)
-        request = request_id or connection.requests.new()
-        item = ([read.to_wire() for read in reads], [write.to_wire() for write in writes], request.to_wire())
         try:
             return CommitResult.from_wire(
-                await connection.commits.commit(item, self._via, timeout_s, repeated=repeated)
+                await connection.commits.commit(reads, writes, request_id, self._via, timeout_s, repeated=repeated)
             )
         except BadRequest:
             for write in writes:  # Find the offending value, for a precise error message.
                 refuse_unstorable(write)
             raise
-        finally:
-            if request_id is None:
-                connection.requests.settle(request)
 
 
 def refuse_unstorable(write: Write) -> None:
@@ -166,5 +147,9 @@ def refuse_unstorable(write: Write) -> None:
         raise BadRequest(f"{write.container} {write.key!r}: {error.message}", **error.details) from None
 
 
-def _pairs(snapshot: Mapping[int, int] | None) -> list[list[int]]:
-    return [[shard, index] for shard, index in (snapshot or {}).items()]
+async def _read(request: Awaitable[T]) -> T:
+    try:
+        return await request
+    except TooLarge as error:
+        error.definite = True  # An oversized reply is normally indefinite, but a read has no effect.
+        raise

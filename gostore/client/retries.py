@@ -19,7 +19,7 @@ SCANS: Final = frozenset(("fs", name) for name in ("check", "lost", "collect", "
 """The calls whose duration grows with the store. They are harmless to repeat, and wait while their node is there."""
 
 READS: Final = SCANS.union(
-    (("db", name) for name in ("get", "scan", "containers", "route", "watch")),
+    (("db", name) for name in ("get", "gets", "scan", "containers", "route", "watch")),
     (("fs", name) for name in ("read", "read_chunks", "read_together", "header", "exists", "stat", "list", "versions")),
 )
 """The calls that do no harm at any later time, so that they need not expire at a failed node."""

@@ -9,6 +9,7 @@ from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import wire
+from gostore.comm.admission import REFUSABLE, UNIT_BYTES, Admission, demand_of
 from gostore.comm.calls import Session
 from gostore.comm.service_decorators import Call, Function, Redirect, Reply, current_call, functions_of
 from gostore.comm.wire import ERROR, RESPONSE, Frame, Origin
@@ -23,6 +24,7 @@ from gostore.core.errors import (
     UnknownService,
 )
 from gostore.core.events import EventId, current_cause
+from gostore.core.flow_control import Turn
 from gostore.env import Env
 
 if TYPE_CHECKING:
@@ -30,6 +32,7 @@ if TYPE_CHECKING:
 
 # Maximum numbers of running and of queued requests per service; further requests fail with Unavailable. Handlers may
 # wait for calls to other nodes, so the first limit must be generous. Synchronous functions are not counted.
+# Requests for data wait for admission instead, and have limits of their own, so that they crowd out nothing else.
 RUNNING_MAX: Final = 1024
 WAITING_MAX: Final = 4096
 # Maximum memory held by one service's running and queued requests; further requests fail with Unavailable.
@@ -89,11 +92,12 @@ class Job:
 class ServiceRuntime:
     """The runtime state of a registered service: its functions, its running and queued requests, and their size."""
 
-    __slots__ = ("functions", "name", "requests", "running", "size_bytes", "waiting")
+    __slots__ = ("demand_of", "functions", "name", "requests", "running", "size_bytes", "waiting")
 
     def __init__(self, name: str, functions: dict[str, Function]) -> None:
         self.name = name
         self.functions = functions
+        self.demand_of = demand_of
         self.requests = 0
         self.running = 0
         self.size_bytes = 0
@@ -115,6 +119,8 @@ class Dispatcher:
         """The synchronous functions by route. They run immediately, without a task."""
         self.acting_routes: set[bytes] = set()
         """The routes of the services that set ``acts_before_redirect``: no error after their redirect is definite."""
+        self.admission = Admission(env.name)
+        self._data_requests = ServiceRuntime("data", {})  # counts the requests that are subject to admission
         self.casts_failed = 0
         self._failures: dict[str, int] = {}
         self._finished: asyncio.Event | None = None
@@ -139,7 +145,7 @@ class Dispatcher:
 
     @property
     def running(self) -> int:
-        return sum(runtime.running for runtime in self._runtimes.values())
+        return self._data_requests.running + sum(runtime.running for runtime in self._runtimes.values())
 
     @property
     def requests(self) -> dict[str, int]:
@@ -155,6 +161,7 @@ class Dispatcher:
         if name in self._runtimes:
             raise ValueError(f"service {name!r} is registered twice at {self._env.name}")
         runtime = self._runtimes[name] = ServiceRuntime(name, functions)
+        runtime.demand_of = getattr(service, "demand_of", demand_of)
         for function in functions.values():
             self._routes[function.name.encode()] = (runtime, function)
             if getattr(service, "acts_before_redirect", False):
@@ -181,12 +188,16 @@ class Dispatcher:
         if not job.function.waits:
             copy_context().run(self._run_at_once, job)
             return
-        if runtime.size_bytes + job.frame.size_bytes > REQUESTS_SIZE_BYTES_MAX or len(runtime.waiting) >= WAITING_MAX:
-            message = f"{self._env.name}: {runtime.name} is overloaded ({len(runtime.waiting)} requests wait)"
-            self.fail(job, Unavailable(message))
+        is_for_data = job.function.name in REFUSABLE
+        if is_for_data:
+            runtime = job.runtime = self._data_requests
+        waiting = runtime.running - RUNNING_MAX if is_for_data else len(runtime.waiting)
+        if runtime.size_bytes + job.frame.size_bytes > REQUESTS_SIZE_BYTES_MAX or waiting >= WAITING_MAX:
+            message = f"{self._env.name}: {runtime.name} is overloaded ({waiting} requests wait)"
+            self.fail(job, self.admission.overloaded(job.function.name) if is_for_data else Unavailable(message))
             return
         runtime.size_bytes += job.frame.size_bytes
-        if runtime.running < RUNNING_MAX:
+        if is_for_data or runtime.running < RUNNING_MAX:
             self._launch(job)
         else:
             runtime.waiting.append((job, copy_context()))
@@ -198,7 +209,8 @@ class Dispatcher:
         await self._finished.wait()
 
     def _note_finished(self, finished: asyncio.Event) -> None:
-        if not any(runtime.running for runtime in self._runtimes.values() if runtime.name != SERVED_TO_THE_END):
+        runtimes = (self._data_requests, *self._runtimes.values())
+        if not any(runtime.running for runtime in runtimes if runtime.name != SERVED_TO_THE_END):
             finished.set()
 
     def _may_refuse(self, runtime: ServiceRuntime, job: Job) -> bool:
@@ -233,7 +245,12 @@ class Dispatcher:
                 return
             answer: Answer | None
             try:
-                result = await job.function.run(call, *job.function.arguments(job.frame.body))
+                args = job.function.arguments(job.frame.body)
+                if job.runtime is self._data_requests:
+                    async with self._turn(job, args, call):
+                        result = await job.function.run(call, *args)
+                else:
+                    result = await job.function.run(call, *args)
                 answer = self._answer(job, result) if job.session is not None else None
             except Exception as error:
                 answer = self._failed(job, error)
@@ -252,6 +269,14 @@ class Dispatcher:
                 self._finish(job, answer)
         finally:
             self._leave(job)
+
+    def _turn(self, job: Job, args: list[Any], call: Call) -> Turn:
+        """Return a request's turn in the node's admission control."""
+        runtime, function = self._routes[job.frame.route]
+        demand = runtime.demand_of(function.name, args, call.data)
+        cost = demand.operations * demand.cost + job.frame.size_bytes // UNIT_BYTES
+        left_s = job.deadline_s - self._loop.time()
+        return Turn(self.admission, demand.lane, function.name, cost, left_s, demand.operations)
 
     def _run_at_once(self, job: Job) -> None:
         """Run a synchronous handler without a task, in the event loop iteration in which its message arrived."""

@@ -23,6 +23,7 @@ import asyncio
 import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from gostore.cluster.member_state import node_of
@@ -345,6 +346,22 @@ class Group:
         ``on_append`` receives the entry's index at once, before the entry is replicated.
         Raises ``NotOwner``, ``Unavailable`` or ``Timeout`` (see the module docstring), or ``TooLarge``.
         """
+        index, future = self._append(payload, deadline_s)
+        try:
+            if on_append is not None:
+                on_append(index)
+            return await future  # _resolve completes it when the entry is applied
+        finally:
+            self._forget_waiter(index, future)
+
+    def submit(self, payload: bytes, deadline_s: float) -> asyncio.Future[Any]:
+        """Propose a command like :meth:`propose`, but at once, and return the future of its outcome."""
+        index, future = self._append(payload, deadline_s)
+        future.add_done_callback(partial(self._forget_waiter, index))
+        return future
+
+    def _append(self, payload: bytes, deadline_s: float) -> tuple[int, asyncio.Future[Any]]:
+        """Append a command to the leader's log, and return its index and the future of its outcome."""
         raft = self._core()
         if len(self._waiters) >= PROPOSALS_MAX:
             raise Unavailable(f"{self.name}: {PROPOSALS_MAX} commands wait for their commit: try again later")
@@ -356,15 +373,13 @@ class Group:
         self._groups.mark(self)  # The driver will write and send the entry.
         # At the deadline, the future fails with self._not_committed(point.index).
         self._groups.deadlines.add(future, deadline_s, self._not_committed, point.index)
-        try:
-            if on_append is not None:
-                on_append(point.index)
-            return await future  # _resolve completes it when the entry is applied
-        finally:
-            # The waiter is still there after a timeout or cancellation, unless a later proposal has reused the index.
-            _, registered = self._waiters.get(point.index, (0, None))
-            if registered is future:
-                del self._waiters[point.index]
+        return point.index, future
+
+    def _forget_waiter(self, index: int, future: asyncio.Future[Any]) -> None:
+        # The waiter is still there after a timeout or cancellation, unless a later proposal has reused the index.
+        _, registered = self._waiters.get(index, (0, None))
+        if registered is future:
+            del self._waiters[index]
 
     async def propose_all(self, payloads: Sequence[bytes], deadline_s: float) -> list[Any]:
         """Propose several commands as consecutive log entries, and return the outcome or the error of each.
@@ -389,9 +404,7 @@ class Group:
             await asyncio.wait((futures[-1],))  # Unlike a plain await, this does not raise the future's error.
         finally:
             for index, future in enumerate(futures, point.index):
-                _, registered = self._waiters.get(index, (0, None))
-                if registered is future:  # a later proposal may have reused the index
-                    del self._waiters[index]
+                self._forget_waiter(index, future)
         outcomes: list[Any] = []
         for index, future in enumerate(futures, point.index):
             if future.done():
@@ -426,6 +439,10 @@ class Group:
 
         Calls made in the same pass of the node's Raft driver share one read-index request. All errors are definite.
         """
+        await self.begin_read(deadline_s)
+
+    def begin_read(self, deadline_s: float) -> asyncio.Future[None]:
+        """Begin a :meth:`read_barrier` at once, and return the future of its end."""
         gathering = self._gathering
         if gathering is None:  # the first read of this pass starts a request, which the others join
             number = self._read_number + 1
@@ -439,7 +456,7 @@ class Group:
         future: asyncio.Future[None] = self._loop.create_future()
         gathering.append(future)
         self._groups.deadlines.add(future, deadline_s, self._not_confirmed)
-        await future  # _answer completes it when the read index is applied
+        return future  # _answer completes it when the read index is applied
 
     def read_confirmation(self) -> bytes:
         """Return the proof of its current term that a follower attaches to a read that it forwards to the leader.

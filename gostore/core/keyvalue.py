@@ -30,6 +30,9 @@ Path = tuple[str | int, ...]
 Operation = Literal["set", "delete", "add"]
 OPERATIONS: tuple[Operation, ...] = ("set", "delete", "add")
 
+LEADER_ONLY = b"leader only"
+"""The data of a batch whose node shall decline what it cannot begin at once. Earlier releases ignore a batch's data."""
+
 SCAN_LIMIT_MAX = 1024
 """Maximum number of entries that one scan returns.
 

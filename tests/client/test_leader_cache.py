@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.client import leader_cache
-from gostore.client.leader_cache import FRESH_S, LeaderCache
+from gostore.client.leader_cache import FRESH_S
 from gostore.core.errors import BadRequest, NotFound
 
 KEYS = [f"key {number}" for number in range(24)]
@@ -17,11 +17,10 @@ KEYS = [f"key {number}" for number in range(24)]
 @pytest.fixture
 def cluster():
     """Its client is direct, which that of a simulation usually is not."""
-    with gs.simulate(3, seed=1, db={"shards": 4}) as cluster:
+    with gs.simulate(3, seed=1, routing="launch", db={"shards": 4}) as cluster:
         cluster.wait_settled_sync()
         cluster.db.create_container_sync("a")
         cluster.db.create_container_sync("parts", separator="/")
-        cluster._connection._routes = LeaderCache(cluster._connection)
         yield cluster
 
 
@@ -55,7 +54,7 @@ def test_without_routes_some_do(cluster):
     """Or the test above could not fail."""
 
     async def scenario():
-        cluster._connection._routes = None
+        cluster._connection._is_direct = False
         for _ in range(2):
             before = await requests(cluster)
             for name in KEYS:
@@ -103,10 +102,10 @@ def test_what_a_client_remembers_is_bounded(cluster, monkeypatch):
     async def scenario():
         for number in range(5):
             assert cluster._connection.leader(f"container {number}", "k") is None
-        assert len(cluster._connection._routes._routes) == 2
+        assert len(cluster._connection.routes._routes) == 2
         await asyncio.sleep(2 * FRESH_S)  # virtual time: those are no longer in use
         await learn(cluster, "a", "k")
-        assert len(cluster._connection._routes._routes) == 2
+        assert len(cluster._connection.routes._routes) == 2
 
     cluster.run(scenario())
 

@@ -310,6 +310,18 @@ class Database:
 
         return await self._read_with(container, run)
 
+    def find_place(self, names: Any) -> tuple[int, str, str] | None:
+        """Return (shard, internal name, key) for a valid [container, key] whose container is cached, else None."""
+        try:
+            container, key = names
+            record = self.catalogue.known(container)
+            if record is None or type(key) is not str:
+                return None
+            check_text("key", key, self._config.key_size_bytes_max)
+        except (GoStoreError, TypeError, ValueError):
+            return None
+        return self.shard_of(record, key), record.physical, key
+
     def leads(self, container: str, key: str) -> bool:
         """Return whether this node leads the key's shard, or no leader is known; see ``LocalKeyValue``."""
         record = self.catalogue.known(container)
@@ -424,7 +436,7 @@ class Database:
         """
         deadline_s = self._router.deadline(None)
         answers: dict[int, CommitResult | GoStoreError] = {}  # by position in ``wanted``
-        batches, unbatched = self._batch_by_shard(wanted, answers)
+        batches, unbatched = await self._batch_by_shard(wanted, answers)
 
         async def commit_one(position: int, again: bool) -> None:
             """Commit one transaction by itself. ``again`` means that it may have taken effect in its batch."""
@@ -479,13 +491,17 @@ class Database:
         await self._all(work)
         return [answers[position] for position in range(len(wanted))]
 
-    def _batch_by_shard(
+    async def _batch_by_shard(
         self, wanted: Sequence[Wanted], answers: dict[int, CommitResult | GoStoreError]
     ) -> tuple[dict[int, list[_BatchItem]], list[int]]:
         """Return the batch for each shard, and the positions of the transactions that must be committed singly.
 
         An invalid transaction is in neither: its error is stored in ``answers``, under its position.
         """
+        names = dict.fromkeys(write.container for _, writes, _ in wanted for write in writes)
+        if len(names) == 1:  # One lookup serves the whole batch. With several containers, it would delay the others.
+            with suppress(GoStoreError):  # Each transaction then gets its own error.
+                await self.separator(*names)
         batches: dict[int, list[_BatchItem]] = {}
         unbatched: list[int] = []
         for position, (reads, writes, request_id) in enumerate(wanted):

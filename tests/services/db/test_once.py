@@ -220,7 +220,7 @@ def test_an_old_request_does_not_reach_a_container_made_again(fault: str, before
     with simulate(3, seed=1, db={"shards": 8}) as cluster:
         connection: Any = cluster._connection
         connection.is_usable = lambda name: True
-        connection._routes = None  # any node may be asked first
+        connection._is_direct = False  # any node may be asked first
         cluster.wait_settled_sync()
         cluster.run(main(cluster, connection))
 

@@ -1,0 +1,187 @@
+"""Batching: the concurrent commits or reads of one client share a request.
+
+One request with 30 operations costs a node several times less than 30 requests. A batch is sent when the iteration of
+the event loop that gathered it ends, and nothing joins it afterwards, so no read gets a value from before its call.
+
+Batches are *self-clocking*, as in Nagle's algorithm (RFC 896). While many operations are in flight, later ones wait for
+their replies, so that batches grow with the load. They wait no longer than processing those operations should take,
+and not at all if the network or a disk is the limit, because larger batches would then gain nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Hashable
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from gostore.core.errors import GoStoreError, Timeout, Unavailable, error_from_wire
+from gostore.core.keyvalue import LEADER_ONLY
+
+if TYPE_CHECKING:
+    from gostore.client.connection import Connection
+
+BATCH_MAX: Final = 64
+"""The maximum number of operations in one request. More would delay the first one and save little."""
+
+BATCH_SIZE_BYTES_MAX: Final = 64 * 1024
+"""The maximum size of one batch. A larger transaction is sent individually."""
+
+CROWD: Final = 8
+"""The number of operations in flight from which later ones wait for their replies."""
+
+HOLD_EACH_S: Final = 0.003
+HOLD_S_MAX: Final = 0.15
+"""The longest wait for those replies: for each operation in flight, and in all."""
+
+DISTANT_S: Final = 0.005
+ROUND_TRIPS: Final = 4
+"""If even the fastest call has needed that long, a reply within so many times its duration is due to the network."""
+
+GRACE: Final = 0.25
+"""How long held operations wait for the callers that were just answered, as a share of the replies' time."""
+
+ALONE: Final = object()
+"""A sentinel result: the operation was the only one in its batch, so it was not sent and the caller sends it."""
+
+
+class Destination(NamedTuple):
+    """The remote function and the node of a batch. Operations with equal destinations share a request.
+
+    ``via`` and ``first`` are as in :meth:`.Connection.call`. With a ``lane``, the batch is for that shard only. Without
+    one, the node ``first`` declines the operations that would keep the others waiting. ``repeated`` marks commits that
+    may have taken effect already.
+    """
+
+    function: str
+    via: str | None
+    first: str | None
+    lane: Hashable = None
+    repeated: bool = False
+
+
+class _Member(NamedTuple):
+    item: Any
+    deadline_s: float
+    answer: asyncio.Future[Any]
+
+
+@dataclass(slots=True, eq=False)
+class _Batch:
+    destination: Destination
+    members: list[_Member] = field(default_factory=list)
+    size_bytes: int = 0
+    request: asyncio.Task[None] | None = None
+
+
+class Batcher:
+    """Gathers the operations of one connection into batches, and decides when to send them."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._open: dict[Destination, _Batch] = {}
+        self._unsent: list[_Batch] = []
+        self._awaited: set[_Batch] = set()  # the batches in flight whose replies the unsent ones wait for
+        self._timer: asyncio.TimerHandle | None = None  # ends that wait
+        self._is_flush_due = False
+        self._is_prompt = True  # whether the latest reply came soon enough to be worth waiting for
+        self.is_crowded = False
+        """Whether several operations were sent together the last time, so that the next will probably have company."""
+
+    async def ask(self, destination: Destination, item: Any, size_bytes: int, deadline_s: float) -> Any:
+        """Send an operation in a batch. Return its part of the reply, the request's error, or :data:`ALONE`."""
+        loop = asyncio.get_running_loop()
+        batch = self._open.get(destination)
+        if batch is None or len(batch.members) >= BATCH_MAX or batch.size_bytes + size_bytes > BATCH_SIZE_BYTES_MAX:
+            batch = self._open[destination] = _Batch(destination)
+            self._unsent.append(batch)
+        answer = loop.create_future()
+        batch.members.append(_Member(item, deadline_s, answer))
+        batch.size_bytes += size_bytes
+        if not (self._is_flush_due or self._awaited):
+            self._is_flush_due = True
+            loop.call_soon(self._flush)
+        try:
+            return await answer
+        except asyncio.CancelledError:
+            if batch.request is not None and all(member.answer.done() for member in batch.members):
+                batch.request.cancel()  # Nobody waits for its retries.
+            raise
+
+    def _flush(self) -> None:
+        loop = asyncio.get_running_loop()
+        batches = self._unsent
+        self._unsent = []
+        self._open.clear()
+        self._awaited.clear()
+        self._is_flush_due = False
+        self.is_crowded = sum(len(batch.members) for batch in batches) > 1
+        in_flight = self._connection.window.count
+        hold_s = min(in_flight * HOLD_EACH_S, HOLD_S_MAX)
+        for batch in batches:
+            self._start(batch)
+            if batch.request is not None:
+                batch.request.add_done_callback(partial(self._on_end, batch, loop.time(), hold_s))
+                if self._is_prompt and in_flight >= CROWD and _is_for_leader(batch.destination):
+                    self._awaited.add(batch)
+        self._flush_after(hold_s if self._awaited else None)
+
+    def _flush_after(self, delay_s: float | None) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = None if delay_s is None else asyncio.get_running_loop().call_later(delay_s, self._flush)
+
+    def _start(self, batch: _Batch) -> None:
+        batch.members = [member for member in batch.members if not member.answer.cancelled()]
+        if len(batch.members) == 1:
+            batch.members[0].answer.set_result(ALONE)
+        elif batch.members:
+            try:
+                batch.request = self._connection.env.tasks.start(self._send(batch), name="db-batch")
+            except RuntimeError:
+                _fail(batch, Unavailable("the connection is closed"))
+
+    def _on_end(self, batch: _Batch, sent_s: float, hold_s: float, request: asyncio.Task[None]) -> None:
+        if request.cancelled() or request.exception():  # No caller may wait forever.
+            _fail(batch, Timeout("the connection was closed before the answer arrived; a commit may have succeeded"))
+        took_s = request.get_loop().time() - sent_s
+        fastest_s = self._connection.fastest_s
+        is_distant = fastest_s >= DISTANT_S and took_s < ROUND_TRIPS * fastest_s
+        self._is_prompt = took_s < hold_s and not is_distant
+        if batch in self._awaited:
+            self._awaited.remove(batch)
+            if not self._awaited:  # The next call ends this wait at once.
+                self._flush_after(took_s * GRACE if self._unsent else None)
+
+    async def _send(self, batch: _Batch) -> None:
+        to = batch.destination
+        # The members with a later deadline go on by themselves afterwards.
+        timeout_s = min(member.deadline_s for member in batch.members) - asyncio.get_running_loop().time()
+        try:
+            reply = await self._connection.call(
+                "db", to.function, [member.item for member in batch.members],
+                data=LEADER_ONLY if _is_for_leader(to) else b"", via=to.via, first=to.first, timeout_s=timeout_s,
+                repeatable=True, tells_repeats=to.function == "commits", after=uncertain() if to.repeated else None,
+            )  # fmt: skip
+        except GoStoreError as error:
+            _fail(batch, error)
+            return
+        for member, value in zip(batch.members, reply.value, strict=True):
+            if not member.answer.done():
+                member.answer.set_result(value)
+
+
+def uncertain() -> Timeout:
+    """Return the error that stands for an earlier attempt whose outcome is unknown."""
+    return Timeout("no node has answered; an earlier attempt may have succeeded")
+
+
+def _is_for_leader(destination: Destination) -> bool:
+    return destination.first is not None and destination.lane is None
+
+
+def _fail(batch: _Batch, error: GoStoreError) -> None:
+    for member in batch.members:
+        if not member.answer.done():
+            member.answer.set_result(error_from_wire(error.to_wire()))  # Each caller needs its own exception object.

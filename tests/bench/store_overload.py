@@ -1,0 +1,45 @@
+"""Overloads three real nodes with file writes, and exits with 1 if they serve less than 70 % of their peak rate.
+
+    python -m tests.bench.store_overload
+
+The nodes share one core and the clients get the others, so that offering more takes no time from the nodes. Linux only.
+"""
+
+import asyncio
+import os
+import secrets
+import sys
+from contextlib import AsyncExitStack
+
+import gostore as gs
+from tests.support.overload import peak_rate, served_rate
+
+
+def write(client, number):
+    return client.fs.write(f"/{number % 7}/{secrets.token_hex(8)}", bytes(1000))
+
+
+async def main():
+    nodes_core, *clients_cores = os.sched_getaffinity(0)
+    secret = secrets.token_hex(16)
+    async with gs.launch(3, secret=secret) as cluster, AsyncExitStack() as stack:
+        await cluster.wait_settled()
+        address = (await cluster.snapshot())["nodes"][0]["address"]
+        clients = [await stack.enter_async_context(gs.connect(address, secret)) for _ in range(16)]
+        for pid in [os.getpid(), *cluster.pids()]:
+            for thread in os.listdir(f"/proc/{pid}/task"):
+                os.sched_setaffinity(int(thread), clients_cores if pid == os.getpid() else [nodes_core])
+        peak = max([await peak_rate(clients[:1], write, 2, tasks) for tasks in (16, 64, 128)])
+        print(f"peak: {peak:.0f}/s")
+        shares = []
+        for connections in (1, 16):
+            for times in (2, 5):
+                shares.append(await served_rate(clients[:connections], write, times * peak, 10) / peak)
+                print(f"{times} times the peak from {connections} connections: {shares[-1]:.0%}", flush=True)
+        offline = [event for event in cluster.events if event.kind == "member" and event.fields["state"] == "offline"]
+        print(f"refusals: {(await cluster.totals())['comm']['overload_refusals']}; declared offline: {len(offline)}")
+        return min(shares) >= 0.7 and not offline
+
+
+if __name__ == "__main__":
+    sys.exit(not asyncio.run(main()))

@@ -1,0 +1,160 @@
+"""The store keeps serving under bursts and overload, and a dead shard blocks no other. All times are virtual."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+import gostore as gs
+from gostore.client.connection import Connection
+from gostore.client.files import FsHandle
+from gostore.client.objects import DbHandle
+from gostore.core.errors import GoStoreError, Timeout, Unavailable
+from gostore.core.keyvalue import RequestId, Write
+from gostore.core.ring_tokens import shard_of
+from gostore.sim.loop import Processor
+from tests.support.overload import peak_rate, served_rate
+
+SLOW_LINK = {"bandwidth": 125e3, "db": {"shards": 1}}
+SLOW_CPU = {"processor": Processor(callback_s=0.002)}
+
+
+async def connect(cluster, count):
+    """Create the container, and return clients that each have a connection, and thus a window, of their own."""
+    await cluster.db.create_container("t")
+    await cluster.wait_settled()
+    shared = cluster._connection
+
+    def client():
+        own = Connection(
+            shared.env, cluster=shared.cluster, secret="", endpoint=shared.endpoint, members=shared.members
+        )
+        own.requests, own.file_requests = shared.requests, shared.file_requests
+        return SimpleNamespace(db=DbHandle(cluster._runner, lambda: own), fs=FsHandle(cluster._runner, lambda: own))
+
+    return [client() for _ in range(count)]
+
+
+def put(client, number):
+    return client.db.set("t", f"k{number % 500}", bytes(1000))
+
+
+def get(client, number):
+    return client.db.get("t", f"k{number % 500}")
+
+
+def mixed(client, number):
+    return (get if number % 3 else put)(client, number)
+
+
+def write_file(client, number):
+    return client.fs.write(f"/d{number % 3}/{number}", bytes(1000))
+
+
+def transfer(client, number):
+    return client.db.transact(lambda t: [t.add("t", f"{account}{number}", 1) for account in "ab"])
+
+
+async def epochs(cluster):
+    return [node["cls"]["epoch"] for node in (await cluster.statistics()).values()]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("connections", [1, 16])
+@pytest.mark.parametrize("times", [2, 5])
+@pytest.mark.parametrize(
+    ("options", "call"),
+    [(SLOW_LINK, put), (SLOW_CPU, mixed), (SLOW_CPU, write_file), (SLOW_CPU, transfer)],
+    ids=["link", "cpu", "files", "transactions"],
+)
+def test_an_overloaded_store_serves_most_of_its_peak_rate(options, call, times, connections):
+    async def scenario():
+        clients = await connect(cluster, connections)
+        before = await epochs(cluster)
+        peak = max([await peak_rate(clients, call, 2, tasks) for tasks in (16, 64)])
+        served = await served_rate(clients, call, times * peak, 8 if call is mixed else 24)
+        print(f"peak {peak:.0f}/s, served {served / peak:.0%}")
+        assert served >= 0.7 * peak
+        assert await epochs(cluster) == before, "no member has changed its state"
+
+    with gs.simulate(3, seed=1, **options) as cluster:
+        cluster.run(scenario())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("routing", [None, "launch"])
+@pytest.mark.parametrize(("call", "count"), [(put, 5000), (get, 5000), (write_file, 300), (transfer, 300)])
+def test_a_burst_succeeds_on_slow_nodes(call, count, routing):
+    async def scenario():
+        await connect(cluster, 0)
+        results = await asyncio.gather(*(call(cluster, number) for number in range(count)), return_exceptions=True)
+        assert not [result for result in results if isinstance(result, Exception)]
+
+    with gs.simulate(3, seed=1, routing=routing, **SLOW_CPU) as cluster:
+        cluster.run(scenario())
+
+
+def test_a_refused_write_has_no_effect_and_a_lease_outlives_the_overload():
+    async def scenario():
+        await connect(cluster, 0)
+        async with cluster.db.lease(2.0) as lease:
+            await cluster.db.set("t", "leased", 1, lease=lease)
+            writes = [[["set", "t", f"k{number}", [], 1]] for number in range(400)]
+            calls = (cluster.call("n1", "db", "commit", [], write) for write in writes)  # past the client's window
+            results = await asyncio.gather(*calls, return_exceptions=True)
+            refused = [result for result in results if isinstance(result, Exception)]
+            assert refused
+            assert all(type(error) is Unavailable and error.definite for error in refused)
+            assert (await cluster.statistics())["n1"]["comm"]["overload_refusals"] == len(refused)
+            written = {f"k{number}" for number, result in enumerate(results) if isinstance(result, list)}
+            assert {key async for key in cluster.db.keys("t")} == written | {"leased"}
+
+    with gs.simulate(3, seed=1, latency=0.15, db={"shards": 1}) as cluster:
+        cluster.run(scenario())
+
+
+def test_a_refusal_after_an_uncertain_attempt_is_indefinite():
+    async def scenario():
+        await connect(cluster, 0)
+        for node in cluster.running().values():
+            node.endpoint._dispatcher.admission._has_room = lambda lane: False
+            node.endpoint._dispatcher.admission.waiting_max = 0
+        for repeated, expected in ((False, Unavailable), (True, Timeout)):
+            with pytest.raises(expected, match="overloaded") as caught:
+                await cluster.db._store(None).commit(
+                    (), [Write("add", "t", "k", 1)], request_id=RequestId("me", 1), repeated=repeated, timeout_s=2
+                )
+            assert caught.value.definite is not repeated
+        async with cluster.db.lease(5.0) as lease, cluster.db.watch("t", key="k"):  # These are never refused.
+            await lease._renew(None)
+
+    with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
+        cluster.run(scenario())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("routing", [None, "launch"])
+def test_dead_shards_block_no_others_and_fail_within_the_timeout(routing):
+    async def scenario():
+        await connect(cluster, 0)
+        await asyncio.gather(*(cluster.db.set("t", "k", 0, via=name) for name in cluster.nodes))
+        is_dead = [{"n1", "n2"} <= set(shard["replicas"]) for shard in await cluster.db.shards()]
+        assert any(is_dead)
+        await cluster.faults.kill("n1")
+        await cluster.faults.kill("n2")
+        await asyncio.sleep(8)
+        began_s = cluster.time_s
+
+        async def check(number):
+            if is_dead[shard_of(f"k{number}", None, len(is_dead))]:
+                with pytest.raises(GoStoreError):
+                    await mixed(cluster, number)
+                assert cluster.time_s - began_s < 32
+            else:
+                await mixed(cluster, number)
+                assert cluster.time_s - began_s < 1
+
+        await asyncio.gather(*map(check, range(400)))
+
+    with gs.simulate(5, seed=1, routing=routing) as cluster:
+        cluster.run(scenario())
