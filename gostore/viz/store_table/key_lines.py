@@ -15,6 +15,7 @@ from gostore.viz.store_table.rows import NAME_MAX, Groups, Line, Row, heading, k
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
+    from gostore.testbed.index.records import Shard
     from gostore.testbed.index.replicas import ShardReplicas
 
 
@@ -30,9 +31,7 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
         keys, reports, unknown = followed[shard.number]
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
         silent |= dict.fromkeys(unknown, UNKNOWN)
-        members: Line = shard_line(shard, groups) | {"is_chosen": True}
-        if shard.health in AVAILABLE:
-            members["notes"] |= {node: "former replica" for node in reports if node not in shard.copies}
+        members = _members_line(shard, groups, reports)
         logs = AlignedLogs(reports, roles.get("leader", ""))
         news.append(logs.news(has_faults=has_faults))
         for number, (key, place) in enumerate(keys):
@@ -45,6 +44,16 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
     if not has_leader:
         lines.append(heading("All replicas are equal", "each serves reads and writes"))
     return {"lines": lines, "news": next(filter(None, news), "")}
+
+
+def _members_line(shard: Shard, groups: Groups, reports: Mapping[str, ReplicaReport]) -> Line:
+    # On real processes, the reports are a little newer than the snapshot. The lag must agree with their logs.
+    applied = {node: reports[node].applied for node in shard.lag if node in reports}
+    lag = shard.lag | {node: max(applied.values()) - index for node, index in applied.items()}
+    line = shard_line(shard._replace(lag=lag), groups)
+    if shard.health in AVAILABLE:
+        line["notes"] |= {node: "former replica" for node in reports if node not in shard.copies}
+    return line | {"is_chosen": True}
 
 
 def _value_line(
