@@ -40,7 +40,8 @@ been evicted is rejected too; the outcome is never guessed. (Logs of the first v
 
 One case depends on timing: a first attempt from an unknown client is assumed to be new. It arrives before its caller's
 deadline, because no node starts a request after that (:meth:`.Router.call_again`, :meth:`.Pace.stood_s`). It could
-therefore be stale only if :data:`SESSIONS_MAX` other clients had written to this shard since it was sent.
+therefore be stale only if :data:`SESSIONS_MAX` other clients had written to this shard since it was sent. The same
+limit applies to a retry, if another request of its evicted client has opened a new session before it arrives.
 
 *Size limit.* The size limit of values affects the outcome of an entry, but nodes may be configured differently, or be
 reconfigured while the log remains. The limit is therefore stored in the log, as the object :data:`VALUE_SIZE_MAX`. A
