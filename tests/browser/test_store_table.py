@@ -117,6 +117,26 @@ def test_a_textbook_ring_and_a_summary_are_legible_with_any_path(tools, chromium
                 assert page.find(".gs-stage")[0].rect["height"] > 330
 
 
+@gs.service("jobs")
+class FailingJobs:
+    @gs.remote
+    async def submit(self):
+        self.node.start(self.node.fs.read("/<img src=x>"))
+
+
+def test_a_service_has_a_legible_row_with_its_calls_and_failed_tasks(tools, chromium, tmp_path):
+    with gs.simulate(5, seed=1, services=[FailingJobs], db={"shards": 2}) as cluster, closing(cluster.view()) as view:
+        page = ServedView(tools, chromium, view, tmp_path)
+        cluster.call_sync("n2", "jobs", "submit")
+        view.step(1)
+        assert cluster.node_failures()
+        page.expect(".gs-service-row", "\u00d71")
+        assert [cell.text[0] for cell in page.find(".gs-service-row .gs-slot")] == list("01000")
+        for layout in ("lecture", "lecture", "beside"):
+            page.click(f".gs-to-{layout}")
+            assert chromium.execute_script(LEGIBILITY, None) == [], layout
+
+
 def test_a_saved_film_has_the_table_and_its_replays(tools, chromium, tmp_path):
     with gs.simulate(5, seed=1, db={"shards": 2}) as cluster, closing(cluster.view()) as view:
         cluster.fs.write_sync("/a", b"a" * 20_000)

@@ -73,7 +73,7 @@ export class StoreTable {
     const about = { title: "The master, the placement and the totals" };
     this.head = newLine("gs-columns", button("gs-to-cluster", "Cluster", actions.onCluster, about));
     this.lines = html("div", { role: "rowgroup", class: "gs-lines", tabindex: 0, "aria-label": "The open row" });
-    this.services = html("div", { role: "rowgroup", class: "gs-services", tabindex: 0, "aria-label": "Services" });
+    this.services = html("div", { role: "rowgroup", class: "gs-service-rows", tabindex: 0, "aria-label": "Services" });
     this.key = html("div", { class: "gs-table-key" });
     this.scroll = button("gs-scroll", "", () => this.turnPage());
     this.replay = button("gs-replay-row", "", () => actions.onReplay(this.row?.replay ?? ""));
