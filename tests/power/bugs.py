@@ -383,16 +383,14 @@ def snapshot_without_sessions() -> Any:
 
 @bug("services.db.mvcc", "deleted objects are in the snapshot again (no tombstone)", dense("kill"))
 def deleted_is_back() -> Any:
-    original = mvcc.Store.rows
-
-    def rows(self: mvcc.Store, container: str) -> list[mvcc.Row]:
-        found = {row.key: row for row in original(self, container)}
+    def freeze(self: mvcc.Store) -> mvcc.FrozenStore:
+        containers = {name: entries.copy() for name, entries in self._containers.items()}
         for change in self._changes:
-            if change.container == container and change.key not in found and change.previous is not None:
-                found[change.key] = mvcc.Row(change.key, *change.previous)
-        return list(found.values())
+            if change.container in containers and change.previous is not None:
+                containers[change.container].setdefault(change.key, change.previous)
+        return mvcc.FrozenStore(containers)
 
-    return patch.object(mvcc.Store, "rows", rows)
+    return patch.object(mvcc.Store, "freeze", freeze)
 
 
 # consensus
@@ -533,9 +531,9 @@ def stale_ring() -> Any:
 def intents_ignored() -> Any:
     original = gc.Collector.scan
 
-    async def scan(self: gc.Collector, container: str, *arguments: Any) -> Any:
+    async def scan(self: gc.Collector, container: str, *arguments: Any, **options: Any) -> Any:
         if container != tree.INTENTS:
-            async for entry in original(self, container, *arguments):
+            async for entry in original(self, container, *arguments, **options):
                 yield entry
 
     return patch.object(gc.Collector, "scan", scan)

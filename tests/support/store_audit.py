@@ -162,6 +162,8 @@ class Audit:
             self.equal("fs.lost(away)", [file["path"] for file in files], absent)
         if (check := self.call("fs", "check")) is not None:
             self.equal("fs.check", (check["chunks"], check["lost"]), (len(oracle.contents), len(absent)))
+            self.equal("health of fs.check", check["health"]["missing"], oracle.missing(self.side))
+            self.equal("health of fs.check", check["unreachable"], 0 if self.is_whole else len(absent))
         if (check := self.call("fs", "check", True)) is not None:
             skipped = set(check["skipped_shards"])
             checked = {path for path, shard in oracle.shard_of.items() if shard not in skipped}
