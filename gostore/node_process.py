@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import json
 import logging
 import os
@@ -38,6 +39,9 @@ class StoppableNode:
 
 N = TypeVar("N", bound=StoppableNode)
 
+COLLECT_AFTER_OBJECTS_MIN = 5_000
+"""The growth after which the garbage collector runs. With Python's default, it runs several times within one batch."""
+
 
 def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, int]], ready_fd: int) -> int:
     """Run a node's coroutine ``serve(on_ready)`` in a child of the cluster's supervisor, and return the exit status.
@@ -62,6 +66,7 @@ async def open_real_node(
 ) -> AsyncIterator[N]:
     """Yield a new node with a real clock and disk. SIGTERM and SIGINT ask it to stop; exiting closes its disk."""
     logging.basicConfig(format=LOG_FORMAT, level=logging.INFO)
+    gc.set_threshold(max(gc.get_threshold()[0], COLLECT_AFTER_OBJECTS_MIN))
     env = real_env(config.name, config.data_dir, sockets=sockets)
     node = make(config, env)
     on_stop_request(node.request_stop)

@@ -17,6 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.errors import GoStoreError, Timeout, Unavailable, error_from_wire
+from gostore.core.flow_control import Turn
 from gostore.core.keyvalue import LEADER_ONLY
 
 if TYPE_CHECKING:
@@ -31,7 +32,7 @@ BATCH_SIZE_BYTES_MAX: Final = 64 * 1024
 CROWD: Final = 8
 """The number of operations in flight from which later ones wait for their replies."""
 
-HOLD_EACH_S: Final = 0.003
+HOLD_EACH_S: Final = 0.004
 HOLD_S_MAX: Final = 0.15
 """The longest wait for those replies: for each operation in flight, and in all."""
 
@@ -39,8 +40,9 @@ DISTANT_S: Final = 0.005
 ROUND_TRIPS: Final = 4
 """If even the fastest call has needed that long, a reply within so many times its duration is due to the network."""
 
-GRACE: Final = 0.25
-"""How long held operations wait for the callers that were just answered, as a share of the replies' time."""
+GRACE: Final = 0.5
+GRACE_S_MIN: Final = 0.001
+"""How long held operations wait for the callers that were just answered: a share of the replies' time, and at least."""
 
 ALONE: Final = object()
 """A sentinel result: the operation was the only one in its batch, so it was not sent and the caller sends it."""
@@ -61,7 +63,8 @@ class Destination(NamedTuple):
     repeated: bool = False
 
 
-class _Member(NamedTuple):
+@dataclass(slots=True)
+class _Member:
     item: Any
     deadline_s: float
     answer: asyncio.Future[Any]
@@ -84,24 +87,27 @@ class Batcher:
         self._unsent: list[_Batch] = []
         self._awaited: set[_Batch] = set()  # the batches in flight whose replies the unsent ones wait for
         self._timer: asyncio.TimerHandle | None = None  # ends that wait
+        self._returning = 0  # the callers that were just answered, and will probably call again
         self._is_flush_due = False
         self._is_prompt = True  # whether the latest reply came soon enough to be worth waiting for
         self.is_crowded = False
         """Whether several operations were sent together the last time, so that the next will probably have company."""
 
-    async def ask(self, destination: Destination, item: Any, size_bytes: int, deadline_s: float) -> Any:
+    async def ask(self, destination: Destination, item: Any, size_bytes: int, turn: Turn) -> Any:
         """Send an operation in a batch. Return its part of the reply, the request's error, or :data:`ALONE`."""
-        loop = asyncio.get_running_loop()
+        loop = turn.window.loop
         batch = self._open.get(destination)
         if batch is None or len(batch.members) >= BATCH_MAX or batch.size_bytes + size_bytes > BATCH_SIZE_BYTES_MAX:
             batch = self._open[destination] = _Batch(destination)
             self._unsent.append(batch)
         answer = loop.create_future()
-        batch.members.append(_Member(item, deadline_s, answer))
+        batch.members.append(_Member(item, turn.deadline_s, answer))
         batch.size_bytes += size_bytes
+        if self._returning:
+            self._returning -= 1
         if not (self._is_flush_due or self._awaited):
             self._is_flush_due = True
-            loop.call_soon(self._flush)
+            loop.call_soon(self._flush_if_complete)
         try:
             return await answer
         except asyncio.CancelledError:
@@ -109,14 +115,21 @@ class Batcher:
                 batch.request.cancel()  # Nobody waits for its retries.
             raise
 
+    def _flush_if_complete(self) -> None:
+        """Send the batches, unless more callers are expected. A lone call does not wait for them."""
+        self._is_flush_due = False
+        if self._unsent and not (self._returning and self._connection.window.count > 1):
+            self._flush()
+
     def _flush(self) -> None:
         loop = asyncio.get_running_loop()
         batches = self._unsent
         self._unsent = []
         self._open.clear()
         self._awaited.clear()
-        self._is_flush_due = False
-        self.is_crowded = sum(len(batch.members) for batch in batches) > 1
+        self._returning = 0
+        if batches:
+            self.is_crowded = sum(len(batch.members) for batch in batches) > 1
         in_flight = self._connection.window.count
         hold_s = min(in_flight * HOLD_EACH_S, HOLD_S_MAX)
         for batch in batches:
@@ -151,8 +164,9 @@ class Batcher:
         self._is_prompt = took_s < hold_s and not is_distant
         if batch in self._awaited:
             self._awaited.remove(batch)
-            if not self._awaited:  # The next call ends this wait at once.
-                self._flush_after(took_s * GRACE if self._unsent else None)
+            self._returning += len(batch.members)
+            if not self._awaited:
+                self._flush_after(max(took_s * GRACE, GRACE_S_MIN))
 
     async def _send(self, batch: _Batch) -> None:
         to = batch.destination

@@ -25,10 +25,10 @@ READS: Final = frozenset(
 """The names of the read-only calls. Calls whose name begins with ``wait`` are read-only too."""
 
 
-def wake_on_signals() -> None:
+def wake_on_signals(loop: asyncio.AbstractEventLoop | None = None) -> None:
     """Make every signal wake up the running event loop from now on. This works only in the main thread."""
     try:
-        loop = asyncio.get_running_loop()
+        loop = loop or asyncio.get_running_loop()
     except RuntimeError:
         return
     if loop in _woken:

@@ -97,7 +97,7 @@ class ClientThread:
         own_loop = self.loop
         if loop is own_loop:
             return await coroutine
-        wake_on_signals()
+        wake_on_signals(loop)
         caller = CallerThread(own_loop, loop.call_soon_threadsafe, is_blocked=False)
         call = _AwaitedCall(coroutine, caller, loop.create_future(), self._report)
         own_loop.call_soon_threadsafe(call.start)

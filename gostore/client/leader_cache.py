@@ -58,7 +58,7 @@ class LeaderCache:
         """Return the cached leader of the key's shard, or None. Invalid names give None; a node will reject them."""
         if not isinstance(container, str) or not isinstance(key, str):
             return None
-        now_s = asyncio.get_running_loop().time()
+        now_s = self._connection.window.loop.time()  # Looking up the running loop is a system call.
         route = self._routes.get(container)
         if route is None or now_s - route.asked_s >= FRESH_S:
             route = self._renew(container, route, now_s)

@@ -91,7 +91,7 @@ class RemoteKeyValue:
         timeout_s: float | None = None,
     ) -> CommitResult:
         reads = list(reads)
-        loop = asyncio.get_running_loop()
+        loop = self._connection().window.loop
         start_s = loop.time()
         try:
             return await self._commit(reads, writes, request_id, repeated, timeout_s)

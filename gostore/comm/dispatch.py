@@ -246,7 +246,7 @@ class Dispatcher:
             answer: Answer | None
             try:
                 args = job.function.arguments(job.frame.body)
-                if job.runtime is self._data_requests:
+                if job.runtime is self._data_requests and job.runtime.running > 1:  # A lone request needs no turn.
                     async with self._turn(job, args, call):
                         result = await job.function.run(call, *args)
                 else:

@@ -24,6 +24,7 @@ import math
 from collections import deque
 from collections.abc import Hashable
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from gostore.core.errors import Forgotten, Timeout, Unavailable, Unreachable
@@ -110,6 +111,10 @@ class Turn:
         self.timeout_s = timeout_s
         self.count = count
 
+    @property
+    def left_s(self) -> float:
+        return self.deadline_s - self.window.loop.time()
+
     async def __aenter__(self) -> Turn:
         if not self.window._try_begin(self):
             await self.window._wait(self)
@@ -143,7 +148,15 @@ class Window:
         self._is_limiting = False  # whether an operation waits that a larger window would admit
         self._is_admitting = False
         self._is_ticking = False
-        self._loop: asyncio.AbstractEventLoop
+
+    @cached_property
+    def loop(self) -> asyncio.AbstractEventLoop:
+        return asyncio.get_running_loop()
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether any operation waits or is in flight."""
+        return bool(self._lanes)
 
     @property
     def may_queue(self) -> bool:
@@ -152,7 +165,7 @@ class Window:
 
     def on_overload(self) -> None:
         """Halve the window, because a node has refused a request. Refusals that arrive together count once."""
-        if self._running and self._loop.time() - self._cut_s > QUEUED_S:
+        if self._running and self.loop.time() - self._cut_s > QUEUED_S:
             self._count_min = max(min(self._count_min, self.count) / 2, 1)
             self._cut()
 
@@ -180,14 +193,13 @@ class Window:
     def _try_begin(self, turn: Turn) -> bool:
         """Admit a new operation if it need not wait, and return whether it was admitted."""
         if not self._lanes:
-            self._loop = asyncio.get_running_loop()
-            if self._loop.time() - self._ended_s > IDLE_S:
+            if self.loop.time() - self._ended_s > IDLE_S:
                 self.size = SIZE_FIRST
                 self._count_min = self.few
         elif not self._is_ticking:
             self._is_ticking = True
-            self._loop.call_later(TICK_S, self._tick)
-        now_s = turn.since_s = self._loop.time()
+            self.loop.call_later(TICK_S, self._tick)
+        now_s = turn.since_s = self.loop.time()
         lane = self._lanes.get(turn.key)
         if lane is None:
             lane = self._lanes[turn.key] = _Lane(turn.key, now_s)
@@ -202,7 +214,7 @@ class Window:
         lane = turn.lane
         if len(lane.waiting) >= self.waiting_max:
             raise self._refuse(turn)
-        turn.admitted = self._loop.create_future()
+        turn.admitted = self.loop.create_future()
         lane.waiting.append(turn)
         self._newest.append(turn)
         self._is_limiting |= not lane.is_stalled
@@ -212,7 +224,7 @@ class Window:
             refusal = await turn.admitted
         except asyncio.CancelledError as error:
             if turn.admitted.cancelled():
-                self._given_up_s = self._loop.time()
+                self._given_up_s = self.loop.time()
             elif turn.admitted.result() is None:  # It was admitted in the same iteration.
                 self._end(turn, error)
             raise
@@ -239,7 +251,7 @@ class Window:
         self._vacate(turn)
         if isinstance(error, GeneratorExit):  # The event loop has ended, as after a simulated crash.
             return
-        now_s = self._ended_s = self._loop.time()
+        now_s = self._ended_s = self.loop.time()
         if error is None or not isinstance(error, (asyncio.CancelledError, *UNANSWERED)):
             lane.served_s = self._served_s = now_s
             lane.is_stalled = False
@@ -255,7 +267,7 @@ class Window:
         if self._queued and is_worthwhile and not self._is_admitting:
             # The rest of a batch ends in this iteration too. Its successors are admitted together, and form a batch.
             self._is_admitting = True
-            self._loop.call_soon(self._admit)
+            self.loop.call_soon(self._admit)
 
     def _learn(self, turn: Turn, took_s: float) -> None:
         """Adjust the window to the duration of an operation that was answered."""
@@ -285,7 +297,7 @@ class Window:
 
     def _cut(self) -> None:
         self.size = max(min(self.size / 2, self.used), FEW)
-        self._cut_s = self._loop.time()
+        self._cut_s = self.loop.time()
 
     def _requeue(self, lane: _Lane) -> None:
         """Put a lane at the end of the round if operations wait in it, and forget it if it is unused."""
@@ -300,7 +312,7 @@ class Window:
         self._is_admitting = False
         self._freed = 0
         self._rounds += 1
-        if self._loop.time() - self._given_up_s < IDLE_S and self._rounds % OLDEST_EVERY:
+        if self.loop.time() - self._given_up_s < IDLE_S and self._rounds % OLDEST_EVERY:
             self._admit_newest()
         for _ in range(len(self._queued)):
             if self._is_full():
@@ -329,20 +341,20 @@ class Window:
 
     def _wake(self, turn: Turn) -> None:
         if self._still_waits(turn):
-            turn.deadline_s = max(self._expiry_s(turn), self._loop.time() + QUEUED_S)
-            turn.since_s = self._loop.time()
+            turn.deadline_s = max(self._expiry_s(turn), self.loop.time() + QUEUED_S)
+            turn.since_s = self.loop.time()
             self._begin(turn)
             turn.admitted.set_result(None)
 
     def _still_waits(self, turn: Turn) -> bool:
         """Refuse a queued operation if its time is over. Return whether it is neither refused nor cancelled."""
-        if not turn.admitted.done() and self._loop.time() >= self._expiry_s(turn):
+        if not turn.admitted.done() and self.loop.time() >= self._expiry_s(turn):
             turn.admitted.set_result(self._refuse(turn))
-            self._given_up_s = self._loop.time()
+            self._given_up_s = self.loop.time()
         return not turn.admitted.done()
 
     def _tick(self) -> None:
-        now_s = self._loop.time()
+        now_s = self.loop.time()
         for turn in [turn for turn in self._running if now_s - turn.since_s > QUEUED_S]:
             usual = self._durations.get(turn.kind)
             if now_s - turn.since_s > OVERDUE_FACTOR * (QUEUED_S / 2 if usual is None else usual.mean_s):
@@ -354,4 +366,4 @@ class Window:
         self._admit()
         self._is_ticking = bool(self._running or self._queued)
         if self._is_ticking:
-            self._loop.call_later(TICK_S, self._tick)
+            self.loop.call_later(TICK_S, self._tick)

@@ -19,7 +19,7 @@ def token_of(key: bytes) -> int:
 def shard_of(key: str, separator: str | None, shards: int) -> int:
     """Return the shard of ``key``, out of ``shards``. Keys with the same prefix before ``separator`` share a shard."""
     partition = key.partition(separator)[0] if separator else key
-    return shard_of_token(token_of(partition.encode()), shards)
+    return shard_of_token(hash_key(partition.encode()), shards)
 
 
 def shard_of_token(token: int, shards: int) -> int:

@@ -118,6 +118,7 @@ def test_a_refusal_after_an_uncertain_attempt_is_indefinite():
         await connect(cluster, 0)
         for node in cluster.running().values():
             node.endpoint._dispatcher.admission._has_room = lambda lane: False
+            node.endpoint._dispatcher._data_requests.running += 1
             node.endpoint._dispatcher.admission.waiting_max = 0
         for repeated, expected in ((False, Unavailable), (True, Timeout)):
             with pytest.raises(expected, match="overloaded") as caught:
@@ -127,6 +128,8 @@ def test_a_refusal_after_an_uncertain_attempt_is_indefinite():
             assert caught.value.definite is not repeated
         async with cluster.db.lease(5.0) as lease, cluster.db.watch("t", key="k"):  # These are never refused.
             await lease._renew(None)
+        for node in cluster.running().values():
+            node.endpoint._dispatcher._data_requests.running -= 1
 
     with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
         cluster.run(scenario())

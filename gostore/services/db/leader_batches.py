@@ -1,4 +1,4 @@
-"""Serves a client's batch of commits or reads for the shards that this node leads, without a task for each shard.
+"""Serves a client's batch of single writes or reads for the shards that this node leads, without a task for each shard.
 
 A batch is answered as a whole, so nothing in it may wait for a lock, a backup or another node. Such an operation is
 *declined*, and the client sends it again in an ordinary request.
@@ -7,62 +7,102 @@ A batch is answered as a whole, so nothing in it may wait for a lock, a backup o
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any, Final, cast
 
+from gostore.comm import wire
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
-from gostore.core.keyvalue import CommitResult
-from gostore.services.db.database import Database, Wanted
+from gostore.core.keyvalue import OPERATIONS, path_from_wire
+from gostore.core.values import check_path, pack
+from gostore.services.db.catalogue import FILES
+from gostore.services.db.database import Database
 from gostore.services.db.raft import RaftReplication
 from gostore.services.db.router import RETRIED
-from gostore.services.db.shard import Shard, split_conflicting_commits, unwrap_outcome
-from gostore.services.db.state_machine import pack_command
+from gostore.services.db.shard import TOGETHER_MAX, Shard, unwrap_outcome
+from gostore.services.db.state_machine import Outcome, pack_command
+from gostore.services.db.transaction_validation import Place
 
-READS_SIZE_BYTES_MAX: Final = 64 * 1024
-"""The largest size of the values in the reply to one batch of reads. Larger values gain nothing from a batch."""
+VALUES_SIZE_BYTES_MAX: Final = 64 * 1024
+"""The largest size of the values in a batch or its reply. Larger values gain nothing from a batch."""
+
+
+_Entry = dict[Place, tuple[int, Any]]
+"""The commits of one log entry, each with its position in the batch, by the object that it writes."""
 
 
 async def commit_as_leader(
-    database: Database, shards: Sequence[Shard], wanted: Sequence[Wanted], repeated: bool, deadline_s: float
-) -> list[CommitResult | GoStoreError]:
-    """Commit transactions like :meth:`.Database.commit_all`. A declined one gets ``Unavailable``."""
-    answers: dict[int, CommitResult | GoStoreError] = {}
-    batches, _ = await database._batch_by_shard(wanted, answers)
+    database: Database, shards: Sequence[Shard], items: list[Any], repeated: bool, deadline_s: float
+) -> list[Any]:
+    """Commit serialized single writes, and return ``[[shard, version]]`` or the error of each.
+
+    A declined write gets ``Unavailable``. So does an invalid one, so that an ordinary request reports its error.
+    """
+    answers: list[Any] = [Unavailable("the shard has another leader, or is locked; try again")] * len(items)
     if asyncio.get_running_loop().time() >= deadline_s:  # As in the router: a retry may have been served elsewhere.
-        batches = {}
+        return answers
     proposals = []
-    for number, items in batches.items():
-        shard = shards[number]
-        if not shard.takes_commits_now:
-            continue
-        commits = {}
-        for position, request, reads, writes in items:
-            commit = [database._request_for_log(request, repeated), reads, writes]
-            if writes and not shard._should_wait(*commit):
-                commits[position] = commit
-        positions = iter(commits)
-        for entry in split_conflicting_commits(list(commits.values())):
-            try:
-                applied = cast(RaftReplication, shard.replication).submit(pack_command(["commits", entry]), deadline_s)
-            except GoStoreError:  # It was not proposed.
-                break
-            proposals.append((number, [next(positions) for _ in entry], applied))
-    for number, entry_positions, applied in proposals:
+    for number, entries in _gather_entries(database, shards, items, repeated).items():
+        replication = cast(RaftReplication, shards[number].replication)
+        if shards[number].takes_commits_now:
+            with suppress(GoStoreError):  # The remaining entries were not proposed.
+                for entry in entries:
+                    positions, commits = zip(*entry.values(), strict=True)
+                    proposals.append(
+                        (number, positions, replication.submit(pack_command(["commits", commits]), deadline_s))
+                    )
+    for number, positions, applied in proposals:
         try:
             _, outcomes = await applied
         except GoStoreError as error:
-            outcomes = [["failed", error.to_wire()]] * len(entry_positions)
-        for position, outcome in zip(entry_positions, outcomes, strict=True):
-            try:
-                answers[position] = CommitResult({number: unwrap_outcome(outcome)})
-            except (NotFound, *RETRIED) as error:  # An ordinary request finds the new container or the new leader.
-                answers[position] = Unavailable(error.message, definite=error.definite)
-            except GoStoreError as error:
-                answers[position] = error
-    return [
-        answers.get(position) or Unavailable("the shard has another leader, or is locked; try again")
-        for position in range(len(wanted))
-    ]
+            outcomes = [["failed", error.to_wire()]] * len(positions)
+        previous = answer = None
+        for position, outcome in zip(positions, outcomes, strict=True):
+            if outcome != previous:  # Usually, all outcomes of an entry are the same.
+                previous = outcome
+                answer = _answer(number, outcome)
+            answers[position] = answer
+    return answers
+
+
+def _gather_entries(
+    database: Database, shards: Sequence[Shard], items: list[Any], repeated: bool
+) -> dict[int, list[_Entry]]:
+    """Sort the valid, unlocked writes into log entries by shard, by the rule of ``split_conflicting_commits``."""
+    by_shard: dict[int, list[_Entry]] = defaultdict(lambda: [{}])
+    size_bytes_max = min(database._config.value_size_bytes_max, VALUES_SIZE_BYTES_MAX)
+    for position, item in enumerate(items):
+        try:
+            reads, ((operation, container, key, path, value),), (client, sequence, settled) = wire.unpack(item)
+            if path != []:
+                check_path(path_from_wire(path))
+            operand = pack(value, size_bytes_max)
+        except (GoStoreError, wire.ProtocolError, TypeError, ValueError):
+            continue
+        place = database.find_place((container, key))
+        if place is None or reads != [] or operation not in OPERATIONS or container in FILES or container[0] == ".":
+            continue
+        if not (client and type(client) is str and type(sequence) is type(settled) is int and sequence >= settled >= 0):
+            continue
+        number, physical, _ = place
+        commit = ([client, sequence, repeated, settled], reads, [[operation, physical, key, path, operand]])
+        if shards[number]._should_wait(*commit):
+            continue
+        entries = by_shard[number]
+        if (physical, key) in entries[-1] or len(entries[-1]) >= TOGETHER_MAX:
+            entries.append({})
+        entries[-1][physical, key] = (position, commit)
+    return by_shard
+
+
+def _answer(shard: int, outcome: Outcome) -> Any:
+    try:
+        return [[shard, unwrap_outcome(outcome)]]
+    except (NotFound, *RETRIED) as error:  # An ordinary request finds the new container or the new leader.
+        return Unavailable(error.message, definite=error.definite)
+    except GoStoreError as error:
+        return error
 
 
 async def read_as_leader(database: Database, shards: Sequence[Shard], items: list[Any], deadline_s: float) -> list[Any]:
@@ -88,7 +128,7 @@ async def read_as_leader(database: Database, shards: Sequence[Shard], items: lis
         else:
             for position, _, _ in reads:
                 answers[position] = replication.primary
-    room_bytes = READS_SIZE_BYTES_MAX
+    room_bytes = VALUES_SIZE_BYTES_MAX
     for number, barrier in barriers.items():
         shard = shards[number]
         try:

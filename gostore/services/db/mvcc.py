@@ -24,7 +24,7 @@ import heapq
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from sortedcontainers import SortedDict
 
@@ -38,6 +38,10 @@ HISTORY_SIZE_BYTES_MAX = 8 * 1024 * 1024
 
 RECORD_OVERHEAD_BYTES = 200
 """A low estimate of the memory that an object or an undo record takes in CPython, beyond its key and value."""
+
+
+_new_record: Any = tuple.__new__
+"""Creates a named tuple in half the time of its constructor. Every write needs two, on every replica."""
 
 
 class StoredValue(NamedTuple):
@@ -208,13 +212,13 @@ class Store:
             self.size_bytes += _size(key, packed)
         else:
             # An existing object. SortedDict is a dict, and its sorting can be bypassed since the keys are unchanged.
-            dict.__setitem__(entries, key, StoredValue(index, packed))
+            dict.__setitem__(entries, key, _new_record(StoredValue, (index, packed)))
             self.size_bytes += len(packed) - len(previous.packed)
         self.newest = index
         change_size = len(key)  # the same as _change_size, without a call on this hot path
         if previous is not None:
             change_size += len(previous.packed)
-        self._remember(Change(index, prepared or index, container, key, previous), change_size)
+        self._remember(_new_record(Change, (index, prepared or index, container, key, previous)), change_size)
 
     def drop(self, container: str, index: int) -> None:
         """Remove a whole container (key-value collection).
