@@ -155,7 +155,7 @@ class StoreTrialRunner(TrialRunner):
         super()._perform(trial, watchers)
         cluster = trial.cluster
         error = trial.error
-        self._suppressed = self._suppressed or cluster._service_client.first_exception
+        self._suppressed = self._suppressed or cluster._first_remote_exception()
         has_lost_nodes = any(isinstance(step, Step) and step.word == CRASH_STOP for step in trial.schedule)
         if failed := cluster.events.of_kind("policy_failed"):
             trial.fail(NO_EXCEPTION, f"a policy fails at {failed[0].node}: {failed[0].data['error']}")
