@@ -7,6 +7,7 @@ from contextlib import suppress
 import pytest
 
 import gostore as gs
+from gostore.consensus.leader import Leadership
 from gostore.core.errors import BadRequest, Conflict
 from gostore.services.db import coordinator, mvcc, participant
 from gostore.services.db.lock_queue import LOCK_WAIT_S
@@ -170,19 +171,17 @@ def test_a_reader_does_not_commit_half_of_a_decided_move():
 @pytest.mark.slow_except("False")
 @pytest.mark.parametrize("planted", [False, True])
 def test_a_deposed_leader_does_not_confirm_a_read(planted, monkeypatch):
+    monkeypatch.setattr(Leadership, "_has_quorum", lambda *args: True)  # It does not notice its isolation.
+
     async def scenario(s):
         leaders = list(s.leader.values())
         old = max(leaders, key=leaders.count)
         x, y, *_ = (key for key in s.leader if s.leader[key] == old)
         t = await s.begin(read=[x, y])
         await s.faults.isolate(old)
-        await s.faults.pause(old)
         await s.db.set("c", x, "new", via=next(name for name in leaders if name != old))
         monkeypatch.setattr(RaftReplication, "_has_read_confirmation", lambda self: planted)
-        committing = asyncio.create_task(commits(t))
-        await asyncio.sleep(0.05)
-        await s.faults.resume(old)
-        return await committing
+        return await commits(t)
 
     assert play(scenario, latency=0.002) == planted
 
@@ -282,17 +281,19 @@ def test_a_writer_goes_before_new_shared_locks_in_every_shard(look):
     play(scenario)
 
 
-def test_one_transaction_of_a_deadlock_commits_before_any_timeout():
+def test_one_transaction_of_a_deadlock_commits_before_any_timeout(monkeypatch):
     async def scenario(s):
         await s.write(s.a, s.b)
         # Each locks for reading in its coordinating shard, and then waits to write in the other's.
         one = await s.begin(read=[s.a], write=[s.a + "own", s.b], via=s.leader[s.a])
         other = await s.begin(read=[s.b], write=[s.b + "own", s.a], via=s.leader[s.b])
-        async with asyncio.timeout(LOCK_WAIT_S / 2):
-            assert sum(await asyncio.gather(commits(one), commits(other))) == 1
+        committed = sum(await asyncio.gather(commits(one), commits(other)))
         await s.wait_unlocked()
+        return committed
 
-    play(scenario)
+    assert play(scenario) == 1
+    monkeypatch.setattr(participant, "WOUND_AFTER_S", 2 * LOCK_WAIT_S)
+    assert play(scenario) == 0
 
 
 @pytest.mark.slow
