@@ -44,6 +44,7 @@ class Request:
     trial: Sequence[Any] = ()
     node: str = ""  # the node of the latest attempt
     late: int = 0  # the number of late attempts
+    seemed_late: bool = False
     may_have_run: bool = False
     last_error: GoStoreError | None = None
     refusal: str = ""  # the latest reason that a node has given, which a later timeout must not hide
