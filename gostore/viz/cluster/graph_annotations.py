@@ -11,6 +11,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.viz.cluster.crowded_graphs import shorten
+from gostore.viz.cluster.state import LOOKS
 from gostore.viz.palette import DROP, GONE, INK, MUTED, OKABE_ITO
 
 if TYPE_CHECKING:
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
 NEWS: Final = OKABE_ITO[0]
 DOTTED_TOKENS_MAX: Final = 40
+COLUMN_HALF_PX: Final = 165
 OUTER_X: Final = 0.8
 """Beyond this distance from the middle, a column has its labels on the outer side."""
 
@@ -30,6 +32,12 @@ def annotate_store_graph(picture: Picture, graph: nx.Graph) -> None:
     if annotate is not None:
         vertices = {node["id"]: data for node, data in zip(picture["nodes"], graph.nodes.values(), strict=True)}
         picture.setdefault("legend", annotate(picture, vertices, graph.graph))
+
+
+def _state_of(node: dict[str, Any], data: dict[str, Any]) -> str:
+    """Return a member's state. One that is paused or has just been killed is still online in the membership."""
+    state = str(data.get("state", ""))
+    return next(word for word, look in LOOKS.items() if look == node["look"]) if state == "online" else state
 
 
 def _ring(picture: Picture, vertices: dict[str, Any], about: dict[str, Any]) -> list[list[str]]:
@@ -59,14 +67,16 @@ def _replicas(picture: Picture, vertices: dict[str, Any], about: dict[str, Any])
         side = [math.copysign(1, node["x"]), 0] if is_member or abs(node["x"]) > OUTER_X else [0, -1]
         rank = 2 if is_member else int(node["color"] == DROP)
         node["tag"] = {"text": shorten(str(data.get("label", node["id"]))), "side": side, "rank": rank}
-        node["r"] = max(4, min(16, 165 // members)) if is_member else 4
-        node["state"] = "" if node["look"] == "ok" else str(data.get("state", ""))
+        node["r"] = max(4, min(16, COLUMN_HALF_PX // members)) if is_member else 4
+        node["state"] = "" if node["look"] == "ok" else _state_of(node, data)
     picture["stretch"] = True
     copies = [["copy", MUTED, "thin"], ["leader", MUTED, "line"], ["holder down or silent", GONE, "dashed"]]
     return [*copies, ["missing", DROP, "dashed"], ["not healthy", DROP, "dot"]]
 
 
 def _gossip(picture: Picture, vertices: dict[str, Any], about: dict[str, Any]) -> list[list[str]]:
+    for node in picture["nodes"]:
+        node["state"] = _state_of(node, vertices[node["id"]])
     if "legend" in picture:  # The colours have a user's meaning.
         return []
     for link in picture["links"]:

@@ -56,7 +56,8 @@ export function placeLabels(vertices, area) {
   for (const vertex of vertices.sort((a, b) => (b.data.tag?.rank ?? 0) - (a.data.tag?.rank ?? 0))) {
     const { data, parts, r } = vertex;
     const name = data.tag?.text ?? data.label;
-    const isInside = r > HALF_LINE && halfWidth(name, "600 13px") < r;
+    const isInside = r > HALF_LINE && halfWidth(name) < r - GAP;
+    parts.name.classList.toggle("gs-narrow", !isInside || halfWidth(name, "600 13px") > r - GAP);
     const hasTwoLines = isInside && data.state !== "" && r >= TWO_LINES_RADIUS && halfWidth(data.state) < r - 2 * GAP;
     const nameY = hasTwoLines ? 0 : BASELINE;
     place(vertex, parts.name, name, isInside ? nameY : null);
