@@ -60,6 +60,7 @@ def pictures() -> dict[str, Callable[[Path], None]]:
         "docs/images/election.gif": film_election,
         "docs/images/protocol-view.png": photograph_protocol_view,
         "docs/images/graph-view.png": photograph_graph_view,
+        "docs/images/live-graphs.png": photograph_live_graphs,
         "docs/images/demonstration.png": photograph_demonstration,
         "docs/images/demo-pbft.gif": partial(film_demonstration, gs.algorithms.PBFT),
         "docs/images/demo-raft.gif": partial(film_demonstration, gs.algorithms.Raft),
@@ -391,6 +392,25 @@ def photograph_graph_view(target: Path) -> None:
     with open_page(script(), style(), traits, 1100, 800) as page:
         page.click(".gs-to-table")
         page.save(target)
+
+
+def photograph_live_graphs(target: Path) -> None:
+    """Show the store's three graphs side by side while a node is cut off."""
+    images = []
+    with gs.simulate(5, seed=1, db={"shards": 8}) as cluster:
+        for name in ("essay", "map", "photo", "song"):
+            cluster.fs.write_sync(f"/{name}", name * 5000)
+        cluster.faults.partition_sync(["n1", "n2", "n3", "n5"], ["n4"])
+        cluster.sleep_sync(8)
+        for kind in ("ring", "replicas", "gossip"):
+            with closing(cluster.view(kind)) as view, open_widget(view, 540, 550, scale=1) as page:
+                page.advance(1, [])
+                images.append(page.image())
+    row = Image.new("RGB", (sum(image.width for image in images), images[0].height))
+    for number, image in enumerate(images):
+        row.paste(image, (number * image.width, 0))
+    row.info = images[0].info
+    save_screenshot(row, target)
 
 
 def photograph_demonstration(target: Path) -> None:
