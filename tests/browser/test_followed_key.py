@@ -50,8 +50,7 @@ def scenes(store, nodes):
     yield "partition"
     store.execute("await cluster.faults.heal()\nawait cluster.wait_settled()")
     store.expect("[data-kind=value]", "333")
-    if nodes == 3:  # A replica that was replaced may delete its whole log instead.
-        store.expect("[data-entry=overwritten]", "x = 8")
+    store.expect("[data-entry=overwritten]", "x = 8")
     yield "healed"
     store.follow("shared")
     store.execute("for balance in (100, 20, 20):\n    await db.set('bank', 'shared', balance)")

@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from gostore.services.db.shard import Shard
 
 TAIL_ENTRIES: Final = 6
-"""A report has this many of the last entries, of the latest ones about the followed keys, and of the latest terms."""
+"""A report has this many of the last entries, and of the latest ones about the followed keys."""
+TERMS_MAX: Final = 16
 TEXT_MAX: Final = 32
 DECODED_BYTES_MAX: Final = 4096
 """A larger value is described by its size, and a larger entry is decoded only if it contains a followed key."""
@@ -59,7 +60,7 @@ def describe_replica(shard: Shard, places: Places) -> ReplicaReport | None:
     overwritten = [_describe_entry(old, places, None) for old in log.overwritten if log.term(old.index) != old.term]
     return ReplicaReport(
         values, raft.role, raft.term, applied, log.start.index, log.committed, log.durable, log.last.index,
-        log.runs[-TAIL_ENTRIES:], entries, overwritten,
+        log.runs[-TERMS_MAX:], entries, overwritten,
     )  # fmt: skip
 
 
@@ -96,7 +97,7 @@ def _select_entries(
     followed = [entry for entry in known if _may_name(entry, places)]
     uncommitted = [entry for entry in followed if entry.index > log.committed]
     wanted = {entry.index for entry in (*known[-TAIL_ENTRIES:], *followed[-TAIL_ENTRIES:], *uncommitted[:1])}
-    wanted.update(versions, [log.committed + 1], (first for first, _ in log.runs[-TAIL_ENTRIES:]))
+    wanted.update(versions, [log.committed + 1], (first for first, _ in log.runs[-TERMS_MAX:]))
     wanted.update(entry.index for entry in log.overwritten)
     return [entry for entry in known if entry.index in wanted]
 

@@ -153,7 +153,8 @@ class StoreFollowing(Following):
     def _with_replicas(self, selection: Selection) -> Selection:
         from gostore.testbed.index.replicas import read_replicas  # the view of a protocol loads no store
 
-        replicas = read_replicas(self._store_index(), selection.places) if self._shows_values else None
+        before = self._selection.replicas or {}
+        replicas = read_replicas(self._store_index(), selection.places, before) if self._shows_values else None
         return replace(selection, replicas=replicas)
 
     def _look_up_keys(self, text: str, container: str | None) -> Selection:

@@ -28,7 +28,7 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
     news = []
     shards = {shard.number: shard for shard in index.shards()}
     for shard in filter(None, map(shards.get, followed)):
-        keys, reports, unknown = followed[shard.number]
+        keys, reports, unknown, _ = followed[shard.number]
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
         silent |= dict.fromkeys(unknown, UNKNOWN)
         members = _members_line(shard, groups, reports)

@@ -40,7 +40,8 @@ class AlignedLogs:
     def lines(self) -> list[Line]:
         """Return a line for each chosen index. A table that lacks room omits those with the highest ``rank``."""
         newest = sorted({index for index, _ in self._entries}, reverse=True)
-        divergence = [index for index in newest if self._differs(index)][-1:]
+        term_starts = (first for report in self._reports.values() for first, _ in report.runs)
+        divergence = sorted(filter(self._differs, term_starts))[:1]
         stuck = [entry.position] if (entry := self._uncommitted()) else []
         lost = [self._overwritten.position] if self._overwritten else []
         followed = [entry.position for entry in reversed(self._effects)]

@@ -75,6 +75,7 @@ def test_the_write_of_a_cut_off_leader_is_stored_and_then_overwritten(policy, le
         assert "overwritten" in row(view)["news"]
 
 
+@pytest.mark.slow
 def test_a_former_replica_and_its_divergence_stay_in_sight():
     with following(5) as (cluster, view):
         old, other = strand_a_write(cluster)
@@ -85,6 +86,13 @@ def test_a_former_replica_and_its_divergence_stay_in_sight():
         assert len(row(view)["columns"]) == 4
         assert min(lines(view, "entry"), key=lambda line: line["rank"])["cells"][old] == "set x = 8"
         assert ("set x = 3", "applied") in log_of(view, other)
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        cluster.faults.kill_sync(old)  # The node forgets what it has overwritten, but the view does not.
+        cluster.faults.restart_sync(old)
+        cluster.wait_settled_sync()
+        advance(view)
+        assert ("set x = 8", "overwritten") in log_of(view, old)
 
 
 def test_a_conflict_is_an_entry_without_effect():

@@ -150,7 +150,7 @@ export class StoreTable {
     return kept;
   }
 
-  /** Mark the cells behind a partition, and those after its wall. @param {HTMLElement[]} cells @param {string[]} columns */
+  /** Mark the wall of a partition, and the cells behind it. @param {HTMLElement[]} cells @param {string[]} columns */
   drawWall(cells, columns) {
     const sides = columns.map((node) => this.table?.sides?.[node]);
     let before = sides.find((side) => side !== undefined);
