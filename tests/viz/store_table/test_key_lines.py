@@ -206,3 +206,14 @@ def test_a_page_gets_values_only_by_its_option(replies, options):
             page.receive({"type": "select", "text": "x"})
             page.receive({"type": "follow", "what": "write", "text": "x"})
     assert ("hunter2" in json.dumps(updates)) == bool(replies) == bool(options)
+
+
+@pytest.mark.parametrize(
+    ("name", "planted"), [("_text_of", lambda packed: "9"), ("_refusal_in", lambda outcome, index: "conflict")]
+)
+def test_the_oracle_catches_a_false_report(monkeypatch, name, planted):
+    with following() as (_, view):
+        advance(view)
+        monkeypatch.setattr(f"gostore.services.db.replica_description.{name}", planted)
+        with pytest.raises(AssertionError):
+            advance(view)
