@@ -42,8 +42,8 @@ def test_a_planted_bug_is_found(name: str) -> None:
     pytest.fail(f"{name} is not found on seed {found.seed} any more: run tests/power/hunt.py {name} --again")
 
 
-@pytest.mark.slow_except("configuration_in_force_late")
-@pytest.mark.parametrize("name", list(FOUND)[::SAMPLE])
+@pytest.mark.slow_except("validated_once")
+@pytest.mark.parametrize("name", sorted({"validated_once", *list(FOUND)[::SAMPLE]}))
 def test_without_the_bug_the_run_is_clean(name: str) -> None:
     found = FOUND[name]
     run = hunt.run_with(BUGS[name], found.seed, found.seconds, hunt.steps_of(found), present=False)
