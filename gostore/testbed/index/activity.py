@@ -208,7 +208,7 @@ def _repeats(event: Event, step: Event | None) -> bool:
     if step is None or step.data["shard"] != event.data["shard"]:
         return False
     if event.kind == "conflict":
-        return bool(step.data["outcome"] == "refused")
+        return bool(step.data["reason"])  # Only a refusal has one.
     return bool(step.data["index"] == event.data["index"])
 
 

@@ -304,3 +304,16 @@ def test_a_transaction_that_only_reads_is_replayed_without_locks(view):
     assert ["unchanged" in vote["head"] for vote in votes] == [True, True]
     assert "only read" in decision["caption"]
     assert {line["label"]: line["notes"] for line in lines(decision, "shard")} == {"alice": {}, "bob": {}}
+
+
+def test_a_refused_reader_is_replayed_with_its_votes(view):
+    view.cluster.run(transfer(view.cluster))
+    reader = view.cluster.db.transaction()
+    for key in ("alice", "bob"):
+        reader.get_sync("bank", key)
+    view.cluster.db.set_sync("bank", "bob", 0)
+    with pytest.raises(Conflict):
+        reader.commit_sync()
+    view.follow_transaction("alice", "bob")
+    *votes, decision = view.walkthrough["steps"]
+    assert (len(votes), decision["head"]) == (2, "The transaction has aborted.")
