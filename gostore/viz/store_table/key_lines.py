@@ -42,7 +42,7 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
         if len(followed) == 1 and has_leader:
             lines += [_role_line(reports, silent, roles), *logs.lines()]
     if not has_leader:
-        lines.append(heading("All replicas are equal", "each serves reads and writes"))
+        lines.append(heading("Any replica takes requests", "the latest timestamp wins"))
     return {"lines": lines, "news": next(filter(None, news), "")}
 
 
