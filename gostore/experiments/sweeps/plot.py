@@ -216,7 +216,7 @@ def _ensure_layout(ax: Axes) -> None:
     """Let a figure of plain subplots make room for captions and legends, unless the user has arranged it."""
     from matplotlib.gridspec import GridSpec
 
-    from gostore.experiments.sweeps.default_layout import DefaultLayout
+    from gostore.viz.default_layout import DefaultLayout
 
     figure: Any = ax.figure.figure  # The figure of a subfigure is its parent.
     is_plain = all(isinstance(axes.get_gridspec(), GridSpec) for axes in figure.axes)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import builtins
 import functools
-import os
 import sys
 from types import FrameType
 from typing import Any, Final
@@ -40,10 +39,10 @@ def watched_open(*args: Any, **options: Any) -> Any:
 
 
 def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
-    if event not in _EVENTS or not isinstance(arguments[0], str | bytes | os.PathLike):
+    if event not in _EVENTS or isinstance(arguments[0], int | None):  # An integer is a descriptor that is open already.
         return
-    path = os.fsdecode(arguments[0])
-    if path in (":memory:", os.devnull):
+    path = str(arguments[0])
+    if path in (":memory:", "/dev/null", "nul"):
         return
     frame: FrameType | None = sys._getframe().f_back
     modules = []  # The nodes may share a stateless class, whose frames then have the program's builtins.
