@@ -153,7 +153,7 @@ class Run:
         self.onsets_s.append(self.now())
         await fault(self)
 
-    async def measure(self, name, seconds):
+    async def prepare(self):
         cluster = self.cluster
         await cluster.db.create_container("t")
         for number in range(DIRECTORIES):
@@ -161,6 +161,9 @@ class Run:
             await cluster.fs.write(f"/d{number}/tally", b"")
         await cluster.wait_settled()
         await self.get()
+
+    async def measure(self, name, seconds):
+        await self.prepare()
         bound_s, fault = FAULTS[name]
         injection = asyncio.ensure_future(self.inject(fault))
         calls = (self.get, self.add, self.transaction, self.read, self.write, self.copy, self.append)
