@@ -335,7 +335,7 @@ class Run(FinishedResult):
         Args:
             **options: What to show, as for ``cluster.view``.
         """
-        return self.cluster.view(**options)
+        return self.cluster.view(None, **options)
 
     @suggests_save
     def film(self, **options: Any) -> FilmPlayer:

@@ -244,7 +244,7 @@ class StoreSearchResult(FaultSearchResult):
         Returns:
             The widget.
         """
-        view = self._begin_again().view(**options)
+        view: ClusterView = self._begin_again().view(**options)
         view.pause()
         view.caption(f"This run ends at {self.cluster.sim.now:.0f} s. {self.summary}")
         return view

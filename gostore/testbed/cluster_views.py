@@ -16,7 +16,7 @@ from gostore.core.notebook_markup import html_output
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import from_numpy_scalar, is_number
-from gostore.core.view_arguments import UPDATE_S, Encoding, GraphSource, Layout, Show
+from gostore.core.view_arguments import Encoding, GraphSource, Layout, Show
 from gostore.system.lazy_views import load_view
 from gostore.testbed.cluster_queries import ClusterQueries
 from gostore.testbed.cluster_text import summary_html, summary_line
@@ -208,7 +208,6 @@ class ClusterViews(ClusterQueries):
         }  # fmt: skip
         if graph is None:
             self._prepare_for_view()
-            update_s = UPDATE_S if update_s is None else update_s
             view = load_view("ClusterView", "view")(self, layout=layout, dock=dock, update_s=update_s, **encodings)
             return cast("ClusterView", view)
         if given := [name for name, value in encodings.items() if value is not None]:

@@ -77,7 +77,8 @@ def test_the_reference_has_every_method_of_a_view_that_the_manual_calls():
     manual = "".join(page.read_text("utf-8") for page in ROOT.glob("docs/*/*.md"))
     called = set(re.findall(r"\bview\.(\w+)\(", manual))
     assert {"encode", "caption", "save"} <= called
-    assert [name for name in called if CALLABLES.keys().isdisjoint({f"ClusterView.{name}", f"RunView.{name}"})] == []
+    views = ("ClusterView", "GraphView", "RunView")
+    assert [name for name in called if CALLABLES.keys().isdisjoint(f"{view}.{name}" for view in views)] == []
 
 
 ANY_IS_THE_TYPE = {
@@ -175,7 +176,7 @@ def test_view_has_the_options_and_defaults_of_the_widget(name):
     def options(function):
         return list(inspect.signature(function).parameters.values())[1:]
 
-    assert options(CALLABLES[name]) == options(gs.ClusterView.__init__)[1:]
+    assert options(CALLABLES[name])[1:] == options(gs.ClusterView.__init__)[1:]  # after the graph and the source
 
 
 @pytest.mark.parametrize("name", ["launch", "explore", "check", "play", "replay", "lab"])

@@ -141,7 +141,7 @@ def graph_picture(
     ]
     edges = list(graph.edges(data=True))
     tint_of = dict(zip(names, tints, strict=True))
-    picture = {
+    picture: Picture = {
         "mode": "graph",
         "title": title or str(graph.graph.get("name", "")) or "Graph",
         "name": "",

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import inspect
 import threading
 import time
 import traceback
 from collections.abc import Callable, Hashable
+from contextlib import nullcontext
 from operator import methodcaller
 from typing import Any, Final, cast
 
@@ -15,6 +15,7 @@ import networkx as nx
 
 from gostore.core.errors import BadRequest, TooLarge
 from gostore.sim.base import SimulatedCluster
+from gostore.sim.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
 from gostore.testbed.base import check_number
@@ -52,7 +53,7 @@ class LiveGraphView(GraphView):
         self._reader = LiveReader(self._update_s)
         self._places: dict[Hashable, Place] = {}
         # With the simulation's own lock, there are no two locks that threads could take in different orders.
-        self._updating = cluster._sim_runner._turn if isinstance(cluster, SimulatedCluster) else threading.RLock()
+        self._updating = OutsideReader(cluster).lock if isinstance(cluster, SimulatedCluster) else threading.RLock()
         self._read_at: object = None  # the progress of a simulation at the latest update
         self._pages: dict[str, float] = {}  # when each page that shows the view has last said so
         self._has_report = False
@@ -74,7 +75,7 @@ class LiveGraphView(GraphView):
     def _update(self, age_s_max: float) -> None:
         if (cluster := self._cluster) is None or cluster._stopped:
             return
-        reading = cluster._sim_runner.reading() if isinstance(cluster, SimulatedCluster) else contextlib.nullcontext()
+        reading = OutsideReader(cluster).reading() if isinstance(cluster, SimulatedCluster) else nullcontext()
         with self._updating:
             self._reader.age_s_max = age_s_max
             token = LIVE_READER.set(self._reader)

@@ -121,8 +121,9 @@ class ClusterView(PictureView, LiveViewController):
         show: Show = None,
         hide: Hide = None,
         dock: bool = False,
-        update_s: float = UPDATE_S,
+        update_s: float | None = None,
     ) -> None:
+        update_s = UPDATE_S if update_s is None else update_s
         self._prepare(
             source, update_s, show, color=color, label=label, edges=edges, log=log, chart=chart, layout=layout,
             figure=figure, hide=hide,

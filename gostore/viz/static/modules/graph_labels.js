@@ -21,7 +21,7 @@ const TWO_LINES_RADIUS = 19;
 /** @param {Box} a @param {Box} b */
 const overlap = (a, b) => Math.abs(a.x - b.x) < a.rx + b.rx && Math.abs(a.y - b.y) < a.ry + b.ry;
 
-/** Return the boxes that a label may take, the best first. @param {Vertex} vertex @param {number} rx @param {Area} area */
+/** Return a label's possible boxes, the best first. @param {Vertex} vertex @param {number} rx @param {Area} area */
 function boxesAround({ x, y, r, data: { tag } }, rx, { width, height, reach }) {
   const sides = [...(tag?.side ? [tag.side] : []), ...(tag?.on_ring ? [] : SIDES)];
   if (tag?.on_ring) [x, y, r] = [width / 2, height / 2, reach + RING_HALF_WIDTH];

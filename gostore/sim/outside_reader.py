@@ -1,0 +1,13 @@
+"""Lets another thread read a simulated cluster without changing its run."""
+
+from __future__ import annotations
+
+from gostore.sim.base import SimulatedCluster
+
+
+class OutsideReader:
+    """The ``lock`` that keeps a simulation at one moment, and the context ``reading``, which also refuses requests."""
+
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self.lock = cluster._sim_runner._turn
+        self.reading = cluster._sim_runner.reading
