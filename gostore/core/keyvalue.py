@@ -385,7 +385,7 @@ class Projection(NamedTuple):
     """The part of its objects that a scan needs. A shard whose leader runs an earlier release returns them whole.
 
     Byte strings in fields named ``omitted``, at any depth, are replaced by their lengths. If ``wanted`` names a field,
-    an object that has such a byte string and lacks that field may be skipped. A transaction cannot validate that scan.
+    an object that has such a byte string and lacks that field may be skipped, so no transaction can validate the scan.
     """
 
     omitted: str

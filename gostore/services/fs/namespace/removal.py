@@ -23,7 +23,7 @@ from gostore.core.keyvalue import Page, PointRead, Read, Write
 from gostore.services.fs import path as paths
 from gostore.services.fs.attributes import ALWAYS, Condition
 from gostore.services.fs.cluster_interfaces import gather_bounded
-from gostore.services.fs.header import Header, check
+from gostore.services.fs.header import WITHOUT_DATA, Header, check
 from gostore.services.fs.namespace.lookup import MOVED
 from gostore.services.fs.namespace.sharding import ENTRIES, INTENTS, entry_key, own_key
 from gostore.services.fs.namespace.transactions import CONFLICT_RETRIES_MAX
@@ -276,7 +276,7 @@ class _Walk:
             name = entry.key[len(prefix) :]
             if not name:
                 continue
-            header = Header.from_value(paths.child(link.path, name), entry.value)
+            header = Header.from_value(paths.child(link.path, name), entry.value, projected=True)
             if header.is_directory:
                 below.append(_Link(link.id, name, header.directory_id, header.path, entry.version))
             else:
@@ -288,7 +288,7 @@ class _Walk:
         limit = max(self.most, 2)  # the directory's own object and one more
         while True:
             try:
-                return await self.tree.kv.scan(ENTRIES, own_key(link.id), limit=limit)
+                return await self.tree.kv.scan(ENTRIES, own_key(link.id), limit=limit, projection=WITHOUT_DATA)
             except TooLarge:
                 if limit == 2:
                     raise

@@ -7,6 +7,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest, Unavailable
 from gostore.services.db.shard import Shard
+from gostore.services.fs.maintenance.gc import Collector
 
 FILES = {f"/{number}": bytes([number]) * 9000 for number in range(40)}
 
@@ -37,6 +38,29 @@ def test_scans_do_not_fetch_the_contents_of_small_files():
         for call in (["collect"], ["check"], ["lost"], ["list", "/"], ["list_together", [["/", "", ""]]]):
             assert bytes_sent(cluster, lambda call=call: cluster.call_sync(follower, "fs", *call)) < 120_000, call
         assert cluster.fs.check_sync()["bytes"] == cluster.fs.size_sync("/") == 300 * 4000 + 9000
+
+
+def test_a_recursive_deletion_does_not_fetch_the_contents_of_small_files():
+    with simulate(3) as cluster:
+        cluster.fs.write_many_sync((f"/d/{number}", random.Random(number).randbytes(4000)) for number in range(150))
+        cluster.wait_settled_sync()
+        follower = cluster.db.shards_sync()[0]["replicas"][1]
+        assert bytes_sent(cluster, lambda: cluster.call_sync(follower, "fs", "delete", "/d", True)) < 150_000
+        assert not cluster.fs.exists_sync("/d")
+
+
+def test_a_check_names_a_node_that_fails_after_it_has_listed_its_chunks(monkeypatch):
+    damaged_copies = Collector.damaged_copies
+
+    async def kill_first(*args, **options):
+        await cluster.faults.kill("n3")
+        return await damaged_copies(*args, **options)
+
+    with simulate(3) as cluster:
+        cluster.fs.write_sync("/a", bytes(9000))
+        monkeypatch.setattr(Collector, "damaged_copies", kill_first)
+        check = cluster.call_sync("n1", "fs", "check")
+        assert (check["unreached"], check["health"]["exact"]) == (["n3"], False)
 
 
 @pytest.mark.parametrize("error", [None, BadRequest("an earlier release"), Unavailable("an incomplete scan")])
