@@ -19,12 +19,19 @@ LOOK_S: Final = 0.2
 RETIRE_TIMEOUT_S: Final = 120.0
 
 ANSWER_S: Final = 2.0
+"""Seconds within which a node must answer the request to leave, before its state is looked up again."""
+
 ELECTION_WAIT_S: Final = 10.0
 """Seconds for which the guard waits for shards to elect leaders, before it refuses a removal."""
 
 
-async def guard_removal(connection: Connection, name: str) -> None:
+async def guard_removal(
+    connection: Connection, name: str, is_disk_spare: Callable[[], Awaitable[bool]] | None = None
+) -> None:
     """Wait until a node's disk is not needed: the node has handed over its data, or is offline and has no last copy.
+
+    The running nodes cannot tell what is on which offline disk. If they miss anything, ``is_disk_spare`` decides, which
+    a caller with access to the disks provides.
 
     Raises ``BadRequest`` if an offline node may be needed, and otherwise the errors of :func:`retire`.
     """
@@ -44,10 +51,17 @@ async def guard_removal(connection: Connection, name: str) -> None:
         except (Unavailable, Timeout) as error:
             if loop.time() < live_s + ELECTION_WAIT_S:
                 raise
-            raise _refusal(name, f"data that cannot be checked now ({error.message})") from None
-        if files:
-            raise _refusal(name, files[0]["path"] + (f" and {len(files) - 1} more" if len(files) > 1 else ""))
-        return True
+            at_risk = f"data that cannot be checked now ({error.message})"
+        else:
+            if not files:
+                return True
+            at_risk = files[0]["path"] + (f" and {len(files) - 1} more" if len(files) > 1 else "")
+        if is_disk_spare is not None and await is_disk_spare():
+            return True
+        raise BadRequest(
+            f"{name} is offline and may have the last copies of {at_risk}: start it again, and wait until `gostore "
+            "status` exits with 0; or accept the loss with --accept-lost-files (in Python, accept_lost_files=True)"
+        )
 
     await _poll(name, is_spare, RETIRE_TIMEOUT_S)
 
@@ -71,13 +85,6 @@ async def _require_shards(connection: Connection) -> None:
         # A leaderless shard, which states its write quorum, survives on one replica. Any other needs its majority.
         if shard["primary"] is None and not ("write_quorum" in shard and shard.get("holders")):
             raise Unavailable(f"shard {shard['shard']} has no quorum")
-
-
-def _refusal(name: str, data: str) -> BadRequest:
-    return BadRequest(
-        f"{name} is offline and may have the last copies of {data}: start it again, and wait until `gostore status` "
-        "exits with 0; or accept the loss with --accept-lost-files (in Python, accept_lost_files=True)"
-    )
 
 
 async def retire(connection: Connection, name: str, timeout_s: float = RETIRE_TIMEOUT_S) -> None:

@@ -11,7 +11,7 @@ import asyncio
 import secrets
 import shutil
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -636,6 +636,11 @@ class ProcessCluster(ProcessClusterBase, Testbed):
                 f"path = {str(self._place.root)!r}: it holds a protocol cluster; launch it with protocol=..."
             )
         return super()._sources(policies)
+
+    async def _can_spare(self, name: str, others: Sequence[str]) -> bool:
+        from gostore.recovery.spare_disk import can_spare  # A launch loads none of a node's services.
+
+        return await asyncio.to_thread(can_spare, self._config(name, ()), others)
 
     async def _forget_node(self, name: str) -> None:
         await self._lose_disk(name)

@@ -240,6 +240,22 @@ async def perform(
     return identity
 
 
+def keeps_quorums(envs: Mapping[str, Env], wals: Mapping[str, Wal], name: str, *, cluster: str) -> bool:
+    """Return whether the other nodes form a majority of every Raft group in which the node ``name`` may vote.
+
+    The latest configuration in each log counts, because any may be in force. Raises ``NotSupported`` without Raft.
+    """
+    view = _newest_view(wals, cluster)
+    _refuse_other_policies(wals, len(view.founders))
+    replicas = {node: _replica(env) for node, env in envs.items()}
+    for number, _, founders in _groups(view):
+        states = [state for node, wal in wals.items() if (state := _standing(replicas[node], wal, number, founders))]
+        votes = {state.replica: state.votes for state in states if state.replica != replicas[name]}
+        if any(state.configuration.is_voter(replicas[name]) and not state.configuration.won(votes) for state in states):
+            return False
+    return True
+
+
 def _refuse_other_policies(wals: Mapping[str, Wal], shards: int) -> None:
     """Raise ``NotSupported`` unless the nodes replicate with Raft. Other policies cannot use recovered groups."""
     advice = "which has no majorities to lose: bring the lost nodes back, or restore a backup into a new cluster"

@@ -1,6 +1,7 @@
 """A removal destroys no data unless the user accepts that, and it ends."""
 
 import asyncio
+from functools import partial
 
 import pytest
 from click.testing import CliRunner
@@ -58,16 +59,70 @@ def test_a_node_that_dies_during_its_handover_stays():
         cluster.run(scenario(cluster, node_with_only_chunks(cluster)))
 
 
-def test_the_quorum_of_a_shard_is_removed_only_on_request():
-    with gs.simulate(5, seed=1, db={"shards": 1}, hashed=False) as cluster:
+@pytest.fixture(params=["simulated", pytest.param("real", marks=pytest.mark.slow)])
+def start(request, monkeypatch):
+    monkeypatch.setattr("gostore.client.decommission.ELECTION_WAIT_S", 1)
+    return gs.launch if request.param == "real" else partial(gs.simulate, seed=1, hashed=False)
+
+
+def kill_a_quorum(cluster):
+    cluster.fs.write_many_sync(FILES.items())
+    cluster.wait_settled_sync()
+    down = cluster.db.shards_sync()[0]["holders"][:2]
+    for node in down:
+        cluster.faults.kill_sync(node)
+    return down
+
+
+def test_only_one_of_two_offline_replicas_is_removed_even_by_concurrent_calls(start):
+    async def remove_all(cluster, nodes):
+        return await asyncio.gather(*map(cluster.remove_node, nodes), return_exceptions=True)
+
+    with start(5, db={"shards": 1}) as cluster:
+        down = kill_a_quorum(cluster)
+        (refusal,) = filter(None, getattr(cluster, "run", asyncio.run)(remove_all(cluster, down)))
+        assert "shard 0 has no quorum" in str(refusal)
+        (kept,) = set(down) & set(cluster.nodes)
+        cluster.faults.restart_sync(kept)
         cluster.wait_settled_sync()
-        first, second, _ = cluster.db.shards_sync()[0]["holders"]
-        cluster.faults.kill_sync(first)
-        cluster.faults.kill_sync(second)
+        assert {path: cluster.fs.read_sync(path) for path in FILES} == FILES
+
+
+def test_the_quorum_of_a_shard_is_removed_only_on_request(start):
+    with start(5, db={"shards": 1}) as cluster:
+        first, second = kill_a_quorum(cluster)
+        cluster.faults.lose_disk_sync(second)
         with pytest.raises(BadRequest, match="shard 0 has no quorum"):
             cluster.nodes[first].remove_sync()
         cluster.nodes[first].remove_sync(accept_lost_files=True)
         assert first not in cluster.nodes
+
+
+def test_an_empty_node_is_removed_although_another_offline_node_has_last_copies(start):
+    with start(5, **ONE_COPY) as cluster:
+        for path, data in FILES.items():
+            cluster.fs.write_sync(path, data)
+            place = cluster.locate_file_sync(path)
+            if (held := place["chunks"][0]["held"]) != place["holders"]:
+                break
+        empty = min(set(cluster.nodes) - {*held, *place["holders"]})
+        cluster.wait_settled_sync()
+        for node in (*held, empty):
+            cluster.faults.kill_sync(node)
+        with pytest.raises(BadRequest, match="last copies"):
+            cluster.remove_node_sync(*held)
+        cluster.remove_node_sync(empty)
+
+
+def test_the_last_replica_of_a_leaderless_shard_stays(start):
+    db = {"shards": 1, "replication": "quorum", "read_quorum": 1, "write_quorum": 1}
+    with start(3, db=db, ring={"replicas": 1}) as cluster:
+        cluster.fs.write_sync("/a", b"small")
+        cluster.wait_settled_sync()
+        (node,) = cluster.db.shards_sync()[0]["holders"]
+        cluster.faults.kill_sync(node)
+        with pytest.raises(BadRequest, match="last copies"):
+            cluster.remove_node_sync(node)
 
 
 def test_a_removal_ends_although_files_are_deleted_meanwhile():

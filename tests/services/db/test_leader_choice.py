@@ -5,10 +5,12 @@ import itertools
 from collections import Counter
 
 import pytest
+from click.testing import CliRunner
 from hypothesis import given
 from hypothesis import strategies as st
 
 import gostore as gs
+from gostore.cli import main
 from gostore.core.errors import ConfigError
 from gostore.services.db.leader_choice import FLAPPING_S, STEADY_S, balance_leaders
 
@@ -84,3 +86,13 @@ def test_a_policy_without_leaders_refuses_to_balance_them():
         gs.simulate(3, db={"leaders": "balanced", "replication": "quorum"}),
     ):
         pass
+
+
+@pytest.mark.slow
+def test_gostore_add_takes_the_setting_from_the_cluster_unless_it_is_given(tmp_path, monkeypatch):
+    started = []
+    monkeypatch.setattr("gostore.node.run", lambda config, **_: started.append(config.db.leaders))
+    with gs.launch(1, path=tmp_path, db={"leaders": "balanced"}):
+        for options in ([], ["--set", "db.leaders=first_owner"]):
+            assert CliRunner().invoke(main, ["add", "n2", "--at", str(tmp_path), *options]).exit_code == 0
+    assert started == ["balanced", "first_owner"]
