@@ -6,11 +6,15 @@ the event loop that gathered it ends, and nothing joins it afterwards, so no rea
 Batches are *self-clocking*, as in Nagle's algorithm (RFC 896). While many operations are in flight, later ones wait for
 their replies, so that batches grow with the load. They wait no longer than processing those operations should take,
 and not at all if the network or a disk is the limit, because larger batches would then gain nothing.
+
+A leader whose replies are late gets its next batch only when it catches up. Otherwise the calls of many clients would
+trickle in as single requests, which queue in its socket, where admission control does not see them.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Hashable
 from dataclasses import dataclass, field
 from functools import partial
@@ -44,6 +48,14 @@ GRACE: Final = 0.5
 GRACE_S_MIN: Final = 0.001
 """How long held operations wait for the callers that were just answered: a share of the replies' time, and at least."""
 
+LATE_S: Final = 0.1
+LATE_REQUESTS: Final = 2
+BACKLOG_WAIT_S: Final = 1.0
+"""A request is late after ``LATE_S`` more than expected. So many of them hold the next, for at most that long."""
+
+WIDE_AREA_S: Final = 0.3
+"""How much of a leader's fastest reply may be due to distant followers. More is taken for queueing."""
+
 ALONE: Final = object()
 """A sentinel result: the operation was the only one in its batch, so it was not sent and the caller sends it."""
 
@@ -73,9 +85,25 @@ class _Member:
 @dataclass(slots=True, eq=False)
 class _Batch:
     destination: Destination
+    since_s: float  # when it was opened, and later when it was sent
     members: list[_Member] = field(default_factory=list)
     size_bytes: int = 0
     request: asyncio.Task[None] | None = None
+
+
+@dataclass(slots=True)
+class _Pipeline:
+    """The batches of one function that are in flight to one leader, oldest first."""
+
+    batches: list[_Batch] = field(default_factory=list)
+    fastest_s: float | None = None
+
+    def holds(self, batch: _Batch, now_s: float, round_trip_s: float) -> bool:
+        """Return whether a batch must wait, because earlier ones are late."""
+        if len(self.batches) < LATE_REQUESTS or now_s - batch.since_s >= BACKLOG_WAIT_S:
+            return False
+        expected_s = max(ROUND_TRIPS * round_trip_s, min(self.fastest_s or 0.0, WIDE_AREA_S))
+        return now_s - self.batches[LATE_REQUESTS - 1].since_s > expected_s + LATE_S
 
 
 class Batcher:
@@ -85,6 +113,7 @@ class Batcher:
         self._connection = connection
         self._open: dict[Destination, _Batch] = {}
         self._unsent: list[_Batch] = []
+        self._pipelines: dict[Destination, _Pipeline] = defaultdict(_Pipeline)
         self._awaited: set[_Batch] = set()  # the batches in flight whose replies the unsent ones wait for
         self._timer: asyncio.TimerHandle | None = None  # ends that wait
         self._returning = 0  # the callers that were just answered, and will probably call again
@@ -98,7 +127,7 @@ class Batcher:
         loop = turn.window.loop
         batch = self._open.get(destination)
         if batch is None or len(batch.members) >= BATCH_MAX or batch.size_bytes + size_bytes > BATCH_SIZE_BYTES_MAX:
-            batch = self._open[destination] = _Batch(destination)
+            batch = self._open[destination] = _Batch(destination, loop.time())
             self._unsent.append(batch)
         answer = loop.create_future()
         batch.members.append(_Member(item, turn.deadline_s, answer))
@@ -133,21 +162,32 @@ class Batcher:
         in_flight = self._connection.window.count
         hold_s = min(in_flight * HOLD_EACH_S, HOLD_S_MAX)
         for batch in batches:
-            self._start(batch)
-            if batch.request is not None:
-                batch.request.add_done_callback(partial(self._on_end, batch, loop.time(), hold_s))
-                if self._is_prompt and in_flight >= CROWD and _is_for_leader(batch.destination):
+            pipeline = self._pipelines[batch.destination] if _is_for_leader(batch.destination) else None
+            if pipeline and pipeline.holds(batch, loop.time(), self._connection.fastest_s):
+                self._unsent.append(batch)
+                self._open[batch.destination] = batch
+                continue
+            is_clocked = pipeline is not None and (in_flight >= CROWD or bool(pipeline.batches))
+            self._start(batch, is_clocked)
+            if batch.request is None:
+                continue
+            batch.since_s = loop.time()
+            batch.request.add_done_callback(partial(self._on_end, batch, pipeline, hold_s))
+            if pipeline:
+                pipeline.batches.append(batch)
+                if self._is_prompt and in_flight >= CROWD:
                     self._awaited.add(batch)
-        self._flush_after(hold_s if self._awaited else None)
+        idle_s = LATE_S if self._unsent else None
+        self._flush_after(hold_s if self._awaited else idle_s)
 
     def _flush_after(self, delay_s: float | None) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._timer = None if delay_s is None else asyncio.get_running_loop().call_later(delay_s, self._flush)
 
-    def _start(self, batch: _Batch) -> None:
+    def _start(self, batch: _Batch, is_clocked: bool) -> None:
         batch.members = [member for member in batch.members if not member.answer.cancelled()]
-        if len(batch.members) == 1:
+        if len(batch.members) == 1 and not is_clocked:
             batch.members[0].answer.set_result(ALONE)
         elif batch.members:
             try:
@@ -155,10 +195,13 @@ class Batcher:
             except RuntimeError:
                 _fail(batch, Unavailable("the connection is closed"))
 
-    def _on_end(self, batch: _Batch, sent_s: float, hold_s: float, request: asyncio.Task[None]) -> None:
+    def _on_end(self, batch: _Batch, pipeline: _Pipeline | None, hold_s: float, request: asyncio.Task[None]) -> None:
         if request.cancelled() or request.exception():  # No caller may wait forever.
             _fail(batch, Timeout("the connection was closed before the answer arrived; a commit may have succeeded"))
-        took_s = request.get_loop().time() - sent_s
+        took_s = request.get_loop().time() - batch.since_s
+        if pipeline:
+            pipeline.batches.remove(batch)
+            pipeline.fastest_s = took_s if pipeline.fastest_s is None else min(pipeline.fastest_s, took_s)
         fastest_s = self._connection.fastest_s
         is_distant = fastest_s >= DISTANT_S and took_s < ROUND_TRIPS * fastest_s
         self._is_prompt = took_s < hold_s and not is_distant
@@ -167,6 +210,8 @@ class Batcher:
             self._returning += len(batch.members)
             if not self._awaited:
                 self._flush_after(max(took_s * GRACE, GRACE_S_MIN))
+        elif not self._awaited:
+            self._flush_if_complete()
 
     async def _send(self, batch: _Batch) -> None:
         to = batch.destination

@@ -64,6 +64,8 @@ class Admission(Window):
 
     waiting_max = 1024
     few = 4  # All nodes share the work on one another's requests.
+    size_min = few * HEAVY
+    refill = 0.0
     queued_s = QUEUED_S / 2  # The other half of what a client tolerates is spent waiting for admission.
 
     def __init__(self, name: str) -> None:

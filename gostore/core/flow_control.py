@@ -36,7 +36,8 @@ RECOVERY: Final = 1 / 8
 """Refusals lower that number down to one, because there may be many clients. Each success raises it by this much."""
 
 REFILL: Final = 0.5
-"""Waiting operations are admitted once this much of the cost in flight has become free, so that they form batches."""
+REFILL_S: Final = 0.25
+"""To form batches, waiting operations are admitted once this share of the cost in flight ends, or after so long."""
 
 SIZE_FIRST: Final = 128
 SIZE_MAX: Final = 1024
@@ -130,6 +131,8 @@ class Window:
     waiting_max = 1_000_000
     """The largest number of operations that wait in one lane."""
     few = FEW
+    size_min = FEW // 2
+    refill = REFILL
     queued_s = QUEUED_S
 
     def __init__(self) -> None:
@@ -144,7 +147,7 @@ class Window:
         self._rounds = 0
         self._running: dict[Turn, bool] = {}  # the operations in flight that are not overdue
         self._durations: dict[str, _Durations] = {}
-        self._cut_s = self._ended_s = self._served_s = self._given_up_s = -math.inf
+        self._cut_s = self._ended_s = self._served_s = self._given_up_s = self._refilled_s = -math.inf
         self._is_limiting = False  # whether an operation waits that a larger window would admit
         self._is_admitting = False
         self._is_ticking = False
@@ -243,6 +246,10 @@ class Window:
         if self._running.pop(turn, False):
             self.count -= turn.count
             self.used -= turn.cost
+            self._freed += turn.cost
+
+    def _is_refill_due(self) -> bool:
+        return self._freed >= self.refill * self.used or self.loop.time() - self._refilled_s >= REFILL_S
 
     def _end(self, turn: Turn, error: BaseException | None) -> None:
         lane = turn.lane
@@ -262,9 +269,7 @@ class Window:
             self._note_silence(turn)
         if not (lane.count or lane.is_queued):
             del self._lanes[lane.key]
-        self._freed += turn.cost
-        is_worthwhile = self._freed >= REFILL * self.used or self.count < FEW
-        if self._queued and is_worthwhile and not self._is_admitting:
+        if self._queued and not self._is_admitting and self._is_refill_due():
             # The rest of a batch ends in this iteration too. Its successors are admitted together, and form a batch.
             self._is_admitting = True
             self.loop.call_soon(self._admit)
@@ -296,7 +301,7 @@ class Window:
             self._cut()  # The window is full and no lane is served, so this may be congestion.
 
     def _cut(self) -> None:
-        self.size = max(min(self.size / 2, self.used), FEW)
+        self.size = max(min(self.size / 2, self.used), self.size_min)
         self._cut_s = self.loop.time()
 
     def _requeue(self, lane: _Lane) -> None:
@@ -311,6 +316,7 @@ class Window:
         """Start waiting operations. A lane takes all that it may, because those of one shard share a log entry."""
         self._is_admitting = False
         self._freed = 0
+        self._refilled_s = self.loop.time()
         self._rounds += 1
         if self.loop.time() - self._given_up_s < IDLE_S and self._rounds % OLDEST_EVERY:
             self._admit_newest()
@@ -363,7 +369,8 @@ class Window:
         for lane in self._queued:
             while lane.waiting and not self._still_waits(lane.waiting[0]):
                 lane.waiting.popleft()
-        self._admit()
+        if self._is_refill_due():
+            self._admit()
         self._is_ticking = bool(self._running or self._queued)
         if self._is_ticking:
             self.loop.call_later(TICK_S, self._tick)

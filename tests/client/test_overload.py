@@ -68,11 +68,14 @@ async def epochs(cluster):
     ids=["link", "cpu", "files", "transactions"],
 )
 def test_an_overloaded_store_serves_most_of_its_peak_rate(options, call, times, connections):
+    if call is mixed and connections == 1:  # If only callbacks took time, ever larger batches would serve any rate.
+        options = {"processor": Processor(callback_s=0.002, byte_s=4e-6)}
+
     async def scenario():
         clients = await connect(cluster, connections)
         before = await epochs(cluster)
         peak = max([await peak_rate(clients, call, 2, tasks) for tasks in (16, 64)])
-        served = await served_rate(clients, call, times * peak, 8 if call is mixed else 24)
+        served = await served_rate(clients, call, times * peak, 16 if call is mixed else 24)
         print(f"peak {peak:.0f}/s, served {served / peak:.0%}")
         assert served >= 0.7 * peak
         assert await epochs(cluster) == before, "no member has changed its state"
