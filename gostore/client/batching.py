@@ -20,8 +20,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from gostore.comm.flow_control import Turn
 from gostore.core.errors import GoStoreError, Timeout, Unavailable, error_from_wire
-from gostore.core.flow_control import Turn
 from gostore.core.keyvalue import LEADER_ONLY
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.client.batching import ALONE, BATCH_SIZE_BYTES_MAX, Batcher, Destination, uncertain
 from gostore.comm import wire
 from gostore.comm.admission import BATCHED, HEAVY, SINGLE, UNIT_BYTES
+from gostore.comm.flow_control import UNANSWERED, Turn
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, UnknownFunction, error_from_wire
-from gostore.core.flow_control import UNANSWERED, Turn
 from gostore.core.keyvalue import Path, RangeRead, Read, RequestId, VersionedValue, Write
 
 if TYPE_CHECKING:
@@ -188,7 +188,7 @@ class CommitBatcher:
         )
         return VersionedValue.from_wire(reply.value)
 
-    async def _find_shard(self, container: str, key: str) -> int | None:
+    async def _find_shard(self, container: object, key: object) -> int | None:
         """Ask for a key's unknown shard if calls could block each other. Return it, or else None."""
         if not (isinstance(container, str) and isinstance(key, str)):
             name, value = ("key", key) if isinstance(container, str) else ("container", container)

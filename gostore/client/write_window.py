@@ -1,6 +1,6 @@
 """Congestion control for a client's writes: an adaptive limit on the number of writes in flight.
 
-This class is kept for programs that use it. Connections use :mod:`gostore.core.flow_control`.
+This class is kept for programs that use it. Connections use :mod:`gostore.comm.flow_control`.
 
 Uploading a tree starts dozens of writes at once. On a busy machine, each would take as long as all of them together,
 time out and be retried, which slows the machine further. The window therefore works as in TCP (Jacobson, Karels:

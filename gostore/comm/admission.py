@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from typing import Any, Final, NamedTuple
 
+from gostore.comm.flow_control import QUEUED_S, Turn, Window
 from gostore.core.errors import Unavailable
-from gostore.core.flow_control import QUEUED_S, Turn, Window
 
 BATCHED: Final = 1
 SINGLE: Final = 2

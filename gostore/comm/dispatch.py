@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.comm import wire
 from gostore.comm.admission import REFUSABLE, UNIT_BYTES, Admission, demand_of
 from gostore.comm.calls import Session
+from gostore.comm.flow_control import Turn
 from gostore.comm.service_decorators import Call, Function, Redirect, Reply, current_call, functions_of
 from gostore.comm.wire import ERROR, RESPONSE, Frame, Origin
 from gostore.core.adaptive_timeouts import Pace
@@ -24,7 +25,6 @@ from gostore.core.errors import (
     UnknownService,
 )
 from gostore.core.events import EventId, current_cause
-from gostore.core.flow_control import Turn
 from gostore.env import Env
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from gostore.comm.admission import Admission
+from gostore.comm.flow_control import SIZE_FIRST, SIZE_MAX, Turn, Window
 from gostore.core.errors import Timeout, Unavailable
-from gostore.core.flow_control import SIZE_FIRST, SIZE_MAX, Turn, Window
 from gostore.sim.world import World
 
 
