@@ -20,7 +20,7 @@ from gostore.check.observed_properties import reads_records
 from gostore.check.run_records import recorded
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.witnesses import Unmet, note_witness, with_witness
-from gostore.core.errors import ConfigError
+from gostore.core.errors import BadRequest, ConfigError
 from gostore.protocol.state_graph import with_graph
 from gostore.protocol.topology import topology_in
 from gostore.usercode.copied_names import refuse_copied_names
@@ -311,6 +311,11 @@ def describe_result(function: Callable[..., object], result: Any) -> str:
         result = bool(result.all())  # a NumPy boolean or boolean array
     if result is None or result is True:
         return ""
+    if inspect.iscoroutine(result):  # such as that of a lambda around an async function
+        result.close()
+        raise BadRequest(
+            f"{name_of(function)} returns a coroutine; for a check that awaits, pass an `async def` itself"
+        )
     violated = without_witness(getattr(function, "__name__", "the invariant"))
     if isinstance(result, Unmet):
         return str(result) or violated

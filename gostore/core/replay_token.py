@@ -26,7 +26,7 @@ _USAGE: Final = {
     TokenKind.SIMULATION: "a run of `gostore sim`; replay it with gs.replay(token)",
     TokenKind.COUNTEREXAMPLE: "a counterexample of gs.explore; replay it with gs.replay(token, YourClass)",
     TokenKind.SWEEP_ROW: "one result row of a parameter sweep; run it again with gs.rerun(function, token)",
-    TokenKind.FAULT_SEARCH: "a run of gs.search_faults; repeat that call with the further argument replay=token",
+    TokenKind.FAULT_SEARCH: "a run of gs.search_faults; replay it with gs.replay(token, workload, check, services=...)",
 }
 
 _ARRAY_OF_FOUR: Final = b"\x94"

@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from gostore.explore.replay.counterexample import CounterexampleReplay
     from gostore.public_types import ClassesByNode, Property, ProtocolOrSpecification
     from gostore.replay.recording_replay import RecordingReplay
+    from gostore.sim.fault_search_result import FaultSearchResult
+    from gostore.sim.fault_trials import Workload
 
 __all__ = ["replay"]
 
@@ -67,12 +69,14 @@ def replay(
     eventually_always: Predicate | Sequence[Predicate] | None = ...,
     consistency: str | None = ...,
 ) -> RecordingReplay: ...
+@overload
+def replay(token: str, protocol: Workload, check: Property | None = ..., **options: Any) -> FaultSearchResult: ...
 def replay(
     token: str | os.PathLike[str] | Token | Recording,
-    protocol: ProtocolOrSpecification | None = None,
+    protocol: ProtocolOrSpecification | Workload | None = None,
+    check: Property | None = None,
     *,
     anyway: bool = False,
-    check: Property | None = None,
     always: Invariant | Sequence[Invariant] | None = None,
     others: ClassesByNode | None = None,
     byzantine: ClassesByNode | None = None,
@@ -83,7 +87,8 @@ def replay(
     eventually: Predicate | Sequence[Predicate] | None = None,
     eventually_always: Predicate | Sequence[Predicate] | None = None,
     consistency: str | None = None,
-) -> Replay | CounterexampleReplay | RecordingReplay:
+    **options: Any,
+) -> Replay | CounterexampleReplay | RecordingReplay | FaultSearchResult:
     """Replay a recorded run, or the simulated run or counterexample that a replay token describes.
 
     The nodes, channels and requests are always those of the recording or token. A recording stores no property; if only
@@ -103,7 +108,7 @@ def replay(
     Args:
         token: A replay token, a recording from ``cluster.recording()``, or the path of a saved recording.
         protocol: The class that the nodes ran, or a ``gs.Specification``, whose fields the further arguments replace.
-            Leave it out for a token of ``gostore sim``.
+            Leave it out for a token of ``gostore sim``. For a token of ``gs.search_faults``, pass the workload.
         check: The property of the replies or deliveries, as for ``gs.check``. It is a model of the requests
             (``"lock"``, ``"register"``, ..., or a class with ``step``), or a check of deliveries (``"causal"``,
             ``"consensus"``, ...). A plain function counts as ``always``.
@@ -129,20 +134,29 @@ def replay(
             and self-stabilization require.
         consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
             or ``"causal"``. The description of ``gs.check`` lists all of them.
+        **options: For a token of ``gs.search_faults``, its further arguments, such as ``services`` and ``setup``.
 
     Returns:
         A :class:`~gostore.explore.replay.result.ReplayResult`, which is true only if the whole run was reproduced and
         its properties hold. If the class has changed since a recording, ``diverged_at`` reports where the run diverges.
+        A token of ``gs.search_faults`` gives the result of a search of that one run.
 
     Raises:
         BadRequest: The token is invalid, or is from another Python version.
     """
+    kind = replay_token.kind_of(token) if isinstance(token, str) else None
+    if kind is TokenKind.FAULT_SEARCH:
+        unused = (always, others, byzantine, kinds, peek, sometimes, eventually, eventually_always, consistency)
+        if anyway or initial is not FROM_HISTORY or any(value is not None for value in unused):
+            raise BadRequest("this token is from gs.search_faults on the store; pass only the arguments of that search")
+        return _replay_search(cast(str, token), protocol, check, options)
+    if options:
+        raise TypeError(f"replay() got an unexpected keyword argument {next(iter(options))!r}")
     spec = specification_of(
         protocol, others=others, byzantine=byzantine,
         check=check, initial=initial, kinds=kinds, always=always, peek=peek,
         sometimes=sometimes, eventually=eventually, eventually_always=eventually_always, consistency=consistency,
     )  # fmt: skip
-    kind = replay_token.kind_of(token) if isinstance(token, str) else None
     if kind is not None:
         replay_token.reject_other_kinds(cast(str, token), TokenKind.SIMULATION, TokenKind.COUNTEREXAMPLE)
     elif _is_recording(token):
@@ -163,6 +177,17 @@ def replay(
     from gostore.experiments.replay import replay_simulation
 
     return replay_simulation(cast("str | Token", token), anyway=anyway)
+
+
+def _replay_search(token: str, workload: Any, check: Any, options: dict[str, Any]) -> FaultSearchResult:
+    from gostore.sim.fault_search import search_faults
+    from gostore.sim.store_trials import RunToken
+
+    if workload is None:
+        workload = options.pop("workload", None)
+    if not callable(workload) or isinstance(workload, type):
+        raise BadRequest("this token needs the code of its search: gs.replay(token, workload, check, services=...)")
+    return search_faults(RunToken.parse(token).nodes, workload, check, replay=token, **options)
 
 
 def _is_recording(token: Any) -> bool:

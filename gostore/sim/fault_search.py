@@ -43,7 +43,7 @@ from gostore.faults.assumed_faults import (
     plan_faults,
     punctual_kinds,
 )
-from gostore.faults.generators import KINDS, LASTING_S, NETWORK, FaultKinds, kinds_of
+from gostore.faults.generators import KINDS, LASTING_S, NETWORK, FaultKinds, kinds_of, usual_max_down
 from gostore.faults.nemesis import CRASH_STOP, STOPPING, Step
 from gostore.faults.scripted_scenario import PlannedStep, Schedule, read_schedule
 from gostore.protocol.assumptions import OVERRIDDEN, Assumptions, AssumptionWarning, assumptions_of
@@ -212,7 +212,8 @@ class _Search:
             # The second crash takes as many nodes as may be down, which exposes data that only memory holds.
             crash = self._aim(rng, targets, crash_kinds)
             others = [node for node in rng.sample(nodes, len(nodes)) if node != crash.arguments["node"]]
-            companions = others[: max_down - 1] if isinstance(max_down, int) else []
+            most = usual_max_down(len(nodes)) if max_down is None else max_down
+            companions = others[: most - 1] if isinstance(most, int) else []
             yield [crash, *(replace(crash, arguments={"node": node}) for node in companions)]
         if outage_kinds := [kind for kind in _NODE_OUTAGES if kind in kinds]:
             yield [prolonged(self._aim(rng, targets or moments, outage_kinds))]
@@ -521,7 +522,7 @@ def search_faults(
             raise BadRequest("always= and specifications need a protocol; for the store, assert in the workload")
         from gostore.sim.store_trials import StoreTrialRunner  # A protocol needs none of the store's code.
 
-        runner = StoreTrialRunner(create, workload, check, setup, replay)
+        runner = StoreTrialRunner(create, workload, check, setup, replay, options)
         return _search_store(runner, _seed_list(seeds), faults, max_down, schedule)
     if setup is not None or replay is not None:
         raise BadRequest("setup= and replay= need the store; here, seeds= and schedule= repeat a run")

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import traceback
-from collections.abc import AsyncIterator, Callable, Hashable, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import asdict, dataclass, fields, replace
 from functools import partial
@@ -24,7 +24,7 @@ from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
 from gostore.core.replay_token import TokenKind
 from gostore.faults.nemesis import CRASH_STOP, Step
 from gostore.protocol.notices import CAVEATS
-from gostore.services.user.life_cycle import RESTART_PAUSE_S_MAX
+from gostore.services.user.life_cycle import POLL_S, RESTART_PAUSE_S_MAX
 from gostore.sim.fault_search_result import FaultSearchResult, Moment, Trial
 from gostore.sim.fault_trials import NO_EXCEPTION, TrialRunner, Workload, run_workload
 from gostore.sim.faulty_run import PATIENCE_S, FaultyRun
@@ -35,6 +35,9 @@ if TYPE_CHECKING:
     from gostore.sim.cluster import SimCluster
 
 TOKEN_SIZE_BYTES_MAX: Final = 1024 * 1024
+
+CALM_S_MAX: Final = 1_000.0
+"""The virtual time that each function of a test may take until a run without faults has shown what it needs."""
 
 _BEFORE_S: Final = 1e-6
 """A fault comes this much before the callback at which it is aimed, so that the callback does not run."""
@@ -52,7 +55,9 @@ class RunToken(NamedTuple):
     seed: int | str
     nodes: int
     schedule: list[Any]
-    patience_s: float | None
+    patience_s: float
+    given: list[str]
+    """The names of the arguments that define the test. Without one of them, a replay could pass by mistake."""
 
     def __str__(self) -> str:
         data = msgpack.packb(self, default=lambda part: asdict(part) if isinstance(part, Step) else sorted(part))
@@ -66,9 +71,9 @@ class RunToken(NamedTuple):
             with suppress(ValueError, TypeError, msgpack.UnpackException):
                 data = replay_token.data_of(text.strip(), TokenKind.FAULT_SEARCH.value, TOKEN_SIZE_BYTES_MAX)
                 match msgpack.unpackb(data):
-                    case [int() | str() as seed, int(nodes), list(steps), float() | None as patience_s]:
+                    case [int() | str() as seed, int(nodes), list(steps), float(patience_s), list(given)]:
                         schedule = [Step(**step) if isinstance(step, dict) else step for step in steps]
-                        return cls(seed, nodes, schedule, patience_s)
+                        return cls(seed, nodes, schedule, patience_s, given)
         raise BadRequest(f"replay = {text!r:.40} is no token of gs.search_faults; copy the result's whole token")
 
 
@@ -84,6 +89,7 @@ class StoreTrialRunner(TrialRunner):
         check: Any,
         setup: Workload | None,
         replay: str | None,
+        options: Mapping[str, object],
     ) -> None:
         if not (setup is None or callable(setup)):
             raise BadRequest(f"setup must be an async function of the cluster, got {setup!r:.60}")
@@ -92,23 +98,28 @@ class StoreTrialRunner(TrialRunner):
         self._suppressed = ""
         """The first exception of a remote function. If the test handles it, it may be a deliberate refusal."""
         self.replayed = None if replay is None else RunToken.parse(replay)
-        self._patience_s = self.replayed.patience_s if self.replayed else None
+        self._patience_s = self.replayed.patience_s if self.replayed else CALM_S_MAX
         """How long the test may go on after the faults. A run without faults shows what is enough."""
+        arguments = {"check": check, "setup": setup, **options}
+        self._given = [name for name, value in arguments.items() if value is not None]
+        if self.replayed and (missing := [f"{name}=" for name in self.replayed.given if name not in self._given]):
+            raise BadRequest(f"a token holds no code and no settings; also pass its search's {', '.join(missing)}")
 
     def _watch(self, trial: Trial) -> list[FaultyRun]:
         if self.replayed and self.replayed.nodes != len(trial.cluster.nodes):
             raise BadRequest(f"the token is from a run of {self.replayed.nodes} nodes; pass that search's arguments")
-        trial.token = str(RunToken(trial.seed, len(trial.cluster.nodes), trial.schedule, self._patience_s))
+        trial.token = str(RunToken(trial.seed, len(trial.cluster.nodes), trial.schedule, self._patience_s, self._given))
         return []
 
     async def _scenario(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
         cluster = trial.cluster
         await cluster.wait_settled()
-        for node in cluster.running().values():
-            for life in node.user.lives.values():
-                await life.started.wait()
+        async with _in_time("on_start", CALM_S_MAX):
+            while _is_starting(cluster):  # Each node has its own event loop, whose events a client cannot await.
+                await cluster.sleep(POLL_S)
         if self._setup is not None:
-            await run_workload(self._setup, cluster)
+            async with _in_time("setup", CALM_S_MAX):
+                await run_workload(self._setup, cluster)
         trial.began_s = cluster.sim.now
         moments = [] if trial.schedule else _collect_moments(trial)
 
@@ -119,7 +130,7 @@ class StoreTrialRunner(TrialRunner):
 
         async def inject() -> None:
             await cluster.perform(trial.schedule)
-            async with self._in_time("the workload"):
+            async with _in_time("the workload", self._patience_s):
                 await asyncio.wait([working])
 
         working = asyncio.ensure_future(work())
@@ -132,18 +143,8 @@ class StoreTrialRunner(TrialRunner):
         trial.aims = [*moments, *_replies(trial)]
         trial.has_recovered = True
 
-    @asynccontextmanager
-    async def _in_time(self, what: str) -> AsyncIterator[None]:
-        try:
-            async with asyncio.timeout(self._patience_s) as limit:
-                yield
-        except TimeoutError:
-            if not limit.expired():
-                raise
-            raise _Stalled(f"{what} has not ended after {self._patience_s:.0f} s without faults") from None
-
     async def _check_in_time(self, cluster: SimCluster) -> object:
-        async with self._in_time("the check"):
+        async with _in_time("the check", self._patience_s):
             return await self._check(cluster)
 
     def _evaluate_check(self, cluster: Any) -> object:
@@ -155,10 +156,13 @@ class StoreTrialRunner(TrialRunner):
         super()._perform(trial, watchers)
         cluster = trial.cluster
         error = trial.error
-        self._suppressed = self._suppressed or cluster._first_remote_exception()
+        raised = cluster._remote_exceptions()
+        self._suppressed = self._suppressed or next(iter(raised.values()), "")
         has_lost_nodes = any(isinstance(step, Step) and step.word == CRASH_STOP for step in trial.schedule)
         if failed := cluster.events.of_kind("policy_failed"):
             trial.fail(NO_EXCEPTION, f"a policy fails at {failed[0].node}: {failed[0].data['error']}")
+        elif assertion := raised.get(AssertionError.__name__):  # A workload that tolerates outages would hide it.
+            trial.fail(NO_EXCEPTION, assertion)
         elif isinstance(error, PolicyError):  # the exception of a remote function
             trial.fail(NO_EXCEPTION, error.message)
         elif isinstance(error, _Stalled):
@@ -194,6 +198,22 @@ class StoreTrialRunner(TrialRunner):
 
         cluster.sim.client().spawn(test(), name="replay")
         return cluster
+
+
+@asynccontextmanager
+async def _in_time(what: str, patience_s: float) -> AsyncIterator[None]:
+    try:
+        async with asyncio.timeout(patience_s) as limit:
+            yield
+    except TimeoutError:
+        if not limit.expired():
+            raise
+        raise _Stalled(f"{what} has not ended after {patience_s:.0f} s without faults") from None
+
+
+def _is_starting(cluster: SimCluster) -> bool:
+    """Return whether the calls of any service still wait for its ``on_start``."""
+    return any(not life.started.is_set() for node in cluster.running().values() for life in node.user.lives.values())
 
 
 def _collect_moments(trial: Trial) -> list[Moment]:
@@ -232,7 +252,7 @@ class StoreSearchResult(FaultSearchResult):
 
     @property
     def token(self) -> str:
-        """The text with which ``gs.search_faults(..., replay=token)`` repeats this run."""
+        """The text with which ``gs.search_faults(..., replay=token)`` or ``gs.replay`` repeats this run."""
         return self._run.token
 
     def view(self, **options: Any) -> ClusterView:

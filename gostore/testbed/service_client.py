@@ -52,7 +52,7 @@ class ServiceClient:
         self.classes = ClientClasses(self._value_classes)
         self.history = History(MODEL, now=lambda: proxy._time()[0])
         self.history.seed = getattr(cluster, "seed", None)
-        self.first_exception = ""  # that a remote function has raised, other than the errors of GoStore
+        self.exceptions: dict[str, str] = {}  # the first of each type from a remote function, but no error of GoStore
         self._recorder = RequestRecorder()
         self._history_bytes = 0  # an estimate that never shrinks, so a full history stays full
 
@@ -130,7 +130,7 @@ class ServiceClient:
         except BaseException as error:
             suggest_timeout(error)
             if isinstance(error, PolicyError):
-                self.first_exception = self.first_exception or error.message
+                self.exceptions.setdefault(error.details.get("exception", ""), error.message)
             self.history.raised(operation, error)
             raise
         else:

@@ -60,7 +60,7 @@ def test_a_failure_is_shrunk_and_its_token_repeats_the_same_trace(found):
     assert "given twice" in found.violation
     assert [step.word for step in found.schedule] == ["kill"]
     assert found.token in repr(found)
-    again = search(take_tickets, services=[Tickets], replay=found.token)
+    again = gs.replay(found.token, take_tickets, services=[Tickets], db={"shards": 2})
     assert again.violation == found.violation
     assert again.cluster.sim.trace.sha256 == found.cluster.sim.trace.sha256
     assert search(take_tickets, services=[SavedTickets], replay=found.token)
@@ -83,16 +83,57 @@ def test_arguments_that_cannot_be_used_are_refused(found):
     for options in (
         {"replay": found.token[:-9]},
         {"replay": 7},
-        {"replay": found.token, "schedule": KILL},
+        {"replay": found.token, "schedule": KILL, "services": [Tickets]},
         {"always": lambda nodes: None},
         {"setup": 1},
     ):
         with pytest.raises(BadRequest, match=next(iter(options))):
             search(idle, **options)
     with pytest.raises(BadRequest, match="3 nodes"):
-        gs.search_faults(4, idle, replay=found.token)
-    with pytest.raises(BadRequest, match="replay=token"):
-        gs.replay(found.token)
+        gs.search_faults(4, idle, replay=found.token, services=[Tickets], db={})
+    with pytest.raises(BadRequest, match="token, workload"):
+        gs.replay(found.token, Tickets)
+    with pytest.raises(BadRequest, match="search's db=, services="):
+        gs.replay(found.token, workload=take_tickets)
+    with pytest.raises(BadRequest, match="only the arguments"):
+        gs.replay(found.token, take_tickets, peek="take")
+    with pytest.raises(TypeError, match="services"):
+        gs.replay("run.gsrec", Tickets, services=[])
+    with pytest.raises(BadRequest, match="async def"):
+        search(idle, lambda cluster: asyncio.sleep(1), services=[Tickets])
+
+
+class SlowTickets(Tickets):
+    async def on_start(self):
+        await asyncio.sleep(8)
+        self.last = 100
+
+
+def test_the_workload_waits_for_a_slow_start():
+    async def take(cluster):
+        assert await cluster.call("n1", "tickets", "take", timeout_s=1) == 101
+
+    assert search(take, services=[SlowTickets], seeds=1, faults="none")
+
+
+def test_a_function_that_never_ends_without_faults_is_inconclusive(monkeypatch):
+    async def wait(cluster):
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr("gostore.sim.store_trials.CALM_S_MAX", 3.0)
+    assert "the workload has not ended" in search(wait).reason
+    assert "setup has not ended" in search(idle, setup=wait).reason
+
+
+@pytest.mark.slow
+def test_a_minority_crashes_at_once_by_default():
+    async def sees_four(cluster):
+        for _ in range(100):
+            assert len(cluster.running()) >= 4
+            await cluster.sleep(0.01)
+
+    first, second = gs.search_faults(5, sees_four, faults=["kill"], seeds=5, db={"shards": 1}).schedule
+    assert first.at_s == second.at_s
 
 
 def test_a_workload_that_suppresses_its_own_mistake_is_inconclusive():
@@ -109,6 +150,17 @@ def test_a_suppressed_exception_of_a_remote_function_is_noted():
     result = search(take_tickets, services=[ThreeTickets], seeds=1, faults="none")
     assert result
     assert "IndexError" in result.summary
+
+
+class AssertingTickets(Tickets):
+    @gs.remote
+    async def take(self):
+        assert self.last < 3, "sold out"
+        return await super().take()
+
+
+def test_a_suppressed_assertion_of_a_remote_function_is_a_violation():
+    assert "sold out" in search(take_tickets, services=[AssertingTickets], seeds=1, faults="none").violation
 
 
 @gs.service("bank")
