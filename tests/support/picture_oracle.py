@@ -6,7 +6,6 @@ the callback of its event. A claim about a file's readability starts a read thro
 
 import re
 from collections import Counter
-from contextlib import suppress
 from types import SimpleNamespace
 
 import gostore as gs
@@ -73,8 +72,9 @@ class PictureOracle:
                         self.cluster.sim.client().spawn(self._read(trial, node), name="trial read")
 
     async def _read(self, trial, node):
-        with suppress(gs.GoStoreError):  # A node that was just resumed may take a new request for an expired one.
-            await self.cluster.call(node, "admin", "version", timeout_s=0.05)
+        faults = self.cluster.events.recent(5, kinds=["fault"])
+        if any(event.data["fault"] == "resume" and event.time_s > self.cluster.sim.now - 0.2 for event in faults):
+            await self.cluster.sleep(0.2)  # A node that was just resumed takes new requests for expired ones.
         try:
             await self.cluster.call(node, "fs", "read", trial.path, timeout_s=READ_S)
             trial.reads[node] = self.cluster.sim.now, None
@@ -135,7 +135,8 @@ class PictureOracle:
                     self._check_step(step, records)
 
     def _check_step(self, step, records):
-        record = records[0]
+        # One callback may install several membership views.
+        record = records[-1] if step["table"]["open"] == "members" else records[0]
         disks = dict(record.disks)
         if step["head"].startswith("Repair: 0 "):
             disks[record.event.node] = disks[record.event.node] - {record.event.data["chunk"]}
@@ -164,6 +165,6 @@ class PictureOracle:
                 assert voters & known <= held <= set(replicas), where
                 assert all(replicas[name].role == "primary" for name in held if cells[name] == "leader"), where
             elif line["kind"] == "belief":
-                beliefs = next(one.beliefs for one in records if one.event.data.get("member") == line["id"])
+                beliefs = next(one.beliefs for one in records[::-1] if one.event.data.get("member") == line["id"])
                 for name in known & set(cells):
                     assert cells[name] == WORDS.get(beliefs[name], beliefs[name]), (name, beliefs, where)

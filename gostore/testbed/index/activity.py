@@ -53,6 +53,9 @@ class Activity:
     def add(self, event: Event) -> None:
         """Take note of an event of any kind."""
         self.history.add_event(event, self.order_of(event))
+        if event.kind == "node_started":  # It ends the node's beliefs.
+            with self._lock:
+                self._news.append(event)
         service = SERVICE_OF.get(event.kind)
         if service is None or (service == "db" and not is_users_container(event.data["container"])):
             return
@@ -124,7 +127,7 @@ class Activity:
     def beliefs_during(self, rumour: Rumour) -> list[dict[str, str]]:
         """Return, for each arrival of a rumour, what each node then believed about its subject."""
         with self._lock:
-            events = [event for event in self._news if event.data.get("member") == rumour.member]
+            events = [e for e in self._news if e.kind == "node_started" or e.data.get("member") == rumour.member]
         pending = deque(sorted(events, key=self.order_of))
         observers = [*(arrival.node for arrival in rumour.arrivals), *rumour.uninformed]
         beliefs = dict.fromkeys(observers, "unknown")
@@ -133,7 +136,9 @@ class Activity:
         for arrival in rumour.arrivals:
             while pending and self.order_of(pending[0]) <= self.order_of(arrival.event):
                 event = pending.popleft()
-                if event.kind != "member":
+                if event.kind == "node_started":
+                    beliefs[event.node] = "unknown"
+                elif event.kind != "member":
                     beliefs[event.node] = "suspect" if event.kind == "suspect" else "online"
                 elif event.data["epoch"] < rumour.epoch:
                     beliefs[event.node] = event.data["state"]

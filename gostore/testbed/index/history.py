@@ -21,7 +21,8 @@ KEPT_MAX: Final = 500
 TOPIC_OF: Final = {
     **dict.fromkeys(("fault", "node_started", "node_stopping"), "nodes"),
     **dict.fromkeys(("fs_write", "fs_delete", "fs_move"), "files"),
-    **dict.fromkeys(("raft_leader", "raft_configuration"), "{group}"),
+    "raft_leader": "leader of {group}",
+    "raft_configuration": "{group}",
     "shard_primary": "shard {shard}",
     "view": "ring",
 }
@@ -38,6 +39,10 @@ class Moment(NamedTuple):
     nodes: dict[str, NodeSummary]
     shards: list[Shard]
     paths: ReadPaths
+
+    @property
+    def epoch(self) -> int:
+        return max((node.epoch or 0 for node in self.nodes.values()), default=0)
 
 
 class History:
@@ -82,8 +87,18 @@ class History:
         nodes = {name: _agreed_counts(name, before, after, is_up=state == "up") for name, state in states.items()}
         shards = []
         for number in range(len(after.shards)):
-            first, last = witnesses("ring", f"shard {number}")
-            shards.append(_agreed_shard(first.shards[number], last.shards[number]))
+            election = f"leader of shard {number}"
+            first, last = witnesses("ring", f"shard {number}", election)
+            shard = _agreed_shard(first.shards[number], last.shards[number])
+            # Without an event, a leader steps down or begins to serve, and a leaderless replica finishes catching up.
+            if self.has_changed(min(before.order, order), after.order, election):
+                shard = shard._replace(leader=None)
+            for name, state in before.shards[number].copies.items():
+                if state == "missing" and after.shards[number].copies.get(name) == "held":
+                    shard.copies[name] = UNKNOWN
+            if last.epoch - first.epoch > 1 and UNKNOWN in shard.copies.values():  # Others may have owned it between.
+                shard = shard._replace(copies=dict.fromkeys(states, UNKNOWN) | shard.copies)
+            shards.append(shard)
         first, last = witnesses("ring", *(f"shard {shard.number}" for shard in shards))
         return Moment(order, states, nodes, shards, last.paths.merge(first.paths))
 

@@ -388,15 +388,15 @@ class StoreIndex:
             if entry.mtime > now.stamp and copied.isdisjoint(entry.chunks):  # written later
                 past._tree.put(entry.shard, key, None)
         pending = {arrival.chunk for arrival in repair.copies[done:]}
-        for removal in past._removals:
-            # A surplus copy is deleted only after all owners have theirs.
-            if now.order <= (removal.gone if removal.chunk in pending else removal.held):
-                past._disks[removal.node].keys.add(removal.chunk)
-            elif now.order <= removal.gone:
-                past._doubtful.setdefault(removal.chunk, {})[removal.node] = UNKNOWN
+        removals = [removal for removal in past._removals if now.order <= removal.gone]
+        for removal in removals:
+            past._disks[removal.node].keys.add(removal.chunk)
         for arrival in reversed(repair.copies[done:]):
             past._disks[arrival.source].keys.add(arrival.chunk)
             past._disks[arrival.node].keys.discard(arrival.chunk)
+        for removal in removals:  # Only a surplus copy can have been deleted already.
+            if removal.held < now.order and len(past._holders(removal.chunk)) > past._wanted:
+                past._doubtful.setdefault(removal.chunk, {})[removal.node] = UNKNOWN
         has_seen = self.has_seen_start(repair)
         # Otherwise a former owner may have held each pending chunk, which then keeps its health.
         past._assess(changed if has_seen or repair.follows_failure else changed - pending)
