@@ -193,7 +193,7 @@ class Batcher:
             try:
                 batch.request = self._connection.env.tasks.start(self._send(batch), name="db-batch")
             except RuntimeError:
-                _fail(batch, Unavailable("the connection is closed"))
+                _fail(batch, Unavailable("the connection is closed", definite=not batch.destination.repeated))
 
     def _on_end(self, batch: _Batch, pipeline: _Pipeline | None, hold_s: float, request: asyncio.Task[None]) -> None:
         if request.cancelled() or request.exception():  # No caller may wait forever.

@@ -84,7 +84,9 @@ class CommitBatcher:
         if not is_plain and len(shards := frozenset(starmap(connection.routes.shard, places))) > 1:
             kind, cost, shard = "commit across shards", HEAVY, shards
         lane = (via, container, shard)
-        async with Turn(connection.window, lane, kind, cost + len(head) // UNIT_BYTES, connection.timeout_s) as turn:
+        units = len(head) // UNIT_BYTES
+        subject = None if units else key
+        async with Turn(connection.window, lane, kind, cost + units, connection.timeout_s, 1, subject) as turn:
             # The id is drawn after the wait, because shards keep all outcomes from the oldest pending id on.
             with _Numbered(connection, request_id) as request:
                 first = connection.leader(container, key) if via is None else None
@@ -157,7 +159,8 @@ class CommitBatcher:
             shard = await self._find_shard(container, key)
         may_batch = needs_leader and not path and shard not in snapshot
         lane = (via, container, shard, needs_leader)
-        async with Turn(connection.window, lane, "get", BATCHED if may_batch else SINGLE, connection.timeout_s) as turn:
+        cost = BATCHED if may_batch else SINGLE
+        async with Turn(connection.window, lane, "get", cost, connection.timeout_s, 1, key) as turn:
             first = connection.leader(container, key) if needs_leader else None
             failure = None
             for _ in range(READ_BATCHES_MAX if may_batch and via in (None, first) else 0):

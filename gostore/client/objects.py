@@ -503,9 +503,10 @@ class DbHandle(ObjectReader, HandleHints):
 
     @recorded_as("db.run")
     async def run(self, block: Block, *, via: str | None = None) -> list[Value]:
-        """Run a block, a list of operations with variables, as one transaction at a node, with a single round trip.
+        """Run a block, a list of operations with variables, as one transaction at a node, with a single request.
 
         The node retries the block after a conflict. After a :class:`Timeout`, the block may have been committed.
+        It cannot go on at another node, so the client first checks with a read that its node can serve it.
 
         Args:
             block: The operations, as a :class:`~gostore.core.transaction_blocks.Block`.
@@ -514,7 +515,11 @@ class DbHandle(ObjectReader, HandleHints):
         Returns:
             The values of the block's results.
         """
-        reply = await self._connection().call("db", "run", block.to_wire(), via=via)
+        connection = self._connection()
+        place = block._first_object() if via is None else None
+        first = connection.leader(*place) if place else None
+        trial = ("get", *place, [""]) if place else ()  # The path keeps a large value out of the reply.
+        reply = await connection.call("db", "run", block.to_wire(), via=via, first=first, trial=trial)
         return list(reply.value)
 
     run_sync = sync_twin(run)

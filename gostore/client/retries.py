@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.comm.calls import Leave
-from gostore.core.errors import Forgotten, GoStoreError, Timeout, Unavailable, Unreachable, error_from_wire
+from gostore.comm.flow_control import UNANSWERED
+from gostore.core.errors import GoStoreError, Timeout, Unavailable, Unreachable, error_from_wire
 
-RETRIED: Final = (Unreachable, Unavailable, Timeout, Forgotten)
+RETRIED: Final = UNANSWERED
 """The errors after which another node may succeed."""
 
 SCANS: Final = frozenset(("fs", name) for name in ("check", "lost", "collect", "flush"))
@@ -26,6 +27,11 @@ READS: Final = SCANS.union(
 
 IF_GONE: Final = Leave.PINGED | Leave.GONE
 IF_FAILED: Final = IF_GONE | Leave.CUT_OFF
+
+
+def after_uncertain_attempt(message: str) -> Timeout:
+    """Return the error of a call whose last attempt had no effect, although an earlier one may have had."""
+    return Timeout(f"{message} (an earlier attempt may have succeeded)")
 
 
 @dataclass(slots=True)
@@ -64,7 +70,7 @@ class Request:
         """
         last = self.last_error
         if last is None:
-            return Unreachable("no member of the cluster is known")
+            return Unreachable("no time was left to ask a node" if members else "no member of the cluster is known")
         reasons = [self.refusal or last.message]
         if len(silent) == members > 0:
             reasons.insert(0, f"no node is reachable: no answer from {', '.join(silent)}")
@@ -74,7 +80,7 @@ class Request:
             reasons.append(last.message)
         message = "; ".join(reasons)
         if last.definite and self.may_have_run:
-            return Timeout(f"{message} (an earlier attempt may have succeeded)")
+            return after_uncertain_attempt(message)
         if isinstance(last, Unavailable) and not last.definite:
             message += " (the operation may have succeeded)"
         return error_from_wire([last.code, message, last.definite, last.details])

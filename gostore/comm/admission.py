@@ -59,6 +59,11 @@ def lane_of(args: Sequence[Any]) -> Hashable:
     return subject.rsplit("/", 1)[0] if isinstance(subject, str) else None
 
 
+def subject_of(args: Sequence[Any], size_bytes: int) -> Hashable:
+    """Return the names with which a request begins. A large one has none, as it may be overdue for its size alone."""
+    return tuple([name for name in args[:2] if isinstance(name, str)]) if size_bytes < UNIT_BYTES else None
+
+
 class Admission(Window):
     """The window of the node ``name``. ``refusals`` counts the requests that it has refused."""
 

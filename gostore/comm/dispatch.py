@@ -9,7 +9,7 @@ from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.comm import wire
-from gostore.comm.admission import REFUSABLE, UNIT_BYTES, Admission, demand_of
+from gostore.comm.admission import REFUSABLE, UNIT_BYTES, Admission, demand_of, subject_of
 from gostore.comm.calls import Session
 from gostore.comm.flow_control import Turn
 from gostore.comm.service_decorators import Call, Function, Redirect, Reply, current_call, functions_of
@@ -276,7 +276,8 @@ class Dispatcher:
         demand = runtime.demand_of(function.name, args, call.data)
         cost = demand.operations * demand.cost + job.frame.size_bytes // UNIT_BYTES
         left_s = job.deadline_s - self._loop.time()
-        return Turn(self.admission, demand.lane, function.name, cost, left_s, demand.operations)
+        subject = subject_of(args, job.frame.size_bytes)
+        return Turn(self.admission, demand.lane, function.name, cost, left_s, demand.operations, subject)
 
     def _run_at_once(self, job: Job) -> None:
         """Run a synchronous handler without a task, in the event loop iteration in which its message arrived."""

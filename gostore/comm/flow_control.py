@@ -14,6 +14,8 @@ directory that it needs.
   window grows only while operations wait for it, and halves well before anything would be retried.
 * A dead shard is not congestion either. A lane may hold no more than it leaves free, and an *overdue* operation counts
   only against its own lane. A lane without answers is *stalled*, and sends only a few operations until one succeeds.
+* The cause may be smaller than the lane, such as a locked key. Operations on other *subjects* therefore overtake those
+  that get no answer, one for each subject.
 * Once waiting operations are given up, the newest are served first. The oldest would be abandoned in flight.
 """
 
@@ -27,10 +29,13 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from gostore.core.errors import Forgotten, Timeout, Unavailable, Unreachable
+from gostore.core.errors import Conflict, Forgotten, Timeout, Unavailable, Unreachable
 
 FEW: Final = 8
 """The number of operations that may be in flight however small the window is. Fewer would leave the store idle."""
+
+SUBJECTS_MAX: Final = 32
+"""The number of subjects without an answer from which their whole lane is taken for dead."""
 
 RECOVERY: Final = 1 / 8
 """Refusals lower that number down to one, because there may be many clients. Each success raises it by this much."""
@@ -80,6 +85,7 @@ class _Lane:
     is_stalled: bool = False
     is_queued: bool = False
     waiting: deque[Turn] = field(default_factory=deque)
+    unanswered: dict[Turn, Hashable] = field(default_factory=dict)  # overdue and overtaking operations' subjects
 
 
 @dataclass(slots=True)
@@ -94,23 +100,28 @@ class Turn:
     """The place of ``count`` operations in a window, for ``async with``. Entering raises ``Unavailable`` if refused.
 
     ``deadline_s`` is the time at which ``timeout_s`` ends. The wait counts only while nothing ahead of it succeeds.
+    ``subject`` is its key, prefix or path. Without one, it never overtakes.
     """
 
-    __slots__ = ("admitted", "cost", "count", "deadline_s", "is_light", "key", "kind", "lane", "since_s", "timeout_s",
-                 "window")  # fmt: skip
+    __slots__ = ("admitted", "cost", "count", "deadline_s", "is_light", "key", "kind", "lane", "since_s", "subject",
+                 "timeout_s", "window")  # fmt: skip
     lane: _Lane
     admitted: asyncio.Future[Unavailable | None]
     since_s: float  # when it began to wait, and later when it was admitted
     deadline_s: float
     is_light: bool  # whether few others were in flight when it was admitted
 
-    def __init__(self, window: Window, lane: Hashable, kind: str, cost: int, timeout_s: float, count: int = 1) -> None:
+    def __init__(
+        self, window: Window, lane: Hashable, kind: str, cost: int, timeout_s: float, count: int = 1,
+        subject: Hashable = None,
+    ) -> None:  # fmt: skip
         self.window = window
         self.key = lane
         self.kind = kind
         self.cost = cost
         self.timeout_s = timeout_s
         self.count = count
+        self.subject = subject
 
     @property
     def left_s(self) -> float:
@@ -255,6 +266,8 @@ class Window:
         lane = turn.lane
         lane.count -= turn.count
         lane.used -= turn.cost
+        has_waited_for_lock = isinstance(error, Conflict) and turn not in self._running  # That is no congestion.
+        lane.unanswered.pop(turn, None)
         self._vacate(turn)
         if isinstance(error, GeneratorExit):  # The event loop has ended, as after a simulated crash.
             return
@@ -262,7 +275,8 @@ class Window:
         if error is None or not isinstance(error, (asyncio.CancelledError, *UNANSWERED)):
             lane.served_s = self._served_s = now_s
             lane.is_stalled = False
-            self._learn(turn, now_s - turn.since_s)
+            if not has_waited_for_lock:
+                self._learn(turn, now_s - turn.since_s)
         elif isinstance(error, asyncio.CancelledError):
             self._given_up_s = now_s
         else:
@@ -342,15 +356,31 @@ class Window:
                 blocked.append(turn)
         self._newest.extend(reversed(blocked))
 
+    def _admit_other_subjects(self) -> None:
+        """Let operations overtake overdue ones. They may get no answer either, so they leave half the window free."""
+        subjects = {lane: set(lane.unanswered.values()) for lane in self._queued if lane.unanswered}
+        for turn in reversed(self._newest):
+            if not subjects or 2 * self.used >= self.size:
+                break
+            tried = subjects.get(turn.lane)
+            if not tried or len(tried) >= SUBJECTS_MAX:
+                continue
+            if turn.subject and turn.subject not in tried and self._wake(turn):
+                tried.add(turn.subject)
+                turn.lane.unanswered[turn] = turn.subject
+
     def _is_full(self) -> bool:
         return self.used >= self.size and self.count + 1 > self._count_min
 
-    def _wake(self, turn: Turn) -> None:
-        if self._still_waits(turn):
-            turn.deadline_s = max(self._expiry_s(turn), self.loop.time() + QUEUED_S)
-            turn.since_s = self.loop.time()
-            self._begin(turn)
-            turn.admitted.set_result(None)
+    def _wake(self, turn: Turn) -> bool:
+        """Start a queued operation if it still waits, and return whether it did."""
+        if not self._still_waits(turn):
+            return False
+        turn.deadline_s = max(self._expiry_s(turn), self.loop.time() + QUEUED_S)
+        turn.since_s = self.loop.time()
+        self._begin(turn)
+        turn.admitted.set_result(None)
+        return True
 
     def _still_waits(self, turn: Turn) -> bool:
         """Refuse a queued operation if its time is over. Return whether it is neither refused nor cancelled."""
@@ -366,11 +396,13 @@ class Window:
             if now_s - turn.since_s > OVERDUE_FACTOR * (QUEUED_S / 2 if usual is None else usual.mean_s):
                 self._vacate(turn)
                 self._note_silence(turn)
+                turn.lane.unanswered[turn] = turn.subject
         for lane in self._queued:
             while lane.waiting and not self._still_waits(lane.waiting[0]):
                 lane.waiting.popleft()
         if self._is_refill_due():
             self._admit()
+        self._admit_other_subjects()
         self._is_ticking = bool(self._running or self._queued)
         if self._is_ticking:
             self.loop.call_later(TICK_S, self._tick)

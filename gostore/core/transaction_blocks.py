@@ -75,6 +75,14 @@ class Block:
         self._steps.append(list(step))
         return self
 
+    def _first_object(self) -> tuple[str, str] | None:
+        """Return the container and the key of the first step whose key is not a variable."""
+        for step in self._steps:
+            match step:
+                case ["get", _, container, ["value", key], _] | [_, container, ["value", key], _, *_]:
+                    return container, key
+        return None
+
     def to_wire(self) -> list[Any]:
         return [list(step) for step in self._steps]
 
