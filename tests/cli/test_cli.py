@@ -14,6 +14,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -54,8 +55,10 @@ def up(path: Path, *arguments: str) -> Iterator[dict[str, Any]]:
     while not line.startswith("{"):
         line = process.stdout.readline()
         assert line, f"gostore up ended with {process.wait()}"
-    yield {**json.loads(line), "path": str(path)}
-    process.send_signal(signal.SIGINT)
+    try:
+        yield {**json.loads(line), "path": str(path)}
+    finally:
+        process.send_signal(signal.SIGINT)
     assert process.wait(30) == 0
     process.stdout.close()
 
@@ -77,6 +80,35 @@ def test_a_cluster_that_is_there_comes_up_in_its_own_size(tmp_path: Path) -> Non
     assert "holds a cluster of 2" in refused.output
     with up(tmp_path / "cluster", "--nodes", "3") as found:
         assert found["nodes"] == 3, "one has joined"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), ("--show-values",)])
+def test_the_page_gets_the_followed_values_only_with_show_values(tmp_path: Path, options: tuple[str, ...]) -> None:
+    browser = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    received = []
+    with (
+        up(tmp_path / "cluster", "--nodes", "3", *options) as found,
+        connect_at(found["path"]) as cluster,
+        browser.open(f"{found['page']}events", timeout=60) as events,
+    ):
+
+        def send(message: dict[str, Any], *, until: str) -> None:
+            for content in ({"type": "sight", "view": "page", "seen": True}, message):
+                browser.open(f"{found['page']}message", json.dumps(content).encode(), timeout=60).close()
+            for line in islice(events, 2000):
+                received.append(line.decode())
+                if until in received[-1]:
+                    return
+            pytest.fail(f"the page never got {until}")
+
+        cluster.db.create_container_sync("bank")
+        cluster.db.set_sync("bank", "x", "followed-value")
+        cluster.db.set_sync("bank", "y", "other-value")
+        send({"type": "select", "text": "x"}, until="set x = 'followed-value'" if options else "Values are hidden")
+        send({"type": "replay_row", "what": "transaction"}, until="The transaction has committed")
+    assert ("followed-value" in "".join(received)) == bool(options)
+    assert "other-value" not in "".join(received)
 
 
 @pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl")

@@ -133,6 +133,8 @@ def _describe_entry(entry: LogEntry, places: Places, outcome: Outcome | None) ->
                 followed = [(_describe_access(reads, writes, places, is_prepare=True), outcome)]
             case ["decide", _, commit]:
                 words = "commit" if commit else "abort"
+                if outcome == ["decided", not commit, entry.index]:  # An earlier decision stays in force.
+                    return ReportedEntry(entry.index, entry.term, words, False, "too late")
             case ["forget" | "drop" as name, _]:
                 words = name
     parts = [(access, _refusal_in(result, entry.index)) for access, result in followed if access]

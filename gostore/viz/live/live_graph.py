@@ -76,21 +76,24 @@ class LiveGraphView(GraphView):
         if (cluster := self._cluster) is None or cluster._stopped:
             return
         reading = OutsideReader(cluster).reading() if isinstance(cluster, SimulatedCluster) else nullcontext()
-        with self._updating:
-            self._reader.age_s_max = age_s_max
-            token = LIVE_READER.set(self._reader)
-            try:
-                with reading:
-                    self._read_at = _progress_of(cluster)
-                    graph = _checked(self._function(cluster))
-                self.error = None
-                self.graph = graph
-            except Exception as error:
-                if not cluster._stopped:
-                    self.error = error
-                    self.picture = self.picture | {"error": _describe(error, self._function)}
-            finally:
-                LIVE_READER.reset(token)
+        # An observer of the store's view runs within a poll, for which another thread's update may be waiting.
+        if not self._updating.acquire(blocking=not cluster._observing._is_owned()):
+            return
+        self._reader.age_s_max = age_s_max
+        token = LIVE_READER.set(self._reader)
+        try:
+            with reading:
+                self._read_at = _progress_of(cluster)
+                graph = _checked(self._function(cluster))
+            self.error = None
+            self.graph = graph
+        except Exception as error:
+            if not cluster._stopped:
+                self.error = error
+                self.picture = self.picture | {"error": _describe(error, self._function)}
+        finally:
+            LIVE_READER.reset(token)
+            self._updating.release()
 
     def _picture_of(self, graph: nx.Graph) -> Picture:
         is_placed = self._layout == "auto" and all(map(given_position, graph.nodes.values()))

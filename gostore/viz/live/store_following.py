@@ -168,7 +168,10 @@ class StoreFollowing(Following):
         places = [place for place in self._store_index().find_key(key) if container in (None, place.container)]
         if container is not None and not places:
             raise NotFound(f"no reachable node has the container {container!r:.40}; leave out container= to search all")
-        return ([place for place in places if place.exists] or places)[:PLACES_MAX]
+        # A deleted key stays where it was followed, because its log and its stale copies are there.
+        shown = self._selection.places.get(key, ()) if container == self._selection.container else ()
+        former = [place for place in places if any(place.container == old.container for old in shown)]
+        return ([place for place in places if place.exists] or former or places)[:PLACES_MAX]
 
     def _select(self, selection: Selection) -> None:
         if self._index is None:

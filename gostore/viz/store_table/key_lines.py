@@ -23,11 +23,11 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
     """Return the row's ``lines``, and the ``news`` that the headline tells in place of the cluster's."""
     roles = picture["consensus"]["roles"]
     has_leader = "leader" in roles
-    has_faults = bool(picture["links"])
     lines = []
     news = []
     shards = {shard.number: shard for shard in index.shards()}
     for shard in filter(None, map(shards.get, followed)):
+        has_faults = bool(picture["links"]) or shard.health not in AVAILABLE
         keys, reports, unknown, _ = followed[shard.number]
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
         silent |= dict.fromkeys(unknown, UNKNOWN)
@@ -69,10 +69,15 @@ def _value_line(
     stale = {node: "stale" for node in behind if values[node].digest != values[newest].digest}
     cells = {**silent, **{node: value.text for node, value in values.items()}}
     empty = {node: "none" for node in cells if node not in values or not values[node].version}
-    return {"kind": "value", "label": "value", "cells": cells, "notes": stale, "looks": empty | stale}
+    line: Line = {"kind": "value", "label": "value", "cells": cells, "notes": stale, "looks": empty | stale}
+    if progress and (absent := [node for node in values if node not in progress]):
+        line |= {"note": "differs", "is_troubled": True, "absent": absent}
+    return line
 
 
 def _describe_stale(key: str, values: Line) -> str:
+    if "absent" in values:
+        return f"The replicas disagree: {short(key, NAME_MAX)} is absent on {names_of(values['absent'])}."
     nodes = list(values["notes"])
     return f"{short(key, NAME_MAX)} is stale on {names_of(nodes)}: another replica has a later write." if nodes else ""
 

@@ -17,6 +17,8 @@ INDEXES_MAX: Final = 6
 NEWS_ENTRIES_MAX: Final = 16
 """The headline tells of an overwritten entry until the log has grown by this many. Its line stays longer."""
 
+_REASONS: Final = {"conflict": "conflict with another transaction", "duplicate": "a retry of an earlier entry"}
+
 
 class AlignedLogs:
     """The logs in the ``reports`` of one shard. ``leader`` is the replication policy's word for its leader."""
@@ -70,7 +72,7 @@ class AlignedLogs:
             if stored and has_faults:  # Without faults, every write passes through this state.
                 return f"{stored}, but not known to be committed."
         if self._effects and (latest := self._effects[-1]).refusal:
-            return f'"{latest.words}" is in the log, but had no effect ({latest.refusal}).'
+            return f'"{latest.words}" had no effect ({_REASONS.get(latest.refusal, latest.refusal)}).'
         old = self._overwritten
         if old and old.is_followed and 0 <= self._committed - old.position < NEWS_ENTRIES_MAX:
             retries = [new for new in self._effects if new.position > old.position and new.words == old.words]

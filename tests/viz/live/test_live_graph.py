@@ -159,6 +159,30 @@ def test_the_graph_of_a_protocol_updates_itself_and_can_be_linked(start):
         assert has_changed.wait(60)
 
 
+@pytest.mark.slow
+@pytest.mark.processes
+def test_an_observer_of_the_stores_view_can_refresh_a_graph_that_waits_for_the_poll(show):
+    has_begun = threading.Event()
+    got_poll = []
+
+    def read(cluster):
+        has_begun.set()
+        got_poll.append(cluster._observing.acquire(timeout=20))  # as cluster.graph("ring") does, but with a limit
+        cluster._observing.release()
+        return nx.Graph()
+
+    with gs.launch(1) as cluster:
+        view = show(cluster, read)
+        update = threading.Thread(target=view.refresh)
+        has_begun.clear()
+        with cluster._observing:  # as while the observers of a picture run
+            update.start()
+            assert has_begun.wait(60)
+            view.refresh()
+        update.join()
+    assert got_poll == [True, True]
+
+
 def test_unusable_arguments_are_refused(cluster):
     for graph, options in [("rings", {}), (nx.Graph(), {}), (cluster.sleep, {}), ("ring", {"color": "x"})]:
         with pytest.raises(BadRequest):

@@ -8,8 +8,11 @@ from xml.etree import ElementTree
 import pytest
 
 import gostore as gs
+from gostore.consensus.messages import COMMAND, LogEntry
 from gostore.core.errors import BadRequest, Conflict, GoStoreError
 from gostore.services.admin.inventory import Inventory
+from gostore.services.db.replica_description import _describe_entry
+from gostore.services.db.state_machine import ShardMachine, pack_command
 from gostore.viz.cluster.table_svg import draw_table
 from gostore.viz.live.page_controller import PageController
 from tests.support.replica_oracle import check_replicas
@@ -135,6 +138,48 @@ def test_a_leaderless_policy_shows_a_stale_value_and_no_word_of_raft():
         group = view.picture["consensus"]["rows"][-1]
         texts = [row(view), draw_table(view.picture["table"], {}, 0, 0), [p["title"] for p in (group, *group["cells"])]]
         assert [word for word in ("lead", "follow", "term", "applied") if word in json.dumps(texts)] == []
+
+
+def test_a_leaderless_replica_that_has_missed_a_deletion_is_pointed_out():
+    with following(replication="quorum", read_quorum=1, write_quorum=1) as (cluster, view):
+        cluster.faults.isolate_sync("n3")
+        cluster.db.delete_sync("demo", "x", via="n1")
+        advance(view)
+        assert lines(view, "value")[0]["note"] == "differs"
+        assert row(view)["news"] == "The replicas disagree: x is absent on n1 and n2."
+
+
+def test_a_deleted_key_stays_in_its_container():
+    with following() as (cluster, view):
+        for name in "abcd":
+            cluster.db.create_container_sync(name)
+        cluster.db.delete_sync("demo", "x")
+        advance(view)
+        assert [line["container"] for line in lines(view, "value")] == ["demo"]
+        assert log_of(view, "n1")[-1] == ("delete x", "applied")
+
+
+def test_the_headline_names_a_write_that_waits_for_paused_followers():
+    with following() as (cluster, view):
+        leader = cluster.locate_sync("x", container="demo")["leader"]
+        for node in sorted(set(cluster.nodes) - {leader}):
+            cluster.faults.pause_sync(node)
+        with pytest.raises(GoStoreError):
+            cluster.db.set_sync("demo", "x", 8, via=leader)
+        advance(view)
+        assert row(view)["news"] == f'"set x = 8" is stored on {leader}, but not known to be committed.'
+
+
+@pytest.mark.parametrize("first", [True, False])
+def test_a_decision_that_contradicts_the_first_has_no_effect(first):
+    machine = ShardMachine(0, 1000)
+    _, transaction = machine.apply(["begin", None, [], [["set", "demo@1", "x", [], b"\x07"]], [0, 1], 1], 1)
+    refusals = []
+    for index, commit in enumerate([first, not first], 2):
+        command = ["decide", transaction, commit]
+        entry = LogEntry(index=index, term=1, kind=COMMAND, payload=pack_command(command))
+        refusals.append(_describe_entry(entry, [["demo", "x"]], machine.apply(command, index)).refusal)
+    assert refusals == ["", "too late"]
 
 
 @pytest.mark.parametrize("shards", [1, 4])

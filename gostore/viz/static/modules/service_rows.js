@@ -20,7 +20,8 @@ export function drawServices(element, services, columns) {
     services.map(({ name, cells }) => {
       const words = [html("b", {}, name), html("small", {}, "calls, × failed tasks")];
       const label = html("div", { role: "rowheader", title: name }, ...words);
-      return html("div", { role: "row", class: "gs-service-row" }, label, ...columns.map((node) => cellElement(cells[node])));
+      const counts = columns.map((node) => cellElement(cells[node]));
+      return html("div", { role: "row", class: "gs-service-row" }, label, ...counts);
     }),
   );
 }

@@ -147,7 +147,10 @@ export class StoreTable {
     for (let limit = Math.max(...lines.map(({ rank = 0 }) => rank)); limit > 0 && heightOf(kept) > room; limit--) {
       kept = kept.filter(({ rank = 0 }) => rank < limit);
     }
-    return kept;
+    return kept.map((line, row) => {
+      const skipsIndexes = (line.index ?? 0) > (kept[row - 1]?.index ?? Infinity) + 1;
+      return skipsIndexes && !line.note ? { ...line, note: "↑ gap" } : line;
+    });
   }
 
   /** Mark the wall of a partition, and the cells behind it. @param {HTMLElement[]} cells @param {string[]} columns */

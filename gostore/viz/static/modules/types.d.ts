@@ -127,6 +127,7 @@ export interface TableLine {
   looks?: Record<string, string>;
   /** Without room for all log entries, those with the highest ranks are left out. */
   rank?: number;
+  index?: number;
   /** The node from which a step's message comes, and the message. */
   arrow?: [source: string, message: string];
 }

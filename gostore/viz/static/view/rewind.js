@@ -116,6 +116,7 @@ class TimeBar {
     this.newsButton.addEventListener("click", () => this.live());
     this.words = html("div", { class: "gs-time-words" }, this.caption, this.news, this.newsButton);
     this.labels = html("div", { class: "gs-labels", "aria-hidden": "true" });
+    new ResizeObserver(() => this.drawLabels(JSON.parse(this.dotText))).observe(this.labels);
     this.spotted = new Map(); // id of a mark -> its dot
     const track = html("div", { class: "gs-track" }, this.labels, this.dots, this.range);
     this.element = html("section", { class: "gs-time", "aria-label": "Rewind" }, this.playButton, track, this.clock, this.speedButton, this.liveButton, this.words);

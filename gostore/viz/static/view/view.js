@@ -228,7 +228,6 @@ class View {
     else if (document.fullscreenElement === this.root) document.exitFullscreen();
     this.resize();
     this.protocol.figures.layout();
-    this.bar.dotText = ""; // force a redraw, as the font size has changed
     this.bar.draw();
   }
 
