@@ -89,10 +89,13 @@ class CommitBatcher:
         async with Turn(connection.window, lane, kind, cost + units, connection.timeout_s, 1, subject) as turn:
             # The id is drawn after the wait, because shards keep all outcomes from the oldest pending id on.
             with _Numbered(connection, request_id) as request:
-                first = connection.leader(container, key) if via is None else None
+                has_company = self._has_company()
+                first = connection.leader(container, key) if via is None or has_company else None
+                if via not in (None, first):  # That node must forward it.
+                    first = None
                 failure = None
                 # A batch is answered as a whole, so whatever is likely to be slow travels alone.
-                if cost == BATCHED and len(head) <= BATCH_SIZE_BYTES_MAX and (first is None or self._has_company()):
+                if cost == BATCHED and len(head) <= BATCH_SIZE_BYTES_MAX and (first is None or has_company):
                     is_apart = not is_plain if first else turn.lane.is_stalled or self._has_failed_node()
                     destination = Destination("commits", via, first, lane if is_apart else None)
                     reply, failure = await self._commit_in_batches(

@@ -18,6 +18,8 @@ def token_of(key: bytes) -> int:
 
 def shard_of(key: str, separator: str | None, shards: int) -> int:
     """Return the shard of ``key``, out of ``shards``. Keys with the same prefix before ``separator`` share a shard."""
+    if shards == 1:
+        return 0
     partition = key.partition(separator)[0] if separator else key
     return shard_of_token(hash_key(partition.encode()), shards)
 

@@ -71,6 +71,7 @@ def _gather_entries(
 ) -> dict[int, list[_Entry]]:
     """Sort the valid, unlocked writes into log entries by shard, by the rule of ``split_conflicting_commits``."""
     by_shard: dict[int, list[_Entry]] = defaultdict(lambda: [{}])
+    has_locks: dict[int, bool] = {}
     size_bytes_max = min(database._config.value_size_bytes_max, VALUES_SIZE_BYTES_MAX)
     for position, item in enumerate(items):
         try:
@@ -87,7 +88,9 @@ def _gather_entries(
             continue
         number, physical, _ = place
         commit = ([client, sequence, repeated, settled], reads, [[operation, physical, key, path, operand]])
-        if shards[number]._should_wait(*commit):
+        if number not in has_locks:
+            has_locks[number] = shards[number].lock_queue.has_locks
+        if has_locks[number] and shards[number]._should_wait(*commit):
             continue
         entries = by_shard[number]
         if (physical, key) in entries[-1] or len(entries[-1]) >= TOGETHER_MAX:

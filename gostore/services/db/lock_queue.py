@@ -132,11 +132,16 @@ class LockQueue:
         proposed = self._proposed_exclusive
         return any(place in proposed for place in locks.exclusive) or first_read(locks.shared, proposed) is not None
 
+    @property
+    def has_locks(self) -> bool:
+        """Whether any lock could block a single-shard commit."""
+        return bool(self._held() or self._proposed_shared)
+
     def blocks(self, reads: Any, writes: Any) -> bool:
         """Return whether a lock would reject a single-shard commit with these serialized reads and writes."""
-        held = self._held()
-        if not (held or self._proposed_shared):
+        if not self.has_locks:
             return False
+        held = self._held()
         locks = LockRequest.from_wire(reads, writes)
         return self._blocks_writes(locks) or first_read(locks.shared, held.exclusive) is not None
 
