@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from gostore.cli.common import command, escape_control_characters, report, table
-from gostore.core.errors import BadRequest, NotFound, Unavailable
+from gostore.core.errors import NotFound, Unavailable
 
 NAMES = ("[red]x[/red]", "[/x]", "[link=http://a]b[/link]", "a\x1b[31mred", "a\nb", "\x9b2J", "\u202egnp.exe", "\ud800")
 
@@ -53,13 +53,3 @@ def test_an_error_ends_with_its_words_for_a_person_only() -> None:
     read = CliRunner().invoke(ask, ["--json"])
     assert read.stdout == '{"error": "unavailable", "message": "no leader", "definite": true}\n'
     assert read.stderr == "Error: no leader\n"
-
-
-def test_a_node_with_the_last_copies_is_not_removed():
-    from gostore.cli.cluster import _refuse_loss
-
-    _refuse_loss("n3", [])
-    with pytest.raises(BadRequest, match="last copies of /a: start it again, .* --accept-lost-files"):
-        _refuse_loss("n3", [{"path": "/a"}])
-    with pytest.raises(BadRequest, match="last copies of /a and 2 more: "):
-        _refuse_loss("n3", [{"path": "/a"}, {"path": "/b"}, {"path": "/c"}])

@@ -35,7 +35,7 @@ def test_a_node_with_last_copies_stays_even_if_its_failure_is_not_detected_yet(f
     with gs.simulate(4, seed=1, hashed=False, **ONE_COPY) as cluster:
         node = node_with_only_chunks(cluster)
         getattr(cluster.faults, f"{fault}_sync")(node)
-        with pytest.raises(BadRequest, match=r"last copies of /\d.*accept_lost_files"):
+        with pytest.raises(BadRequest, match=r"last copies of /\d+ and \d+ more: start it again, .*accept_lost_files"):
             cluster.remove_node_sync(node)
         cluster.faults.heal_sync()
         cluster.faults.restart_sync(node)
@@ -109,7 +109,7 @@ def test_an_empty_node_is_removed_although_another_offline_node_has_last_copies(
         cluster.wait_settled_sync()
         for node in (*held, empty):
             cluster.faults.kill_sync(node)
-        with pytest.raises(BadRequest, match="last copies"):
+        with pytest.raises(BadRequest, match=f"last copies of {path}: start it again"):
             cluster.remove_node_sync(*held)
         cluster.remove_node_sync(empty)
 
