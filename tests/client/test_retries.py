@@ -88,3 +88,15 @@ def test_calls_that_wait_for_a_locked_key_do_not_block_its_shard(cluster, kind, 
         await asyncio.gather(stuck, return_exceptions=True)
 
     cluster.run(scenario())
+
+
+def test_scans_of_the_chunks_move_to_a_node_without_a_cut_link(cluster):
+    cluster.fs.write_sync("/a", bytes(range(250)) * 100)
+    cluster.wait_settled_sync()
+    cluster.faults.partition_sync(["n1"], ["n3"])
+    began_s = cluster.time_s
+    for _ in cluster.nodes:
+        assert cluster.fs.check_sync()["health"]["state"] == "healthy"
+    for _ in cluster.nodes:
+        assert not cluster.fs.lost_sync()
+    assert cluster.time_s - began_s < 3, "of virtual time"

@@ -330,6 +330,9 @@ class FakeEndpoint:
         assert name not in self.services
         self.services[name] = functions
 
+    def is_link_cut(self, name: str) -> bool:
+        return False
+
     def is_transferring(self, name: str) -> bool:
         return False
 
