@@ -82,6 +82,10 @@ _BRIEF_SHARE: Final = 0.02
 OUTAGE_S: Final = (40.0, 70.0)
 """The range of the duration of an outage of the store. It outlasts the 30 s for which a call or a watch waits."""
 
+_STALLS_PER_SEED: Final = 2
+_STALL_S: Final = (12.0, 18.0)
+"""The range of the duration of a stall: a pause that outlasts a usual lease, but not the calls that are in progress."""
+
 _NODE_OUTAGES: Final = ("kill", "power_cut", "pause", "isolate")
 """The kinds of fault that take one node away for the time of an outage."""
 
@@ -113,6 +117,8 @@ class _Search:
         self._trials = trials
         self._crashes: Counter[_CrashChoice] = Counter()
         """How often each choice has been tried, over all seeds and weighted by ``_CRASH_WEIGHTS``."""
+        self._stalls: Counter[Hashable] = Counter()
+        """How often a service has been stalled at each site, on any node."""
 
     def over_seeds(
         self, seeds: Sequence[int | str], faults: FaultKinds, max_down: MaxDown, schedule: Schedule | None
@@ -193,7 +199,7 @@ class _Search:
                 yield self._trials.run(seed, _moved(random_faults, -first_fault_s))
 
     def _store_schedules(self, rng: Random, calm: Trial, faults: FaultKinds, max_down: MaxDown) -> Iterator[list[Step]]:
-        """Yield a seed's schedules for the store: two crashes, a node's outage, that of all, and random faults."""
+        """Yield a seed's schedules for the store: two crashes, stalls, two outages, and random faults."""
         cluster = calm.cluster
         nodes = list(cluster.nodes)
         kinds = [kind for kind in kinds_of(faults) if len(nodes) > 1 or kind not in NETWORK]
@@ -204,8 +210,8 @@ class _Search:
         if not targets:
             kinds = [kind for kind in kinds if kind not in STOPPING]
 
-        def prolonged(step: Step) -> Step:
-            return replace(step, until_s=round(step.at_s + rng.uniform(*OUTAGE_S), 3))
+        def prolonged(step: Step, lasting_s: tuple[float, float] = OUTAGE_S) -> Step:
+            return replace(step, until_s=round(step.at_s + rng.uniform(*lasting_s), 3))
 
         if crash_kinds := [kind for kind in _CRASH_WEIGHTS if kind in kinds]:
             yield [self._aim(rng, targets, crash_kinds)]
@@ -215,6 +221,11 @@ class _Search:
             most = usual_max_down(len(nodes)) if max_down is None else max_down
             companions = others[: most - 1] if isinstance(most, int) else []
             yield [crash, *(replace(crash, arguments={"node": node}) for node in companions)]
+        if "pause" in kinds and (steps := [moment for moment in calm.service_steps if moment.node not in spared]):
+            # A stalled service loses its locks and its keys, and then acts on what it has read before.
+            for _ in range(_STALLS_PER_SEED):
+                stall = self._aim(rng, self._at_rarest_site(rng, steps), ["pause"])
+                yield [prolonged(stall, _STALL_S)]
         if outage_kinds := [kind for kind in _NODE_OUTAGES if kind in kinds]:
             yield [prolonged(self._aim(rng, targets or moments, outage_kinds))]
         if "partition" in kinds:
@@ -225,6 +236,13 @@ class _Search:
             yield [*cuts, *_moved(random_faults, at_s)]
         if cluster._has_effect(random_faults, ()):
             yield _moved(random_faults, min(0.0, rng.uniform(0, calm.duration_s) - random_faults[0].at_s))
+
+    def _at_rarest_site(self, rng: Random, moments: Sequence[Moment]) -> list[Moment]:
+        """Return the moments of a site that has had the fewest stalls, so that a leader's code gets its full share."""
+        sites = list(dict.fromkeys(moment.site for moment in moments))
+        site = min(rng.sample(sites, len(sites)), key=self._stalls.__getitem__)
+        self._stalls[site] += 1
+        return [moment for moment in moments if moment.site == site]
 
     def _aim(self, rng: Random, moments: Sequence[Moment], kinds: Sequence[str]) -> Step:
         """Return a crash at one of the sites that have had the fewest, so that a rare site is not missed."""

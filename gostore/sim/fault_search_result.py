@@ -62,6 +62,8 @@ class Trial:
     shrunk_from: list[Any] = field(default_factory=list)
     aims: list[Moment] = field(default_factory=list)
     """For the store, the moments at which other runs of this seed may aim a fault."""
+    service_steps: list[Moment] = field(default_factory=list)
+    """Those of the ``aims`` at which a request of a service returns."""
     has_recovered: bool = False
     """For the store, whether the workload has ended and the cluster has settled."""
     token: str = ""

@@ -141,6 +141,7 @@ class StoreTrialRunner(TrialRunner):
             raise _Stalled(error.message) from None
         await cluster.sleep(RESTART_PAUSE_S_MAX)  # Each task that is restarted gets a turn in the settled cluster.
         trial.aims = [*moments, *_replies(trial)]
+        trial.service_steps = _busy_steps(moments, trial.duration_s)
         trial.has_recovered = True
 
     async def _check_in_time(self, cluster: SimCluster) -> object:
@@ -234,6 +235,13 @@ def _collect_moments(trial: Trial) -> list[Moment]:
         for life in node.user.lives.values():
             life.on_step = partial(note_step, name)
     return moments
+
+
+def _busy_steps(moments: Sequence[Moment], duration_s: float) -> list[Moment]:
+    """Return the moments of the services' requests, without the idle polling that goes on after the workload."""
+    steps = [moment for moment in moments if isinstance(moment.site, tuple)]  # The site of an event is its kind.
+    early_sites = {step.site for step in steps if step.at_s <= duration_s}
+    return [step for step in steps if step.at_s <= duration_s or step.site not in early_sites]
 
 
 def _replies(trial: Trial) -> list[Moment]:

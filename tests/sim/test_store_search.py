@@ -183,6 +183,30 @@ def test_a_crash_is_aimed_between_two_requests_of_a_service():
     assert search(pay, is_balanced, setup=create_bank, services=[Bank], faults=["kill"]).violation
 
 
+@gs.service("payer")
+class UnfencedPayer:
+    @gs.remote
+    async def pay_once(self):
+        async with self.node.db.lock("pay", ttl_s=5):
+            if not await self.node.db.exists("bank", "bob"):
+                await self.node.db.add("bank", "bob", 1)
+
+
+@pytest.mark.slow
+def test_a_holder_of_a_lock_is_paused_between_its_read_and_its_write():
+    async def pay(cluster):
+        for node in ("n1", "n2"):
+            with suppress(gs.GoStoreError):
+                await cluster.call(node, "payer", "pay_once", timeout_s=1 if node == "n1" else 30)
+
+    async def is_paid_once(cluster):
+        return await cluster.db.get("bank", "bob", default=0) <= 1
+
+    result = search(pay, is_paid_once, setup=create_bank, services=[UnfencedPayer], faults=["pause"])
+    assert result.violation
+    assert [step.word for step in result.schedule] == ["pause"]
+
+
 @gs.service("poller")
 class Poller:
     async def on_start(self):
