@@ -36,7 +36,7 @@ async def main():
             for times in (2, 5):
                 shares.append(await served_rate(clients[:connections], write, times * peak, 10) / peak)
                 print(f"{times} times the peak from {connections} connections: {shares[-1]:.0%}", flush=True)
-        offline = [event for event in cluster.events if event.kind == "member" and event.fields["state"] == "offline"]
+        offline = [event for event in cluster.events if event.kind == "member" and event.data["state"] == "offline"]
         print(f"refusals: {(await cluster.totals())['comm']['overload_refusals']}; declared offline: {len(offline)}")
         return min(shares) >= 0.7 and not offline
 
