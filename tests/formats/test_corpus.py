@@ -95,7 +95,7 @@ def released_classes(release):
 def released_members(release, path):
     """Return the class that defined each member of a released class, with the member's signature."""
     classes = released_classes(release)
-    owners = reversed([path, *classes[path]["bases"]])
+    owners = [owner for owner in reversed([path, *classes[path]["bases"]]) if owner in classes]  # no private base
     return {name: (owner, signature) for owner in owners for name, signature in classes[owner]["members"].items()}
 
 
