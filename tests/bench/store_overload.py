@@ -3,6 +3,7 @@
     python -m tests.bench.store_overload
 
 The nodes share one core and the clients get the others, so that offering more takes no time from the nodes. Linux only.
+The files are chunked, because with cheaper requests, offering five times the peak would saturate the clients.
 """
 
 import asyncio
@@ -16,7 +17,7 @@ from tests.support.overload import peak_rate, served_rate
 
 
 def write(client, number):
-    return client.fs.write(f"/{number % 7}/{secrets.token_hex(8)}", bytes(1000))
+    return client.fs.write(f"/{number % 7}/{secrets.token_hex(8)}", secrets.token_bytes(20_000))
 
 
 async def main():
