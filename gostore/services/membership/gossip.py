@@ -182,13 +182,14 @@ class Gossip(Generic[E]):
         effects: list[DeliverEvent[E] | PullView] = []
         for item in sorted(items, key=lambda item: item.event.epoch):
             event = item.event
+            epoch, digest = version
             if not self._is_new(event.epoch):
                 self.counts["duplicates"] += 1
-            elif event.epoch <= version[0]:
+            elif event.epoch <= epoch:
                 self.counts["stale"] += 1
-            elif event.epoch > version[0] + 1:
+            elif event.epoch > epoch + 1:
                 self._hold(item, source, now_s)
-            elif event.previous == version[1]:
+            elif event.previous == digest:
                 version = self._deliver(item, members, now_s, effects)
             else:
                 effects.append(self._reject_and_pull(event, source))

@@ -420,17 +420,28 @@ class Swim:
         late_s = now_s - self.due_s
         if late_s > self.tunables.late_s:
             self._postpone_deadlines(late_s)
-        effects: list[Effect] = []
-        while self._nacks and self._nacks[0][0] <= now_s:
-            relay = self._relays.get(self._nacks.popleft()[1])
-            if relay is not None:
-                effects.append(self._send(relay[0], NACK, relay[1]))
+        effects = self._send_due_nacks(now_s)
         probe = self._probe
         if probe is not None and probe.direct_s <= now_s:
             probe.direct_s = math.inf
             effects += self._probe_indirectly(probe)
         if self._period_s <= now_s:
             effects += self._next_period(now_s)
+        return effects + self._expire_suspicions(now_s)
+
+    def _send_due_nacks(self, now_s: float) -> list[Effect]:
+        """Tell the members for which this one has probed that their targets have not answered."""
+        effects: list[Effect] = []
+        while self._nacks and self._nacks[0][0] <= now_s:
+            _, seq = self._nacks.popleft()
+            if seq in self._relays:
+                prober, prober_seq, _ = self._relays[seq]
+                effects.append(self._send(prober, NACK, prober_seq))
+        return effects
+
+    def _expire_suspicions(self, now_s: float) -> list[Effect]:
+        """Find the suspects dead that have not refuted their suspicion in time."""
+        effects: list[Effect] = []
         while self._suspicions and self._suspicions[0][0] <= now_s:
             deadline_s, name, incarnation = heapq.heappop(self._suspicions)
             peer = self._peers.get(name)
