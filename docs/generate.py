@@ -608,9 +608,23 @@ def write_shared_parameters() -> None:
         sys.stdout.write(f"{file}\n")
 
 
+def write_guide() -> None:
+    """Write the excerpts and the diagrams of the guide to the store."""
+    sys.path.append(str(ROOT))  # as a script, this file is not in the package docs
+    from docs.guide_excerpts import chapters, with_current_source
+    from docs.pictures.guide import pictures
+
+    for file in chapters():
+        file.write_text(with_current_source(file.read_text(encoding="utf-8")), encoding="utf-8")
+        sys.stdout.write(f"{file}\n")
+    for path, draw in pictures().items():
+        draw(ROOT / path)
+
+
 if __name__ == "__main__":
     write_shared_parameters()
     for name, page in PAGES.items():
         (DOCS / name).write_text(page(), encoding="utf-8")
         sys.stdout.write(f"{DOCS / name}\n")
     write_course()
+    write_guide()

@@ -17,6 +17,7 @@ from matplotlib.legend import Legend
 
 import gostore as gs
 from docs.generate import GROUPS
+from docs.pictures import guide
 from docs.pictures.readme_example import counterexample, save_spanning_tree
 from gostore.cluster.ring import TOKENS
 from gostore.core.ring_tokens import token_of
@@ -50,6 +51,7 @@ def pictures() -> dict[str, Callable[[Path], None]]:
         "docs/images/ring.svg": draw_ring,
         "docs/images/architecture.svg": draw_architecture,
         "docs/images/write-path.svg": draw_write_path,
+        **guide.pictures(),
         "docs/images/counterexample.svg": draw_counterexample,
         "docs/images/message-diagram.svg": draw_message_diagram,
         "docs/images/spanning-tree.svg": draw_spanning_tree,

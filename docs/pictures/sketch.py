@@ -1,4 +1,4 @@
-"""A small SVG canvas for the labs whose diagram is not a run of a cluster. It follows the reader's dark mode."""
+"""A small SVG canvas for the diagrams of the guide and of some labs. It follows the reader's dark mode."""
 
 from __future__ import annotations
 

@@ -16,7 +16,9 @@ from gostore.system.package_root import PACKAGE_ROOT
 
 KINDS: Final = ("notebooks", "labs", "docs")
 
-_MANUAL_FOLDERS: Final = ("start", "protocols", "teaching", "applications", "operations", "reference", "development")
+_MANUAL_FOLDERS: Final = (
+    "start", "guide", "protocols", "teaching", "applications", "operations", "reference", "development",
+)  # fmt: skip
 """The folders of ``docs`` that hold pages, one for each kind of reader."""
 
 OF_TEACHER: Final = (
