@@ -211,7 +211,7 @@ def main() -> None:
     parser.add_argument("--times", type=int, default=10)
     parser.add_argument("--profile", default="lan,fast", help="lan, fast, or both: one cluster after the other.")
     parser.add_argument("--events", default=",".join(EVENTS))
-    parser.add_argument("--clients", default="objects,files,rest,fsspec", help="Also: crowd, which is 200 clients.")
+    parser.add_argument("--clients", default="objects,files,rest,fsspec", help="Also: transactions, crowd (of 200).")
     parser.add_argument("--source", default="", help="Run the code in this directory instead, for a comparison.")
     parser.add_argument("--upgrade-from", metavar="DIRECTORY", default="", help="Measure an upgrade from this release.")
     options = parser.parse_args()

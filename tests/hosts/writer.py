@@ -1,8 +1,8 @@
 """A client that writes one thing after the other: ``python writer.py ADDRESSES KIND LOG STOP``.
 
-KIND is objects, files, rest, fsspec or crowd. Each line of LOG is ``[begin, seconds, number, error]``, by the machine's
-monotonic clock. When the file STOP exists, the client reads everything back and prints what was lost as one line of
-JSON.
+KIND is objects, transactions, files, rest, fsspec or crowd. Each line of LOG is ``[begin, seconds, number, error]``, by
+the machine's monotonic clock. When the file STOP exists, the client reads everything back and prints what was lost as
+one line of JSON.
 """
 
 from __future__ import annotations
@@ -22,6 +22,10 @@ import gostore as gs
 SIZE = 20_000
 PAUSE_S = 0.02
 CROWD = 200
+ACCOUNTS = 4
+
+WRITER = os.getpid()
+"""A part of each key and path. Otherwise another writer of the same kind would hide a lost write."""
 
 
 def content(number: int) -> bytes:
@@ -32,16 +36,42 @@ def objects(addresses: str, secret: str) -> tuple[Callable[[int], Any], Callable
     client = gs.connect(addresses, secret).open_sync()
     client.db.create_container_sync("objects")
     return (
-        lambda number: client.db.set_sync("objects", f"k{number}", number),
-        lambda number: client.db.get_sync("objects", f"k{number}") == number,
+        lambda number: client.db.set_sync("objects", f"{WRITER}.{number}", number),
+        lambda number: client.db.get_sync("objects", f"{WRITER}.{number}") == number,
+    )
+
+
+def transactions(addresses: str, secret: str) -> tuple[Callable[[int], Any], Callable[[int], bool]]:
+    """Increment counters that all such writers share, beside a batch of additions. Each must take effect once."""
+    loop = asyncio.new_event_loop()
+    db = gs.connect(addresses, secret).open_sync().db
+    db.create_container_sync("bank")
+    accounts = [f"account{index}" for index in range(ACCOUNTS)]
+
+    def receipts(number: int) -> list[str]:
+        return [f"{WRITER}.{number}.{account}" for account in accounts]
+
+    async def read(reader: Any, keys: list[str]) -> set[int]:
+        return set(await asyncio.gather(*(reader.get("bank", key, default=0) for key in keys)))
+
+    async def write(number: int) -> None:
+        first, *others = receipts(number)
+        shared = db.transact(lambda t: [t.add("bank", key, 1) for key in (first, *accounts)])
+        await asyncio.gather(shared, *(db.add("bank", key, 1) for key in others))
+        balances = await db.transact(lambda t: read(t, accounts))
+        assert len(balances) == 1, balances
+
+    return (
+        lambda number: loop.run_until_complete(write(number)),
+        lambda number: loop.run_until_complete(read(db, receipts(number))) == {1},
     )
 
 
 def files(addresses: str, secret: str) -> tuple[Callable[[int], Any], Callable[[int], bool]]:
     client = gs.connect(addresses, secret).open_sync()
     return (
-        lambda number: client.fs.write_sync(f"/files/f{number}", content(number)),
-        lambda number: client.fs.read_sync(f"/files/f{number}") == content(number),
+        lambda number: client.fs.write_sync(f"/files/{WRITER}.{number}", content(number)),
+        lambda number: client.fs.read_sync(f"/files/{WRITER}.{number}") == content(number),
     )
 
 
@@ -51,8 +81,8 @@ def fsspec(addresses: str, secret: str) -> tuple[Callable[[int], Any], Callable[
     fs = GoStoreFileSystem(at=addresses)
     fs.makedirs("/fsspec", exist_ok=True)
     return (
-        lambda number: fs.pipe(f"/fsspec/f{number}", content(number)),
-        lambda number: fs.cat(f"/fsspec/f{number}") == content(number),
+        lambda number: fs.pipe(f"/fsspec/{WRITER}.{number}", content(number)),
+        lambda number: fs.cat(f"/fsspec/{WRITER}.{number}") == content(number),
     )
 
 
@@ -71,7 +101,7 @@ def rest(addresses: str, secret: str) -> tuple[Callable[[int], Any], Callable[[i
         for attempt in range(20):
             connection = http.client.HTTPConnection(hosts[0], 7180, timeout=1.5 * 2.0 ** min(attempt // 3, 3))
             try:
-                connection.request(method, f"/rest/f{number}", body, headers)
+                connection.request(method, f"/rest/{WRITER}.{number}", body, headers)
                 answer = connection.getresponse()
                 data = answer.read()
                 if answer.status < 500:
@@ -99,14 +129,14 @@ def crowd(addresses: str, secret: str) -> tuple[Callable[[int], Any], Callable[[
 
     async def write(client: Any, who: int, number: int) -> None:
         if who % 2:
-            await client.fs.write(f"/crowd/{who}/f{number}", content(number))
+            await client.fs.write(f"/crowd/{who}/{WRITER}.{number}", content(number))
         else:
-            await client.db.set("crowd", f"{who}.{number}", number)
+            await client.db.set("crowd", f"{WRITER}.{who}.{number}", number)
 
     async def is_there(client: Any, who: int, number: int) -> bool:
         if who % 2:
-            return bool(await client.fs.read(f"/crowd/{who}/f{number}") == content(number))
-        return bool(await client.db.get("crowd", f"{who}.{number}") == number)
+            return bool(await client.fs.read(f"/crowd/{who}/{WRITER}.{number}") == content(number))
+        return bool(await client.db.get("crowd", f"{WRITER}.{who}.{number}") == number)
 
     async def each(do: Callable[[Any, int, int], Any], number: int) -> list[Any]:
         return await asyncio.gather(*(do(client, who, number) for who, client in enumerate(clients)))
