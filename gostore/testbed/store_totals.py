@@ -63,5 +63,4 @@ def subtract_totals(after: Mapping[str, Any], before: Mapping[str, Any]) -> dict
                 growth[name] = value - earlier.get(name, 0)
         return growth
 
-    incomplete = sorted({*before["incomplete"], *after["incomplete"]})
-    return subtract(after, before, ("bytes_max", "incomplete")) | {"incomplete": incomplete}
+    return subtract(after, before, ("bytes_max", "incomplete"))

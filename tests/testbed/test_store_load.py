@@ -17,6 +17,7 @@ from gostore.core.errors import BadRequest, ConfigError, MeasurementWarning, Not
 from gostore.sim.net import Network
 from gostore.sim.tcp_flow import Flow
 from gostore.testbed import load as load_module
+from gostore.testbed.store_load import cost_meter
 from gostore.viz.live.load_strip import load_strip
 
 
@@ -427,3 +428,31 @@ def test_a_check_of_the_files_sends_each_header_once(monkeypatch: pytest.MonkeyP
         before = cluster.totals_sync()["bytes"]
         assert cluster.fs.check_sync()["files"] == 300
         assert cluster.totals_sync()["bytes"] - before < 1.3 * 300 * 2000
+
+
+@pytest.mark.slow
+def test_a_load_neither_waits_for_a_silent_node_nor_counts_its_past(monkeypatch: pytest.MonkeyPatch) -> None:
+    silent = {"n2"}
+    with gs.launch(2, db={"shards": 2}) as cluster:
+        cluster.load_sync(None, "ycsb-a", clients=1, count=20, keys=20, timeout_s=60)
+        ask_nodes = cluster._ask_nodes
+
+        async def ask(names: list[str], function: str, timeout_s: float) -> Any:
+            if function == "statistics" and silent.intersection(names):
+                await asyncio.Future()
+            return await ask_nodes(names, function, timeout_s)
+
+        monkeypatch.setattr(cluster, "_ask_nodes", ask)
+        table = cluster.load_sync(None, "ycsb-c", clients=1, count=1, insert=False)
+        assert "n2" in table.attrs["totals"]["incomplete"]
+
+        monkeypatch.setattr(cost_meter, "END_WAIT_S", 60)
+        silent.add("n1")
+        load = cluster.start_load_sync(None, "ycsb-c", rate=1, seconds=1000, insert=False)
+        silent.clear()
+        totals = load.stop_sync().attrs["totals"]
+        assert (totals["incomplete"], totals["sent"], totals["db"]["transactions"]) == (["n1", "n2"], 0, 0)
+
+        monkeypatch.setattr(cost_meter, "BEGIN_WAIT_S", 60)
+        totals = cluster.load_sync(None, ("set", "ycsb", "k", 1), clients=1, count=5, timeout_s=60).attrs["totals"]
+        assert (totals["incomplete"], totals["db"]["transactions"]) == ([], 5)

@@ -19,9 +19,9 @@ from gostore.core.limits import size_at_least
 from gostore.core.user_arguments import accepted_arguments
 from gostore.testbed.load import ARGUMENTS, BaseLoadGenerator, LoadOptions, RequestRow, is_request
 from gostore.testbed.store_load import workloads
+from gostore.testbed.store_load.cost_meter import CostMeter
 from gostore.testbed.store_load.deadlines import Deadlines
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
-from gostore.testbed.store_totals import subtract_totals
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -73,7 +73,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
         # The client gives up one pause before its timeout, which must not be before the load's.
         self._call_timeout_s = options.timeout_s + max(BACKOFF_S)
         self._results_bytes = 0
-        self._totals_before: dict[str, Any] | None = None
+        self._meter = CostMeter(cluster)
         self._totals: dict[str, Any] | None = None
         self._chooses_node = to is not None or options.nearest
         super().__init__(cluster, to, request, options, number)
@@ -102,7 +102,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
             separators = {name: options["separator"] for name, options in (await cluster.db.containers()).items()}
             shards = (await cluster.snapshot())["shards"]
         if not self._options.warmup_s:
-            self._totals_before = await cluster.totals()
+            await self._meter.begin()
         if record:  # Nothing is awaited from here on, so no other load can begin in between.
             if cluster._recorded_load is not None:
                 raise BadRequest("another load is being recorded; wait for it, or stop it")
@@ -120,20 +120,23 @@ class StoreLoadGenerator(BaseLoadGenerator):
             table = await super().run()
             if self.elapsed_s() >= self._options.warmup_s:
                 await warmup
-            after = await self._cluster.totals()
-            self._totals = table.attrs["totals"] = subtract_totals(after, self._totals_before or after)
+            else:  # Nothing was measured.
+                warmup.cancel()
+                await self._meter.begin()
+            self._totals = table.attrs["totals"] = await self._meter.end()
             return table
         finally:
             warmup.cancel()
             self._cluster._ycsb_writers -= self._writes_ycsb
             self._deadlines.close()
+            self._meter.close()
             if self._recording is not None:
                 self._cluster._recorded_load = None
 
     async def _read_totals_after_warmup(self) -> None:
         if self._options.warmup_s:
             await asyncio.sleep(self._options.warmup_s - self._now())
-            self._totals_before = await self._cluster.totals()
+            await self._meter.begin()
 
     def table(self) -> pd.DataFrame:
         table = super().table()
