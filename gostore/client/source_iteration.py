@@ -9,6 +9,7 @@ import threading
 import warnings
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
+from contextvars import copy_context
 from queue import SimpleQueue
 from types import CellType
 from typing import Final, TypeVar
@@ -47,6 +48,7 @@ async def read_batches(
             yield item
 
     batches = split(count())
+    context = copy_context()  # A thread of its own would not see the caller's context variables.
 
     def advance() -> list[T]:
         return next(batches, [])
@@ -61,7 +63,10 @@ async def read_batches(
     with ExitStack() as stack:
         submit = stack.enter_context(_source_thread()) if needs_thread else None
         while True:
-            step = run_in_thread(advance, submit) if submit else run_source(advance, on_event_loop=True)
+            if submit:
+                step = run_in_thread(lambda: context.run(advance), submit)
+            else:
+                step = run_source(advance, on_event_loop=True)
             try:
                 while may_warn and not step.done():
                     before = yielded

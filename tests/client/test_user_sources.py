@@ -6,6 +6,7 @@ import queue
 import sqlite3
 import warnings
 from contextlib import closing
+from contextvars import ContextVar
 from itertools import accumulate
 
 import pytest
@@ -204,3 +205,10 @@ def test_the_tail_of_an_unchanged_log_is_appended_without_a_warning(cluster, tmp
         cluster.fs.append_sync("/tail", log)
         cluster.fs.append_sync("/tail", log)
     assert cluster.fs.read_sync("/tail") == b"line"
+
+
+def test_paths_see_the_callers_context_variables(cluster):
+    cluster.fs.write_sync("/context", b"1")
+    path = ContextVar("path")
+    path.set("/context")
+    assert asyncio.run(read_all(cluster, map(ContextVar.get, [path]))) == {"/context": b"1"}
