@@ -345,7 +345,7 @@ class GraphView(PictureView):
         gs.GraphView(nx.balanced_tree(2, 3), layout="tree")
     """
 
-    graph = traitlets.Any()
+    graph: Any = traitlets.Instance(object)  # The trait Any would let None bypass the validator.
     """The displayed graph, a trait that can be observed and linked. Assign a graph to redraw the view."""
     docking = traitlets.Dict().tag(sync=True)
     error: Exception | None = None

@@ -321,6 +321,8 @@ def test_its_graph_is_a_copy(view: ClusterView) -> None:
 
 def test_a_graph_of_ones_own() -> None:
     view = GraphView(nx.path_graph(3), title="Path")
+    with pytest.raises(TypeError):
+        view.graph = None
     assert repr(view) == "<GraphView of 3 nodes>"
     assert view.picture["title"] == "Path"
     bigger = nx.path_graph(4)
