@@ -65,8 +65,8 @@ class Request:
     def final_error(self, silent: Sequence[str], members: int) -> GoStoreError:
         """Return the error to raise once all attempts have failed. Its text begins with the cause.
 
-        It has the class of the last error, or is a ``Timeout`` if only an earlier attempt may have taken effect.
-        ``silent`` are those of the ``members`` that do not answer.
+        It has the class of the last error. It is a ``Timeout`` if only an earlier attempt may have taken effect, or if
+        the call has waited for its shard at node after node. ``silent`` are those ``members`` that do not answer.
         """
         last = self.last_error
         if last is None:
@@ -83,4 +83,9 @@ class Request:
             return after_uncertain_attempt(message)
         if isinstance(last, Unavailable) and not last.definite:
             message += " (the operation may have succeeded)"
-        return error_from_wire([last.code, message, last.definite, last.details])
+        # Whether the node or the client ends the last attempt is chance, which must not decide the class.
+        fails_over = self.repeatable and self.via is None and members > 1
+        is_long = bool(self.alive) or (self.service, self.function) in SCANS
+        has_waited = "no_leader" in last.details or "stalled" in last.details
+        code = Timeout.code if fails_over and has_waited and not is_long else last.code
+        return error_from_wire([code, message, last.definite, last.details])

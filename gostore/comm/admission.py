@@ -86,7 +86,8 @@ class Admission(Window):
             return self.overloaded(turn.kind)
         # Another node may reach that data, and the client's other calls need not slow down.
         self.refusals += 1
-        return Unavailable(f"earlier requests for this data get no answer, so {self._name} has not begun {turn.kind}")
+        message = f"earlier requests for this data get no answer, so {self._name} has not begun {turn.kind}"
+        return Unavailable(message, stalled=True)
 
     def overloaded(self, function: str) -> Unavailable:
         """Count a refusal, and return its error, after which a client slows down."""

@@ -100,3 +100,21 @@ def test_scans_of_the_chunks_move_to_a_node_without_a_cut_link(cluster):
     for _ in cluster.nodes:
         assert not cluster.fs.lost_sync()
     assert cluster.time_s - began_s < 3, "of virtual time"
+
+
+@pytest.mark.slow
+def test_calls_time_out_while_all_nodes_are_cut_off_and_only_a_named_node_refuses():
+    async def fail(call, after_s):
+        await asyncio.sleep(after_s)
+        with pytest.raises(GoStoreError) as raised:
+            await call
+        return type(raised.value)
+
+    async def main(cluster):
+        await cluster.db.create_container("c")
+        await cluster.faults.partition(["n1"], ["n2"], ["n3"])
+        calls = [cluster.db.get("c", "k") for _ in range(4)] + [cluster.db.set("c", "k", 1) for _ in range(4)]
+        return await asyncio.gather(*map(fail, [*calls, cluster.db.get("c", "k", via="n1")], range(9)))
+
+    with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
+        assert cluster.run(main(cluster)) == [Timeout] * 8 + [Unavailable]
