@@ -12,7 +12,7 @@ from tests.browser.store_scenes import FILL, LEGIBILITY, TRANSFER, StoreNotebook
 from tests.browser.test_protocol_stage import SERIOUS
 from tests.support.extras import axe_source
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 
 def scenes(store, nodes):
@@ -59,6 +59,7 @@ def scenes(store, nodes):
 
 @pytest.mark.processes
 @pytest.mark.parametrize("nodes", [3, 5, 12])
+@pytest.mark.slow
 def test_real_nodes_are_legible_and_accessible_docked_and_inline(tools, lab, chromium, nodes):
     faults = {}
     with closing(StoreNotebook(tools, lab, chromium, nodes)) as store:
@@ -72,6 +73,7 @@ def test_real_nodes_are_legible_and_accessible_docked_and_inline(tools, lab, chr
 
 
 @pytest.mark.processes
+@pytest.mark.slow
 def test_a_click_gives_the_view_the_keys_except_the_one_that_saves(tools, lab, chromium):
     with closing(StoreNotebook(tools, lab, chromium, 1)) as store:
         store.toggle_dock()
@@ -90,6 +92,7 @@ def test_a_click_gives_the_view_the_keys_except_the_one_that_saves(tools, lab, c
         store.wait("no selection", lambda: not store.find(".gs-selected"))
 
 
+@pytest.mark.slow
 def test_a_skipped_question_no_longer_hides_the_explanation(tools, lab, chromium):
     start = "import gostore as gs\nstore = await gs.simulate(3)\nawait store.wait_settled()\nstore.view(dock=True)"
     lab.write("skipped.ipynb", [start, "gs.predict('Who leads?', ['n1', 'n2'])", "pass"])
@@ -102,6 +105,7 @@ def test_a_skipped_question_no_longer_hides_the_explanation(tools, lab, chromium
 
 
 @pytest.mark.parametrize(("nodes", "tokens"), [(5, 1), (20, 32)])
+@pytest.mark.slow_except("5-1")
 def test_a_textbook_ring_and_a_summary_are_legible_with_any_path(tools, chromium, tmp_path, nodes, tokens):
     with gs.simulate(nodes, seed=1, ring={"tokens_per_node": tokens}, db={"shards": 2}) as cluster:
         for path in ("/<img src=x>", "/" + "a long name/" * 12 + "W" * 60, "/" + "W" * 200):
@@ -124,6 +128,7 @@ class FailingJobs:
         self.node.start(self.node.fs.read("/<img src=x>"))
 
 
+@pytest.mark.slow
 def test_a_service_has_a_legible_row_with_its_calls_and_failed_tasks(tools, chromium, tmp_path):
     with gs.simulate(5, seed=1, services=[FailingJobs], db={"shards": 2}) as cluster, closing(cluster.view()) as view:
         page = ServedView(tools, chromium, view, tmp_path)
@@ -137,6 +142,7 @@ def test_a_service_has_a_legible_row_with_its_calls_and_failed_tasks(tools, chro
             assert chromium.execute_script(LEGIBILITY, None) == [], layout
 
 
+@pytest.mark.slow
 def test_a_saved_film_has_the_table_and_its_replays(tools, chromium, tmp_path):
     with gs.simulate(5, seed=1, db={"shards": 2}) as cluster, closing(cluster.view()) as view:
         cluster.fs.write_sync("/a", b"a" * 20_000)

@@ -26,7 +26,7 @@ ROOT = Path(__file__).parents[2]
 PAGES = [*sorted(ROOT.glob("*.md")), ROOT / "gostore" / "README.md", *manual_pages()]
 MATERIALS = sorted([*ROOT.glob("labs/*/README.md"), *ROOT.glob("labs/*/*.ipynb"), *ROOT.glob("notebooks/*.ipynb")])
 
-QUICK = ("README.md", "calls.md", "protocols.md", "simulation.md")
+QUICK = ("README.md", "calls.md", "protocols.md", "quickstart.md", "simulation.md")
 """The pages whose examples run at every commit. ``make slow`` runs those of all other pages."""
 
 SHELL = """
