@@ -173,8 +173,11 @@ def test_hosts(cluster: Operator) -> None:
         cluster.end(4)
 
     # A host is replaced: the directory survives.
-    shutil.move(cluster.home(4) / "data", cluster.home(5) / "data")
-    cluster.start(5, "gostore node --name n4 --data-dir data --join 10.77.7.1:7100")
+    shutil.copytree(cluster.home(4) / "data", cluster.home(5) / "data")
+    moved = "gostore node --name n4 --data-dir data --join 10.77.7.1:7100"
+    assert "copy" in cluster.type(5, moved, fails=True)
+    subprocess.run(shlex.split(command("hosts.md", "rm data/")), cwd=cluster.home(5), check=True)
+    cluster.start(5, moved)
     cluster.until_well("n1", "n2", "n3", "n4")
 
     # The disk is lost.
