@@ -11,3 +11,5 @@ class OutsideReader:
     def __init__(self, cluster: SimulatedCluster) -> None:
         self.lock = cluster._sim_runner._turn
         self.reading = cluster._sim_runner.reading
+        self.observe_in = cluster._sim_runner.observe_in
+        self.observers = cluster._sim_runner.observers

@@ -97,4 +97,5 @@ def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str]) -> ReadPa
 
 
 def _reaching(nodes: Iterable[str], clients: Clients, servers: Sequence[str], needed: int) -> frozenset[str]:
-    return frozenset(node for node in nodes if sum(node in clients.get(name, ()) for name in servers) >= needed)
+    reached = [node for name in servers for node in clients.get(name, ())]
+    return frozenset(node for node in nodes if reached.count(node) >= needed)

@@ -19,6 +19,7 @@ from gostore.sim.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
 from gostore.testbed.base import check_number
+from gostore.testbed.index import cluster_index
 from gostore.viz.cluster.stable_places import Place, can_extend, find_room
 from gostore.viz.cluster.store_graphs import KINDS, LIVE_READER, LiveReader
 from gostore.viz.cluster.view_model import LAYOUTS, Picture, given_position, graph_picture
@@ -77,7 +78,7 @@ class LiveGraphView(GraphView):
             return
         reading = OutsideReader(cluster).reading() if isinstance(cluster, SimulatedCluster) else nullcontext()
         # An observer of the store's view runs within a poll, for which another thread's update may be waiting.
-        if not self._updating.acquire(blocking=not cluster._observing._is_owned()):
+        if not self._updating.acquire(blocking=not _is_within_poll(cluster)):
             return
         self._reader.age_s_max = age_s_max
         token = LIVE_READER.set(self._reader)
@@ -180,6 +181,16 @@ def _function_of(cluster: Any, graph: Any) -> Callable[[Any], object]:
         f"graph = {graph!r:.60}: expected a function such as lambda cluster: cluster.graph(), or for the store one of "
         f"{', '.join(KINDS)}; gs.GraphView draws a fixed graph"
     )
+
+
+def _is_within_poll(cluster: object) -> bool:
+    if not isinstance(cluster, Testbed):
+        return False
+    try:
+        threading.Condition(cluster_index(cluster).polling).notify()  # Only the lock's holder may do this.
+    except RuntimeError:
+        return False
+    return True
 
 
 def _progress_of(cluster: Any) -> object:

@@ -9,6 +9,7 @@ from typing import Final
 
 from gostore.core.events import Event
 from gostore.sim.base import SimulatedCluster
+from gostore.sim.outside_reader import OutsideReader
 from gostore.viz.live.event_downsampling import STATE_KINDS
 
 GAP_S: Final = 0.05
@@ -33,7 +34,7 @@ class SimulatedMoments:
         self, cluster: SimulatedCluster, draw: Callable[[], object], followed: Callable[[], Collection[str]]
     ) -> None:
         self._cluster = cluster
-        self._runner = cluster._sim_runner
+        self._reader = OutsideReader(cluster)
         self._draw = draw
         self._followed = followed
         self._tokens = TOKENS_MAX
@@ -43,12 +44,12 @@ class SimulatedMoments:
 
     def close(self) -> None:
         self._unsubscribe()
-        self._runner.observers.pop(self._observe, None)
+        self._reader.observers.pop(self._observe, None)
 
     def request(self, reason: str, delay_s: float) -> None:
         """Ask for a picture after this virtual time. The ``reason`` is one of :data:`RESERVES`."""
         self._reserve = min(self._reserve, RESERVES[reason])
-        self._runner.observe_in(delay_s, self._observe)
+        self._reader.observe_in(delay_s, self._observe)
 
     def _on_event(self, event: Event) -> None:
         if event.kind in ("fault", "node_started"):
@@ -63,7 +64,7 @@ class SimulatedMoments:
         self._tokens = min(self._tokens + earned - self._earned, TOKENS_MAX)
         self._earned = earned
         if self._tokens < self._reserve:
-            self._runner.observe_in(RETRY_S, self._observe)
+            self._reader.observe_in(RETRY_S, self._observe)
             return
         self._tokens -= len(self._cluster.nodes)
         self._reserve = RESERVES["look"]

@@ -7,7 +7,6 @@ import { px } from "./format.js";
 import { label, pointAt } from "./ring_annotations.js";
 
 const STACK_MAX = 5;
-const LABEL_SHIFTS = [0, 0.5, -0.5, 1, -1, 2, -2]; // in lines of text
 
 /** Return the room outside the ring, in pixels. @param {number} side the stage's shorter side @param {number} zoom */
 export function dataMargin(side, zoom) {
@@ -113,7 +112,7 @@ export function separateLabels(stage) {
     const { left, right, top, bottom, height } = text.getBoundingClientRect();
     const limit = stage.getBoundingClientRect();
     const inColumn = others.filter((box) => box.left < right && box.right > left);
-    const shift = LABEL_SHIFTS.map((lines) => lines * height)
+    const shift = [0, height, -height, 2 * height, -2 * height]
       .filter((dy) => top + dy >= limit.top && bottom + dy <= limit.bottom)
       .find((dy) => inColumn.every((box) => box.top >= bottom + dy || box.bottom <= top + dy));
     if (shift === undefined) text.remove();
