@@ -30,6 +30,7 @@ async def main():
         for pid in [os.getpid(), *cluster.pids()]:
             for thread in os.listdir(f"/proc/{pid}/task"):
                 os.sched_setaffinity(int(thread), clients_cores if pid == os.getpid() else [nodes_core])
+        await peak_rate(clients, write, 8)  # A new cluster is slower, which would understate the peak.
         peak = max([await peak_rate(clients[:1], write, 2, tasks) for tasks in (16, 64, 128)])
         print(f"peak: {peak:.0f}/s")
         shares = []
