@@ -33,7 +33,7 @@ from pathlib import Path
 from typing import Any, BinaryIO, Final
 
 from gostore.client.backup_file import MAGIC, LeasedRows, Reader, Writer
-from gostore.client.connection import PATIENCE_S, TIMEOUT_S, Connection
+from gostore.client.connection import Connection
 from gostore.client.coordination import locks
 from gostore.client.coordination.leases import call_leases, grant_lease
 from gostore.client.remote_keyvalue import RemoteKeyValue
@@ -187,7 +187,8 @@ class _Backup:
         Raises one of the errors in :data:`_LOST` if a node fails or discards its part of the snapshot, and ``NotFound``
         if a requested container does not exist.
         """
-        self._cut, self._where = (await self._connection.call("db", "backup_begin")).value
+        reply = await self._connection.call("db", "backup_begin", trial=("containers",), alive="a backup")
+        self._cut, self._where = reply.value
         shards = {node: shard for shard, (node, _) in enumerate(self._where)}
         renewals: list[asyncio.Task[None]] = []
         try:
@@ -209,7 +210,7 @@ class _Backup:
             # If the node has lost the cut, the next real read detects that.
             with suppress(GoStoreError):
                 # Request a page of a nonexistent container: the reply is empty.
-                await self._ask(node, "backup_rows", shard, "", 0, timeout_s=RENEW_S)
+                await self._ask(node, "backup_rows", shard, "", 0)
 
     async def _write(self) -> dict[str, Any]:
         chosen = self._choose([row async for rows in self._rows(CONTAINERS) for row in rows])
@@ -286,15 +287,13 @@ class _Backup:
                 if rows:
                     yield rows
 
-    async def _ask(self, node: str, function: str, *args: Any, timeout_s: float | None = None) -> Any:
-        return (await self._connection.call_node(node, "db", function, self._cut, *args, timeout_s=timeout_s)).value
+    async def _ask(self, node: str, function: str, *args: Any) -> Any:
+        return await self._connection.call_holder(node, function, self._cut, *args)
 
     async def _end(self) -> None:
         for node in dict.fromkeys(node for node, _ in self._where):
-            try:
-                await self._connection.call_node(node, "db", "backup_end", self._cut, timeout_s=PAUSE_S)
-            except GoStoreError:
-                pass  # The node drops the cut anyway when it is not renewed.
+            with suppress(GoStoreError):  # The node drops the cut anyway when it is not renewed.
+                await self._ask(node, "backup_end")
 
 
 async def restore(
@@ -442,9 +441,9 @@ class _Restore:
             if attempt:
                 await self._pause()
             try:
-                # As in a repeatable call, an unresponsive node must not use up the whole timeout.
-                timeout_s = min(PATIENCE_S * 2**attempt, TIMEOUT_S)
-                await self._connection.call("db", "put_in_place", names, self._replace, timeout_s=timeout_s)
+                await self._connection.call(
+                    "db", "put_in_place", names, self._replace, trial=("containers",), alive="a restore"
+                )
                 return
             except GoStoreError as error:
                 if attempt == ATTEMPTS_MAX - 1 or not isinstance(error, _AGAIN):

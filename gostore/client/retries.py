@@ -25,6 +25,9 @@ READS: Final = SCANS.union(
 )
 """The calls that do no harm at any later time, so that they need not expire at a failed node."""
 
+QUORUM_CALLS: Final = frozenset({"commit", "store", "store_together", "read", "header", "exists", "stat", "list"})
+"""The usual calls that an isolated node cannot serve. It can answer a batch of commits or gets, with errors."""
+
 IF_GONE: Final = Leave.PINGED | Leave.GONE
 IF_FAILED: Final = IF_GONE | Leave.CUT_OFF
 
@@ -54,6 +57,10 @@ class Request:
     may_have_run: bool = False
     last_error: GoStoreError | None = None
     refusal: str = ""  # the latest reason that a node has given, which a later timeout must not hide
+
+    @property
+    def needs_quorum(self) -> bool:
+        return self.function in QUORUM_CALLS or (self.function == "get" and self.args[-1:] == ("linearizable",))
 
     def record(self, error: GoStoreError) -> None:
         """Record the error of an attempt."""

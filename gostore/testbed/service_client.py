@@ -21,6 +21,7 @@ from gostore.client.service_calls import (
     route_to_owner,
     suggest_timeout,
 )
+from gostore.comm.calls import Leave
 from gostore.core.errors import PolicyError
 from gostore.core.limits import size_at_least
 from gostore.protocol.attribute_values import unpack_attributes
@@ -83,8 +84,8 @@ class ServiceClient:
 
     def request(
         self, service: str, function: str, args: Sequence[Any], keywords: Mapping[str, Any], client: str | None
-    ) -> Callable[[str, float | None], Awaitable[Any]]:
-        """Return a function that makes this call, given a node and a timeout. Raises :class:`BadRequest`.
+    ) -> Callable[..., Awaitable[Any]]:
+        """Return a function that makes this call, given a node, a timeout and a ``leave``. Raises ``BadRequest``.
 
         ``client`` names the caller in the history. It is also passed to a remote function with a parameter of that
         name.
@@ -116,8 +117,9 @@ class ServiceClient:
         return self._history_bytes > HISTORY_BYTES_MAX
 
     async def _call(
-        self, rpc: list[Any], kind: str, args: list[Any], client: str | None, node: str, timeout_s: float | None
-    ) -> Any:
+        self, rpc: list[Any], kind: str, args: list[Any], client: str | None, node: str, timeout_s: float | None,
+        leave: Leave | None = None,
+    ) -> Any:  # fmt: skip
         """Send the encoded call ``rpc`` to a node, and return its result.
 
         The history records it as an operation of ``client`` with this ``kind`` and these ``args``.
@@ -125,7 +127,7 @@ class ServiceClient:
         connection = self._cluster._connected()
         operation = self._recorder.invoke(self.history, node, kind, args, client)
         try:
-            reply = await connection.call_node(node, *rpc, timeout_s=timeout_s)
+            reply = await connection.call_node(node, *rpc, timeout_s=timeout_s, leave=leave)
             result = decode_value(reply.value, self.classes)
         except BaseException as error:
             suggest_timeout(error)
@@ -156,7 +158,7 @@ class ServiceClient:
         return [name for name in owners if self._cluster.process_state(name).answers]
 
     async def ping(self, name: str, timeout_s: float) -> None:
-        await self._cluster.call(name, "admin", "ping", timeout_s=timeout_s)
+        await self._cluster._connected().call_node(name, "admin", "ping", timeout_s=timeout_s, leave=Leave.PROBED)
 
     async def wait_offline(self, name: str) -> None:
         """Wait until the cluster has declared a node offline, or the node has left."""

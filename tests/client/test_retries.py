@@ -5,7 +5,10 @@ import asyncio
 import pytest
 
 import gostore as gs
-from gostore.core.errors import GoStoreError, Timeout, Unavailable
+from gostore.client.coordination import locks
+from gostore.client.transfer.batch_write import SmallFile
+from gostore.core.errors import GoStoreError, Timeout, Unavailable, UnknownFunction
+from gostore.core.link_fault import LinkFault
 from gostore.core.transaction_blocks import Block
 
 
@@ -118,3 +121,122 @@ def test_calls_time_out_while_all_nodes_are_cut_off_and_only_a_named_node_refuse
 
     with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
         assert cluster.run(main(cluster)) == [Timeout] * 8 + [Unavailable]
+
+
+def cut_client(cluster, node):
+    for direction in ("in", "out"):
+        cluster._connected().endpoint.links.set(node, LinkFault(drop=1.0), direction)
+
+
+def before_each_request(cluster, action):
+    connection = cluster._connected()
+    send = connection._send
+
+    async def observed(node, service, function, *args, **options):
+        action(node, function)
+        return await send(node, service, function, *args, **options)
+
+    connection._send = observed
+
+
+@pytest.mark.parametrize("opens_first", [True, False])
+@pytest.mark.parametrize("old", ["nobody", "leader", "follower"])
+def test_a_watch_is_relayed_to_a_leader_that_the_client_cannot_reach(cluster, opens_first, old):
+    leader = cluster.locate_sync("a/free", container="t")["leader"]
+    follower = next(node for node in cluster.nodes if node != leader)
+
+    def refuse_relay(node, function):
+        if (node, function) == (follower, "relay_for_client"):
+            raise UnknownFunction(function)
+
+    async def refuse_shared_poll(*args):
+        raise UnknownFunction("shared_changes")
+
+    if old == "follower":
+        before_each_request(cluster, refuse_relay)
+    elif old == "leader":
+        cluster.running()[leader].db._shared_polls.changes = refuse_shared_poll
+
+    async def scenario():
+        watch = cluster.db.watch("t", key="a/free")
+        if opens_first:
+            await watch.open()
+        cut_client(cluster, leader)
+        async with watch:
+            for value, bound_s in enumerate([4, 0.1, 0.1, 0.1]):  # of virtual time
+                await cluster.db.set("t", "a/free", value, via=follower)
+                assert (await asyncio.wait_for(anext(watch), bound_s)).value == value
+                await asyncio.sleep(2.5)
+
+    cluster.run(scenario())
+
+
+def test_a_lock_is_handed_over_although_the_client_cannot_reach_its_leader():
+    with gs.simulate(3, seed=1, db={"shards": 1}, hashed=False, routing="connect") as cluster:
+
+        async def hold():
+            async with cluster.db.lock("door"):
+                await asyncio.sleep(1)
+
+        async def scenario():
+            await hold()
+            await cluster.wait_settled()
+            cut_client(cluster, (await cluster.locate("any", container=locks.CONTAINER))["leader"])
+            await asyncio.wait_for(asyncio.gather(hold(), hold(), hold()), 8)  # of virtual time
+
+        cluster.run(scenario())
+
+
+@pytest.mark.parametrize("step", ["backup_begin", "backup_rows", "put_in_place"])
+def test_backup_and_restore_leave_a_node_that_falls_silent(cluster, step, tmp_path):
+    cut = []
+
+    def cut_once(node, function):
+        if function == step and not cut:
+            cut.append(node)
+            cut_client(cluster, node)
+
+    before_each_request(cluster, cut_once)
+    began_s = cluster.time_s
+    cluster.db.backup_sync(tmp_path / "x")
+    cluster.db.set_sync("t", "a/free", 2)
+    cluster.db.restore_sync(tmp_path / "x", replace=True)
+    assert cut
+    assert cluster.time_s - began_s < 3, "of virtual time"
+    assert cluster.db.get_sync("t", "a/free") == 1
+
+
+def test_a_batch_of_files_pauses_after_a_refusal_for_overload(cluster):
+    cluster.fs.mkdir_sync("/d")
+    began_s = cluster.time_s
+    refused = []
+
+    def refuse(node, function):
+        if function == "store_together" and cluster.time_s < began_s + 1:
+            refused.append(node)
+            raise Unavailable("overloaded", overloaded=True)
+
+    before_each_request(cluster, refuse)
+    files = [SmallFile(path=f"/d/{name}", data=b"x", type="", attributes={}) for name in "ab"]
+    assert cluster.run(cluster.fs._writer.write_together(files))
+    assert 1 < len(refused) <= 5
+    assert cluster.fs.read_sync("/d/b") == b"x"
+
+
+@pytest.mark.parametrize(("before", "trials"), [("set", 0), ("get", 0), ("stale", 1), ("pause", 1), ("fault", 1)])
+def test_only_fresh_evidence_saves_the_trial_read(cluster, before, trials):
+    cluster.sleep_sync(0.2)
+    for node in cluster.nodes:
+        cluster.db.get_sync("t", "a/free", via=node, consistency="stale")
+    if before == "get":
+        cluster.db.get_sync("t", "a/free")
+    elif before != "stale":
+        cluster.db.set_sync("t", "a/free", 1)
+    if before == "pause":
+        cluster.sleep_sync(0.02)
+    elif before == "fault":
+        cluster.faults.delay_sync(0.001)
+    sent = []
+    before_each_request(cluster, lambda node, function: sent.append(function))
+    cluster.db.run_sync(Block().add("t", "a/free", 1))
+    assert sent == ["get"] * trials + ["run"]

@@ -27,6 +27,7 @@ from gostore.client.watch import Watch
 from gostore.cluster import View
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint, current_call
+from gostore.comm.calls import Leave
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, GoStoreError, Unavailable
 from gostore.core.keyvalue import RequestIds
@@ -112,7 +113,7 @@ class NodeDirectory:
         return tuple(self.membership.view.resolve(key.encode()).owners)
 
     async def ping(self, name: str, timeout_s: float) -> None:
-        await self._endpoint.call(name, "admin", "ping", timeout_s=timeout_s)
+        await self._endpoint.call(name, "admin", "ping", timeout_s=timeout_s, leave=Leave.PROBED)
 
     async def wait_offline(self, name: str) -> None:
         while name in self.membership.view.online:
@@ -245,12 +246,14 @@ class ServiceNode:
         rpc = encode_call(function, args, keywords, self._classes)
         return await self._send(service or self._service, rpc, to, timeout_s)
 
-    async def _send(self, service: str, rpc: list[Any], to: str, timeout_s: float | None) -> Any:
+    async def _send(
+        self, service: str, rpc: list[Any], to: str, timeout_s: float | None, leave: Leave | None = None
+    ) -> Any:
         _note_effect()
         data = b"" if self._life.started.is_set() or service in BUILT_IN_SERVICES else FROM_ON_START
         self._life.activity.others += 1
         try:
-            reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s)
+            reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s, leave=leave)
         except GoStoreError as error:
             self._life.activity.failures += 1
             suggest_timeout(error)
@@ -277,7 +280,8 @@ class ServiceNode:
         Raises:
             Unavailable: No owner is left to try.
         """
-        request = partial(self._send, self._service, encode_call(function, args, keywords, self._classes))
+        rpc = encode_call(function, args, keywords, self._classes)
+        request = partial(self._send, self._service, rpc, leave=Leave.PROBED)
         return await route_to_owner(self._directory, key, request, timeout_s, may_repeat=True)
 
     @forwards_keywords

@@ -233,3 +233,17 @@ def test_what_is_no_request_id_in_the_log_is_refused_by_all_replicas(request_: A
     assert log.ask(request_)[:2] == ["error", "bad_request"]
     assert log.count() == 0
     assert log.ask(["me", 1, False, 1])[0] == "ok"
+
+
+@pytest.mark.parametrize(("others", "reopens", "count"), [(1, True, 1), (2, False, 1), (2, True, 2)])
+def test_a_retry_runs_again_only_if_its_session_was_evicted_and_reopened(monkeypatch, others, reopens, count):
+    """The last case is the documented limit. Every release must compute the same from such a log."""
+    monkeypatch.setattr(machine_module, "SESSIONS_MAX", 2)
+    log = Requests()
+    log.ask(["me", 1, False, 1])
+    for number in range(others):
+        log.ask([f"other{number}", 1, False, 1], "other")
+    if reopens:  # This request may have been sent together with the first, before anything was in doubt.
+        log.ask(["me", 2, False, 1], "other")
+    log.ask(["me", 1, True, 1])
+    assert log.count() == count

@@ -10,6 +10,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, NotFound, TooLarge, Unavailable
+from gostore.core.link_fault import LinkFault
 from gostore.testbed import service_client
 
 
@@ -396,3 +397,37 @@ def test_calls_continue_when_the_history_is_full(monkeypatch: pytest.MonkeyPatch
         assert all(cluster.call_sync("n1", "app", "ping") for _ in range(6))
         with pytest.raises(TooLarge):
             gs.check(cluster, "register")
+
+
+def test_call_owner_continues_as_soon_as_its_link_is_back() -> None:
+    with simulate(3, Shop) as cluster:
+        owner, other, _ = cluster.locate_sync("k")["owners"]
+
+        async def scenario() -> None:
+            await cluster.call(other, "shop", "forward", "k", "where", "k")
+            await cluster.faults.partition([owner], [other])
+            call = asyncio.ensure_future(cluster.call(other, "shop", "forward", "k", "where", "k"))
+            await asyncio.sleep(4)
+            assert not call.done()
+            await cluster.faults.heal()
+            assert await asyncio.wait_for(call, 0.3) == owner  # of virtual time
+
+        cluster.run(scenario())
+
+
+@pytest.mark.parametrize("cut_after_s", [0, 0.1], ids=["ping", "call"])
+def test_a_client_probes_a_silent_owner_and_stays_while_it_is_online(cut_after_s: float) -> None:
+    with simulate(3, Shop) as cluster:
+        owner = cluster.locate_sync("k")["owners"][0]
+        client = cluster._connected().endpoint
+
+        async def scenario() -> None:
+            call = asyncio.ensure_future(cluster.call_owner("k", "shop", "where", "k", 5))
+            await asyncio.sleep(cut_after_s)
+            client.links.set(owner, LinkFault(drop=1.0), "out")
+            await asyncio.sleep(4)
+            assert client.presence.is_silent(owner)
+            client.links.set(owner, LinkFault(), "out")
+            assert await call == owner
+
+        cluster.run(scenario())
