@@ -147,7 +147,8 @@ class Batcher:
     def _flush_if_complete(self) -> None:
         """Send the batches, unless more callers are expected. A lone call does not wait for them."""
         self._is_flush_due = False
-        if self._unsent and not (self._returning and self._connection.window.count > 1):
+        expects_more = self._returning and self._connection.window.count > 1
+        if self._unsent and not (self._awaited or expects_more):
             self._flush()
 
     def _flush(self) -> None:
@@ -207,10 +208,9 @@ class Batcher:
         self._is_prompt = took_s < hold_s and not is_distant
         if batch in self._awaited:
             self._awaited.remove(batch)
-            self._returning += len(batch.members)
             if not self._awaited:
                 self._flush_after(max(took_s * GRACE, GRACE_S_MIN))
-        elif not self._awaited:
+        if not self._awaited:
             self._flush_if_complete()
 
     async def _send(self, batch: _Batch) -> None:
@@ -226,6 +226,8 @@ class Batcher:
         except GoStoreError as error:
             _fail(batch, error)
             return
+        if batch in self._awaited:  # Count them now: callers on this loop return before the request's callback runs.
+            self._returning += len(batch.members)
         for member, value in zip(batch.members, reply.value, strict=True):
             if not member.answer.done():
                 member.answer.set_result(value)

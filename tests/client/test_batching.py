@@ -140,3 +140,17 @@ def test_batched_counters_lose_and_repeat_nothing_through_faults(seed):
 
     with gs.simulate(3, seed=seed, routing="connect", latency=0.02) as cluster:
         cluster.run(scenario())
+
+
+def test_callers_that_have_all_returned_wait_for_no_timer(cluster, monkeypatch):
+    async def repeat(container, key):
+        for number in range(5):
+            await cluster.db.set(container, key, number)
+
+    async def scenario():
+        began_s = cluster.time_s
+        await each(repeat)
+        assert cluster.time_s - began_s < 1
+
+    monkeypatch.setattr("gostore.client.batching.GRACE_S_MIN", 1.0)
+    cluster.run(scenario())
