@@ -240,3 +240,10 @@ def test_only_fresh_evidence_saves_the_trial_read(cluster, before, trials):
     before_each_request(cluster, lambda node, function: sent.append(function))
     cluster.db.run_sync(Block().add("t", "a/free", 1))
     assert sent == ["get"] * trials + ["run"]
+
+
+def test_a_node_reports_its_status_after_a_restart_that_the_client_has_missed(cluster):
+    cluster.call_sync("n1", "admin", "status")
+    cluster.faults.kill_sync("n1")
+    cluster.faults.restart_sync("n1")
+    assert cluster.call_sync("n1", "admin", "status")["shard_count"] == 2
