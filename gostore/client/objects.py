@@ -22,7 +22,7 @@ from gostore.core.forgotten_await import PendingWork
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, CommitResult, Entry, Path, Value, VersionedValue, Write
 from gostore.core.optimistic_transaction import TRANSACTION_ATTEMPTS_MAX, ConflictCount, Transaction, transact
 from gostore.core.sync_wrappers import Runner, read_only, reader_of, shown_as_table, sync_twin
-from gostore.core.transaction_blocks import Block
+from gostore.core.transaction_blocks import Block, first_object
 from gostore.core.usage_hints import HandleHints
 
 if TYPE_CHECKING:
@@ -516,7 +516,7 @@ class DbHandle(ObjectReader, HandleHints):
             The values of the block's results.
         """
         connection = self._connection()
-        place = block._first_object() if via is None else None
+        place = first_object(block) if via is None else None
         first = connection.leader(*place) if place else None
         trial = ("get", *place, [""]) if place else ()  # The path keeps a large value out of the reply.
         reply = await connection.call("db", "run", block.to_wire(), via=via, first=first, trial=trial)

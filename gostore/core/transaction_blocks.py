@@ -75,16 +75,17 @@ class Block:
         self._steps.append(list(step))
         return self
 
-    def _first_object(self) -> tuple[str, str] | None:
-        """Return the container and the key of the first step whose key is not a variable."""
-        for step in self._steps:
-            match step:
-                case ["get", _, container, ["value", key], _] | [_, container, ["value", key], _, *_]:
-                    return container, key
-        return None
-
     def to_wire(self) -> list[Any]:
         return [list(step) for step in self._steps]
+
+
+def first_object(block: Block) -> tuple[str, str] | None:
+    """Return the container and the key of a block's first step whose key is not a variable."""
+    for step in block._steps:
+        match step:
+            case ["get", _, container, ["value", key], _] | [_, container, ["value", key], _, *_]:
+                return container, key
+    return None
 
 
 def _operand(value: Value | Variable) -> list[Any]:

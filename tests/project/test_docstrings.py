@@ -11,6 +11,7 @@ import textwrap
 import pytest
 
 import gostore as gs
+from docs.guide_excerpts import EXCERPT
 from docs.shared_parameters import outdated_sources, with_descriptions
 from gostore.protocol.callback_names import NETWORK_CALLBACKS
 from gostore.usercode.protocol_code import CALLBACKS
@@ -75,6 +76,7 @@ def test_every_public_parameter_has_an_entry():
 
 def test_the_reference_has_every_method_of_a_view_that_the_manual_calls():
     manual = "".join(page.read_text("utf-8") for page in ROOT.glob("docs/*/*.md"))
+    manual = EXCERPT.sub("", manual)  # In the store's source, a view is a list of members.
     called = set(re.findall(r"\bview\.(\w+)\(", manual))
     assert {"encode", "caption", "save"} <= called
     views = ("ClusterView", "GraphView", "RunView")
