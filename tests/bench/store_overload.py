@@ -31,13 +31,19 @@ async def main():
             for thread in os.listdir(f"/proc/{pid}/task"):
                 os.sched_setaffinity(int(thread), clients_cores if pid == os.getpid() else [nodes_core])
         await peak_rate(clients, write, 8)  # A new cluster is slower, which would understate the peak.
-        peak = max([await peak_rate(clients[:1], write, 2, tasks) for tasks in (16, 64, 128)])
-        print(f"peak: {peak:.0f}/s")
+        rates = {tasks: await peak_rate(clients[:1], write, 2, tasks) for tasks in (16, 64, 128)}
+        tasks = max(rates, key=rates.get)
+        print(f"best two seconds: {rates[tasks]:.0f}/s, with {tasks} tasks")
         shares = []
         for connections in (1, 16):
             for times in (2, 5):
+                # The store fills up and the machine's speed drifts, so each overload has its own reference.
+                peak = await peak_rate(clients[:1], write, 6, tasks)
                 shares.append(await served_rate(clients[:connections], write, times * peak, 10) / peak)
-                print(f"{times} times the peak from {connections} connections: {shares[-1]:.0%}", flush=True)
+                print(
+                    f"{times} times the peak from {connections} connections: {shares[-1]:.0%} of {peak:.0f}/s",
+                    flush=True,
+                )
         offline = [event for event in cluster.events if event.kind == "member" and event.data["state"] == "offline"]
         print(f"refusals: {(await cluster.totals())['comm']['overload_refusals']}; declared offline: {len(offline)}")
         return min(shares) >= 0.7 and not offline
