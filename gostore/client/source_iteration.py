@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import gc
+import inspect
 import sys
 import threading
 import warnings
@@ -11,8 +11,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from contextvars import copy_context
 from queue import SimpleQueue
-from types import CellType
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from gostore.client.caller_thread import Submit, current_caller, run_in_thread, run_source
 
@@ -91,8 +90,12 @@ def _reads_sqlite(items: object) -> bool:
     for one in found:
         if isinstance(one, sqlite.Cursor | sqlite.Connection):
             return True
-        if isinstance(one, Iterator | tuple | CellType):
-            found.extend(gc.get_referents(one)[: REFERENCES_MAX - len(found)])
+        if inspect.isgenerator(one):
+            found.extend(inspect.getgeneratorlocals(one).values())
+        elif isinstance(one, map | filter | zip | enumerate):
+            _, arguments, *_ = cast("tuple[Any, ...]", one.__reduce__())
+            found.extend(arguments)
+        del found[REFERENCES_MAX:]
     return False
 
 

@@ -131,7 +131,7 @@ def test_paths_can_come_from_a_cursor_or_from_the_store(cluster):
         assert dict(fs.read_many_sync(select("/listed"))) == {"/listed": b"1"}
         assert asyncio.run(read_all(cluster, select("/listed"))) == {"/listed": b"1"}
         fs.mkdir_many_sync(select("/made/a"))
-        asyncio.run(fs.mkdir_many(select("/made/b")))
+        asyncio.run(fs.mkdir_many(map(str, select("/made/b"))))
     assert [entry["name"] for entry in fs.list_sync("/made")] == ["a", "b"]
     assert asyncio.run(read_all(cluster, filter(fs.exists_sync, ["/listed", "/absent"]))) == {"/listed": b"1"}
 

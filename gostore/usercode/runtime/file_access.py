@@ -9,8 +9,9 @@ from __future__ import annotations
 import builtins
 import functools
 import sys
-from types import FrameType
 from typing import Any, Final
+
+from gostore.core.call_site import calling_modules
 
 FILE_MODULES: Final = ("os", "pathlib", "shutil", "tempfile", "io", "sqlite3", "shelve", "dbm", "glob", "fileinput")
 INDIRECT_MODULES: Final = ("gzip", "bz2", "lzma", "zipfile", "tarfile", "codecs", "configparser", "numpy")
@@ -44,14 +45,11 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
     path = str(arguments[0])
     if path in (":memory:", "/dev/null", "nul"):
         return
-    frame: FrameType | None = sys._getframe().f_back
-    modules = []  # The nodes may share a stateless class, whose frames then have the program's builtins.
-    while frame is not None:
-        name = str(frame.f_globals.get("__name__"))
+    modules = []  # The nodes may share a stateless class, whose methods then have the program's builtins.
+    for name, its_builtins in calling_modules():
         modules.append(name)
-        if report := frame.f_builtins.get(ON_FILE):
+        if report := its_builtins.get(ON_FILE):
             report(modules, path)
             return
-        if name.partition(".")[0] in _UNRELATED and frame.f_code is not watched_open.__code__:
+        if name.partition(".")[0] in _UNRELATED and name != __name__:
             return
-        frame = frame.f_back
