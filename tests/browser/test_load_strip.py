@@ -21,7 +21,7 @@ def test_a_lost_majority_appears_as_failures_in_the_dock(tools, lab, chromium):
         store.wait("failures", lambda: "failures 0/s" not in store.text(".gs-load-strip"))
         store.execute("await load.stop()")
         store.expect(".gs-load-strip", "load ended")
-        assert store.find(".gs-load-faults")[0].get_attribute("d").count("M") == 2
+        assert store.find(".gs-load-faults")[0].get_attribute("d").count("M") == 3  # two kills, and the end of sending
         assert chromium.execute_script(IS_IN_WINDOW, store.find(".gs-load-strip")[0])
         assert store.illegible() == []
         store.click(".gs-to-lecture")

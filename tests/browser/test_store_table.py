@@ -117,8 +117,9 @@ def test_a_textbook_ring_and_a_summary_are_legible_with_any_path(tools, chromium
                 page.click(f".gs-to-{layout}")
                 for row in ("database", "members", "files"):
                     page.click(f"[data-row={row}]")
-                    assert chromium.execute_script(LEGIBILITY, None) == [], (layout, row)
-                assert page.find(".gs-stage")[0].rect["height"] > 330
+                    # The browser enters and leaves the full screen some time after the click.
+                    tools.wait_for(f"legible {row} in {layout}", lambda: not chromium.execute_script(LEGIBILITY, None))
+                tools.wait_for("a large ring", lambda: page.find(".gs-stage")[0].rect["height"] > 330)
 
 
 @gs.service("jobs")
@@ -139,7 +140,7 @@ def test_a_service_has_a_legible_row_with_its_calls_and_failed_tasks(tools, chro
         assert [cell.text[0] for cell in page.find(".gs-service-row .gs-slot")] == list("01000")
         for layout in ("lecture", "lecture", "beside"):
             page.click(f".gs-to-{layout}")
-            assert chromium.execute_script(LEGIBILITY, None) == [], layout
+            tools.wait_for(f"a legible {layout}", lambda: not chromium.execute_script(LEGIBILITY, None))
 
 
 @pytest.mark.slow
