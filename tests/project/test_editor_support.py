@@ -6,6 +6,7 @@ import pkgutil
 import re
 import subprocess
 import sys
+import textwrap
 import typing
 from functools import cached_property
 from pathlib import Path
@@ -129,7 +130,9 @@ def use(history: gs.check.History) -> None:
 """
     files = [tmp_path / f"example_{number}.py" for number in range(len(blocks) + 1)]
     for file, code in zip(files, [*blocks, calls], strict=True):
-        file.write_text(f"{header}\n{code}", encoding="utf-8")
+        # mypy cannot be told to accept a notebook's top-level `async with`.
+        cell = f"async def cell() -> None:\n{textwrap.indent(code, '    ')}" if "\nasync with" in code else code
+        file.write_text(f"{header}\n{cell}", encoding="utf-8")
     command = [sys.executable, "-m", "mypy", "--no-error-summary", *map(str, files)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.stderr == ""
