@@ -80,9 +80,12 @@ class CommitBatcher:
         shard: Hashable = connection.routes.shard(container, key)
         if shard is None:
             shard = await self._find_shard(container, key)
-        kind, cost = "commit", BATCHED
+        kind = "commit"
+        cost = BATCHED
         if not is_plain and len(shards := frozenset(starmap(connection.routes.shard, places))) > 1:
-            kind, cost, shard = "commit across shards", HEAVY, shards
+            kind = "commit across shards"
+            cost = HEAVY
+            shard = shards
         lane = (via, container, shard)
         units = len(head) // UNIT_BYTES
         subject = None if units else key

@@ -62,7 +62,7 @@ SMOOTHING: Final = 1 / 8
 """The weight of the latest duration in the mean."""
 
 IDLE_S: Final = 2.0
-"""The pause after which a window starts anew, and the time for which it remembers that an operation was given up."""
+"""The pause after which a window is reset, and the time for which it remembers that an operation was given up."""
 
 TICK_S: Final = 0.1
 """The interval at which a busy window looks for overdue operations, and for those that have waited too long."""

@@ -42,7 +42,7 @@ class PendingWork:
     _has_reminded = False
 
     def _unfinished_work(self) -> str:
-        """Return what the user still has to do, or ""."""
+        """Return what the user still has to do, or "". Each subclass implements this."""
         raise NotImplementedError
 
     def _remind(self) -> None:

@@ -375,7 +375,8 @@ class ConflictCount:
         if self._attempts < self._attempts_max:
             return
         if self._contested:
-            container, key = self._contested["container"], self._contested["key"]
+            container = self._contested["container"]
+            key = self._contested["key"]
             conflict.details.update(container=container, key=key)
             conflict.message += (
                 f". Attempt {self._attempts} was the last. If {key!r} in {container!r} stays contested, shorten the "

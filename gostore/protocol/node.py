@@ -604,10 +604,12 @@ class Core:
     # callbacks
 
     def _report_shared_modules(self) -> None:
-        for name, error in self.modules.shared.items() if self.modules else ():
+        if self.modules is None:
+            return
+        for name, error in self.modules.shared.items():
             text = f"All nodes share the module {name}, with its variables and clock, as it cannot be loaded twice"
             self.me.notify(f"{text} ({error}).", topic=SHARED_MODULE + name, is_caveat=True)
-        for name, path in self.modules.files.items() if self.modules else ():
+        for name, path in self.modules.files.items():
             text = f"The module {name} uses real files, such as {path!r:.100}, which all nodes and runs share."
             remedy = "If they hold a node's state, this result may be false: keep that state with me.save."
             self.me.notify(f"{text} {remedy}", topic=f"{SHARED_MODULE}{name} files", is_caveat=True)

@@ -261,7 +261,8 @@ class _ClassBatch:
 
     def _configs_of(self, index: int) -> Iterator[tuple[int, Setup]]:
         """Yield the instances of the search with this ``index``."""
-        for number in count(index - 2, -2) if self._is_timed else count(index, 2):
+        numbers = count(index - 2, -2) if self._is_timed else count(index, 2)
+        for number in numbers:
             if has_tampering(self._batch.number, number) or not self._searches[index].has_malformed_reply:
                 yield self._compiled(number)
 

@@ -175,8 +175,8 @@ def clock_error_of(spec: Specification) -> float | None:
 
 def _with_time(spec: Specification, *, is_wanted: bool = False) -> Specification:
     """Model time on request, or if the class bounds its clocks' error, as they would otherwise differ by any amount."""
-    has_bound = clock_error_of(spec) is not None
-    return spec.replace(clock_drift=0) if (has_bound or is_wanted) and not spec.is_timed else spec
+    needs_time = is_wanted or clock_error_of(spec) is not None
+    return spec.replace(clock_drift=0) if needs_time and not spec.is_timed else spec
 
 
 def _with_varied_crashes(spec: Specification, rng: Random) -> Specification:

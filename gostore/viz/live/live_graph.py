@@ -88,7 +88,7 @@ class LiveGraphView(GraphView):
                 graph = _checked(self._function(cluster))
             self.error = None
             self.graph = graph
-        except Exception as error:
+        except Exception as error:  # The user's function may raise anything, and the view shows it.
             if not cluster._stopped:
                 self.error = error
                 self.picture = self.picture | {"error": _describe(error, self._function)}
