@@ -53,7 +53,8 @@ class _Tables:
         if previous is not None:
             return previous(value)
         # IPython prefers the formatter of a base class to the method of a subclass.
-        return value._repr_html_() if callable(getattr(type(value), "_repr_html_", None)) else None
+        method = getattr(value, "_repr_html_", None) if hasattr(type(value), "_repr_html_") else None
+        return method() if callable(method) else None
 
 
 _tables_of: Final = cache(_Tables)

@@ -72,6 +72,9 @@ class Own(dict):
     def _repr_html_(self):
         return "own"
 
+class Delegating(list):
+    _repr_html_ = property(lambda self: Own()._repr_html_)
+
 cluster = await gs.launch(1, services=[Jobs], db={"shards": 1})
 await cluster.db.create_container("bank")
 await cluster.db.set("bank", "<b>", "<b>")
@@ -81,6 +84,7 @@ assert type(pairs) is list
 RESULTS = ["fs.write('/<b>', 'x')", "fs.list()", "fs.stat('/<b>')", "db.shards()", "totals()"]
 OTHERS = {
     "own": "Own()",
+    "property": "Delegating()",
     "plain": "list(pairs)",
     "output": "failed = cluster.events.wait_for('task_failed', since=0, timeout_s=60)\n"
     "await cluster.call('n1', 'jobs', 'submit')\nawait failed\nawait cluster.flush_events()",
@@ -106,7 +110,7 @@ def test_a_notebook_shows_tables_reminders_and_the_output_of_services(like_nbval
         assert ("<table" in html) != like_nbval, name
         assert "<b>" not in html
     assert cells["plain"].outputs[0].data == {"text/plain": cells["variable"].outputs[0].data["text/plain"]}
-    assert cells["own"].outputs[0].data["text/html"] == "own"
+    assert cells["own"].outputs[0].data["text/html"] == cells["property"].outputs[0].data["text/html"] == "own"
     assert "working" in str(cells["output"].outputs)
     assert "ZeroDivisionError" in str(cells["output"].outputs)
     assert ("t.commit()" in str(cells["uncommitted"].outputs)) != like_nbval

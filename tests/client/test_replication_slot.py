@@ -39,3 +39,10 @@ def test_a_cluster_runs_it() -> None:
 def test_an_unknown_slot_is_refused_with_those_there_are() -> None:
     with pytest.raises(PolicyError, match="the slots are placement, replication"):
         gs.simulate(3, policies={"consensus": Mine})
+
+
+def test_the_base_class_hides_no_method_of_a_subclass():
+    with gs.simulate(1, db={"shards": 1}) as cluster:
+        replication = cluster.running()["n1"].db._shards[0].replication
+        assert type(replication) is RaftReplication
+        assert [name for name in vars(replication) if not name.startswith("_")] == []
