@@ -10,6 +10,7 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from gostore.client.operations import CURRENT
 from gostore.core.errors import GoStoreError
 from gostore.core.ring_tokens import shard_of
 
@@ -114,6 +115,7 @@ class LeaderCache:
         return route
 
     async def _ask(self, container: str) -> None:
+        CURRENT.set(())  # This task has inherited the context of a call, but serves all of them.
         try:
             reply = await self._connection.call("db", "route", container, repeatable=True, timeout_s=FRESH_S)
         except GoStoreError:  # The container is unknown or no node replies. A later call retries.

@@ -7,10 +7,10 @@ from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing
 from typing import NamedTuple
 
+from gostore.client.operations import ObservedHandle
 from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, Entry, Path, Value, VersionedValue
 from gostore.core.sync_wrappers import (
-    SyncTwins,
     on_runner,
     read_only,
     reader_of,
@@ -39,7 +39,7 @@ class ScanPage(NamedTuple):
     next_start: str | None
 
 
-class ObjectReader(SyncTwins, ABC):
+class ObjectReader(ObservedHandle, ABC):
     """Reads objects. In a transaction, every read sees the transaction's own writes, and is validated at its end."""
 
     @abstractmethod

@@ -78,7 +78,7 @@ class Transaction:
     """One attempt at a transaction. It cannot be used after ``commit`` or ``abort``."""
 
     def __init__(self, store: KeyValue) -> None:
-        self._store = store
+        self.store = store
         self._snapshot: dict[int, int] = {}
         self._reads: dict[Read, None] = {}
         self._seen: dict[Place, VersionedValue] = {}
@@ -157,7 +157,7 @@ class Transaction:
         last: dict[int, RangeRead] = {}
         cursor: str | None = start
         while cursor is not None and len(entries) < limit:
-            page = await self._store.scan(
+            page = await self.store.scan(
                 container, prefix, start=cursor, end=end, limit=min(limit, SCAN_LIMIT_MAX), snapshot=self._snapshot
             )
             for shard, index in page.snapshot.items():
@@ -187,7 +187,7 @@ class Transaction:
         stored = self._seen.get((container, key))
         if stored is None:
             try:
-                stored = await self._store.get(container, key, snapshot=self._snapshot)
+                stored = await self.store.get(container, key, snapshot=self._snapshot)
             except Conflict as conflict:
                 conflict.details.update(container=container, key=key)
                 raise
@@ -232,7 +232,7 @@ class Transaction:
 
     def set(self, container: str, key: str, value: Value, path: Sequence[str | int] = (), lease: str = "") -> None:
         """Store ``value`` under ``key`` at commit, or at a path in the nested value, creating missing parents."""
-        limits: Limits = getattr(self._store, "limits", WIDEST)
+        limits: Limits = getattr(self.store, "limits", WIDEST)
         size = limits.size_of(value)  # check this first: the steps below take time proportional to the size
         check_value(value)
         self.write(Write("set", container, key, private_copy(value), _accessors(path), lease), size)
@@ -268,7 +268,7 @@ class Transaction:
         replaced = self._writes.get(object_id, []) if whole else []
         count = self._count - len(replaced) + 1
         size += self._size - sum(size_at_least(earlier.value, TRANSACTION_SIZE_BYTES_MAX) for earlier in replaced)
-        limits: Limits = getattr(self._store, "limits", WIDEST)
+        limits: Limits = getattr(self.store, "limits", WIDEST)
         limits.check_operations(len(self._reads) + count)
         limits.check_size(size)
         if whole:
@@ -298,12 +298,12 @@ class Transaction:
                 )
         if not self._writes and self._one_state:
             return CommitResult({})
-        return await self._store.commit(self.reads, self.writes, timeout_s=timeout_s)
+        return await self.store.commit(self.reads, self.writes, timeout_s=timeout_s)
 
     async def _validate(self) -> None:
         """Raise ``Conflict`` unless all that was read is still current. Nothing is written."""
         try:
-            await self._store.commit(self.reads, ())
+            await self.store.commit(self.reads, ())
         except GoStoreError as error:
             error.definite = True
             raise

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, cast
 
@@ -72,6 +72,12 @@ class SyncTwins:
                     f"{cls.__name__}.{name} has no blocking variant: add the line `{name}_sync = sync_twin({name})`"
                 )
 
+    def _coroutine_of(
+        self, method: Callable[..., Coroutine[Any, Any, Any]], args: Sequence[Any], keywords: Mapping[str, Any]
+    ) -> Coroutine[Any, Any, Any]:
+        """Return the coroutine that the runner executes for a call of a public method."""
+        return method(self, *args, **keywords)
+
 
 def sync_twin(
     function: Callable[Concatenate[S, P], Coroutine[Any, Any, T]],
@@ -125,13 +131,13 @@ def _describe(twin: Any, function: Any) -> Any:
 def _dispatch(
     function: Callable[..., Coroutine[Any, Any, Any]], *, stays: bool = False
 ) -> Callable[..., Coroutine[Any, Any, Any]]:
-    is_read = hasattr(function, _READ_ONLY)
+    is_read = is_read_only(function)
     columns = getattr(function, _COLUMNS, ())
 
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> Any:
         try:
-            coroutine = function(self, *args, **kwargs)
+            coroutine = self._coroutine_of(function, args, kwargs)
         except TypeError as error:
             raise _argument_error(error, function, args, kwargs) from None
         runner = reader_of(self._runner) if is_read else self._runner
@@ -161,7 +167,7 @@ def _argument_error(error: TypeError, function: Callable[..., Any], args: tuple[
 def _dispatch_iterator(function: Callable[..., Any]) -> Callable[..., AsyncIterator[Any]]:
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
-        runner = reader_of(self._runner) if hasattr(function, _READ_ONLY) else self._runner
+        runner = reader_of(self._runner) if is_read_only(function) else self._runner
         async with aclosing(on_runner(runner, function(self, *args, **kwargs))) as items:
             async for item in items:
                 yield item
@@ -174,6 +180,11 @@ def read_only(method: F) -> F:
     """Declare that a method changes nothing in the store, so that a service may still refuse its call afterwards."""
     setattr(method, _READ_ONLY, True)
     return method
+
+
+def is_read_only(method: object) -> bool:
+    """Return whether a method is declared :func:`read_only`."""
+    return hasattr(method, _READ_ONLY)
 
 
 def reader_of(runner: Runner) -> Runner:

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
 from gostore.check.history import History, Operation
 from gostore.check.store_calls import VERSIONS
-from gostore.client.call_recording import RECORDER
+from gostore.client import operations
 from gostore.client.connection import Connection
+from gostore.client.operations import TASK_OBSERVERS, Proceed
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import GoStoreError, NotFound, NotSupported
-from gostore.core.keyvalue import CommitResult, Page, Path, Read, VersionedValue, Write
+from gostore.core.keyvalue import CommitResult, VersionedValue, Write
 from gostore.core.ring_tokens import hash_key, shard_of
 from gostore.core.values import pack
 
@@ -21,6 +22,18 @@ T = TypeVar("T")
 
 TEXT_LENGTH_MAX: Final = 40
 """The longest string that the history holds as it is. Longer ones, bytes, lists and dictionaries become hashes."""
+
+_FILE_CALLS: Final = ("fs.read", "fs.write", "fs.delete")
+_UNRECORDABLE: Final = {
+    "kv.scan": "a scan",
+    "db.drop_container": "the removal of a container",
+    **{f"db.{name}": f"this call of db.{name}" for name in ("run", "restore")},
+    **{
+        f"fs.{name}": f"this call of fs.{name}"
+        for name in ("append", "write_at", "truncate", "move", "copy", "restore", "write_many", "put_tree", "sync_up")
+    },
+}
+"""The operations that read or change what the history holds, but that it cannot describe."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,25 +57,30 @@ class RequestRecording:
     def __init__(self, load: LoadRecording, client: str) -> None:
         self.load = load
         self._client = client
-        self._stores: list[_RecordingKeyValue] = []
+        self._stores: dict[RemoteKeyValue, _StoreRecording] = {}
 
     def __enter__(self) -> None:
-        self._token = RECORDER.set(self)
+        self._outer = TASK_OBSERVERS.get()
+        TASK_OBSERVERS.set((*self._outer, self._observe))
 
     def __exit__(self, *_: object) -> None:
-        for store in self._stores:
+        for store in self._stores.values():
             store.end_attempt()
-        if RECORDER.get() is self:  # A stopped simulation closes its coroutines in another context.
-            RECORDER.reset(self._token)
+        TASK_OBSERVERS.set(self._outer)  # A stopped simulation closes its coroutines in another context.
 
-    def store(self, connection: Callable[[], Connection], via: str | None) -> RemoteKeyValue:
-        self._check_connection(connection())
-        self._stores.append(_RecordingKeyValue(connection, via, self))
-        return self._stores[-1]
-
-    def _check_connection(self, connection: Connection) -> None:
-        if connection.endpoint is not self.load.connection.endpoint:
+    async def _observe(self, call: operations.Operation, proceed: Proceed) -> Any:
+        if call.name in _UNRECORDABLE:
+            raise _unrecordable(_UNRECORDABLE[call.name])
+        if call.name not in (*_FILE_CALLS, "kv.get", "kv.commit"):
+            return await proceed()
+        if call.handle._connection().endpoint is not self.load.connection.endpoint:
             raise _unrecordable("a call through another cluster or client")
+        if call.name in _FILE_CALLS:
+            return await self._record_file_call(call.name, call.arguments, proceed)
+        if call.handle not in self._stores:
+            self._stores[call.handle] = _StoreRecording(call.handle.via, self)
+        store = self._stores[call.handle]
+        return await (store.get(call.arguments, proceed) if call.is_read else store.commit(call.arguments, proceed))
 
     def invoke(self, kind: str, args: list[Any], via: str | None, versions: dict[str, list[Any]] | None) -> Operation:
         return self.load.history.invoke(self._client, kind, None, {"node": via, "args": args, VERSIONS: versions})
@@ -77,10 +95,9 @@ class RequestRecording:
         self.load.history.ok(operation)
         return result
 
-    async def call(self, name: str, arguments: Mapping[str, Any], send: Callable[[], Coroutine[Any, Any, Any]]) -> Any:
-        self._check_connection(arguments["self"]._connection())
+    async def _record_file_call(self, name: str, arguments: Mapping[str, Any], send: Proceed) -> Any:
         is_partial = any(arguments.get(option) for option in ("offset", "version", "local", "recursive"))
-        if name not in ("fs.read", "fs.write", "fs.delete") or is_partial or arguments.get("size") is not None:
+        if is_partial or arguments.get("size") is not None:
             raise _unrecordable(f"this call of {name}")
         key = posixpath.normpath("/" + str(arguments["path"]).lstrip(" /")) + self.load.suffix
         if name != "fs.read":
@@ -102,11 +119,11 @@ class RequestRecording:
         return content
 
 
-class _RecordingKeyValue(RemoteKeyValue):
-    """The store behind one call of ``db``: a read, a write, or the attempts of a transaction."""
+class _StoreRecording:
+    """Records the reads and commits behind one call of ``db``: a read, a write, or the attempts of a transaction."""
 
-    def __init__(self, connection: Callable[[], Connection], via: str | None, request: RequestRecording) -> None:
-        super().__init__(connection, via)
+    def __init__(self, via: str | None, request: RequestRecording) -> None:
+        self._via = via
         self._request = request
         self._load = request.load
         self._attempt: Operation | None = None
@@ -135,26 +152,22 @@ class _RecordingKeyValue(RemoteKeyValue):
         self._attempt = None
         self._states = set()
 
-    async def get(self, container: str, key: str, path: Path = (), **options: Any) -> VersionedValue:
-        name = self._name(container, key)
-        if options.get("snapshot") is None:
-            operation = self._invoke("transaction") if path else self._invoke("read", name)
-            found = await self._request.finish(operation, super().get(container, key, path, **options))
+    async def get(self, arguments: Mapping[str, Any], send: Proceed) -> VersionedValue:
+        name = self._name(arguments["container"], arguments["key"])
+        found: VersionedValue
+        if arguments.get("snapshot") is None:
+            operation = self._invoke("transaction") if arguments.get("path") else self._invoke("read", name)
+            found = await self._request.finish(operation, send())
             operation.result = _fingerprint(found.value)
         else:
-            operation = self._attempt_of(options["snapshot"])
-            found = await super().get(container, key, path, **options)
+            operation = self._attempt_of(arguments["snapshot"])
+            found = await send()
             self._states.add((found.shard, found.index))
         operation.argument[VERSIONS]["reads"].append([name, found.version])
         return found
 
-    async def scan(self, container: str, prefix: str = "", **options: Any) -> Page:
-        raise _unrecordable("a scan")
-
-    async def drop_container(self, name: str) -> None:
-        raise _unrecordable("the removal of a container")
-
-    async def commit(self, reads: Iterable[Read], writes: Sequence[Write], **options: Any) -> CommitResult:
+    async def commit(self, arguments: Mapping[str, Any], send: Proceed) -> CommitResult:
+        writes: Sequence[Write] = arguments["writes"]
         if any(write.lease for write in writes):
             raise _unrecordable("a write with a lease")
         last_writes = {self._name(write.container, write.key): write for write in writes}
@@ -166,7 +179,7 @@ class _RecordingKeyValue(RemoteKeyValue):
         versions = operation.argument[VERSIONS]
         versions["writes"] = [[name, None] for name in last_writes]
         versions["deletes"] = [name for name, one in last_writes.items() if one.operation == "delete" and not one.path]
-        result = await self._request.finish(operation, super().commit(reads, writes, **options))
+        result: CommitResult = await self._request.finish(operation, send())
         for entry, write in zip(versions["writes"], last_writes.values(), strict=True):
             if write.container in self._load.separators:  # Otherwise the version is unknown, as the checker will say.
                 shard = shard_of(write.key, self._load.separators[write.container], self._load.shards)
