@@ -22,6 +22,9 @@ machine.
 Requests that arrive during a stall are read afterwards, when their callers may long have moved on to other nodes. The
 length of the stall is therefore deducted from their remaining time (:meth:`Pace.stood_s`).
 
+An injected fault must not lengthen the timeouts of the next experiment. Once it has ended, the testbed therefore has
+each process call :meth:`Pace.forget`, which also resets whatever else is registered in ``on_forget``.
+
 Mean and deviation, as used by TCP (Jacobson, Karels: "Congestion Avoidance and Control", 1988), suit a steady flow of
 samples. Waits for a CPU are rare and long, and a single one is enough to cause an election.
 """
@@ -29,6 +32,7 @@ samples. Waits for a CPU are rare and long, and a single one is enough to cause 
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Any, Final
 
 HALF_LIFE_S: Final = 15.0
@@ -92,7 +96,10 @@ class DecayingMaximum:
 class Pace:
     """Measures how overloaded one process's machine is, and scales timeouts accordingly. ``now_s`` is loop time."""
 
-    __slots__ = ("_answers", "_delay_s_max", "_explicit", "_ran_s", "_stood", "_stops", "_timers", "delay_s")
+    __slots__ = (
+        "_answers", "_delay_s_max", "_explicit", "_forgot_s", "_ran_s", "_stood", "_stops", "_timers", "delay_s",
+        "on_forget",
+    )  # fmt: skip
 
     def __init__(self) -> None:
         self.delay_s = 0.0
@@ -105,6 +112,24 @@ class Pace:
         self._stood = (-math.inf, -math.inf)
         """The start and end times of this process's latest stall."""
         self._ran_s = math.inf  # when a timer last fired; infinity before the first
+        self._forgot_s = -math.inf
+        self.on_forget: list[Callable[[], None]] = []
+        """Each part of the process that learns from durations or failures adds a function that resets it."""
+
+    def forget(self, now_s: float, answer_s: float = 0.0, *, lag: bool = False) -> None:
+        """Forget what the faults before ``now_s`` have taught this process, and call the functions of ``on_forget``.
+
+        The response time falls to ``answer_s``, a new measurement, because 0 would be too short for distant nodes. The
+        timer lag is forgotten only with ``lag``, because it usually comes from a busy machine and not from a fault.
+        """
+        self._forgot_s = now_s
+        self._stops.clear()
+        self._answers.value_s = min(self._answers.value_s, answer_s)
+        if lag:
+            self._timers.value_s = 0.0
+        self._update_delay()
+        for reset in self.on_forget:
+            reset()
 
     def late(self, due_s: float, now_s: float) -> None:
         """Record the lateness of a timer that was due at ``due_s`` and fires at ``now_s``."""
@@ -119,9 +144,11 @@ class Pace:
     def answered(self, took_s: float, now_s: float, by: str) -> None:
         """Record the duration of an operation that should be instant: a probe of another process, or a disk sync.
 
-        ``by`` names that process or disk. The sample is ignored if this process itself stalled while waiting.
+        ``by`` names that process or disk. The sample is ignored if this process itself stalled while waiting, or
+        if the operation began before :meth:`forget`.
         """
-        if now_s - took_s >= self._stops.get(THIS, -math.inf) and not self._is_stop(by, took_s, now_s):
+        valid_from_s = self._stops.get(THIS, self._forgot_s)
+        if now_s - took_s >= valid_from_s and not self._is_stop(by, took_s, now_s):
             self._answers.add(took_s, now_s)
             self._update_delay()
 

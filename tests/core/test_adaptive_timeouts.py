@@ -93,3 +93,25 @@ def test_it_is_bounded_whatever_happens(samples: list[tuple[float, float]]) -> N
         pace.late(now_s - took_s, now_s)
         pace.answered(took_s, now_s, "n2")
         assert 0.0 <= pace.delay_s <= DELAY_S_MAX
+
+
+def test_forgetting_replaces_the_response_time_and_resets_the_other_parts() -> None:
+    pace = Pace()
+    resets = []
+    pace.on_forget.append(lambda: resets.append(pace.delay_s))
+    for now_s in range(1, 9):
+        pace.answered(0.8, now_s, "n2")
+    pace.forget(8.0, 0.04)
+    assert resets == [0.04]
+    pace.answered(0.8, 8.5, "n2")  # This probe was sent during the fault.
+    assert pace.delay_s == 0.04
+    pace.answered(0.8, 9.0, "n2")
+    assert pace.delay_s > 0.4
+
+
+def test_the_lag_of_a_busy_machine_is_forgotten_only_on_request() -> None:
+    pace = busy(0.3)
+    pace.forget(2.0)
+    assert pace.overloaded
+    pace.forget(2.0, lag=True)
+    assert pace.delay_s == 0
