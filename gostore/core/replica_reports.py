@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 REPORTED_KEYS_MAX: Final = 16
 ELECTION_WORDS: Final = "new leader"
+CONFIGURATION_WORDS: Final = ("add learner", "joint vote", "new voters")
 
 
 class ReportedValue(NamedTuple):
@@ -27,8 +28,18 @@ class ReportedEntry(NamedTuple):
     refusal: str
 
 
+class ReportedRecord(NamedTuple):
+    """The fields of the followed key ``number`` as a log entry writes them, or with position 0 as they are now."""
+
+    number: int
+    position: int
+    term: int
+    text: str
+    fields: Mapping[str, str]
+
+
 class ReplicaReport(NamedTuple):
-    """A replica's state. Only a replica of a Raft group has the fields from ``start`` on.
+    """A replica's state. Only a replica of a Raft group has the fields from ``start`` to ``overwritten``.
 
     Its log has the indexes after ``start`` up to ``last``. ``runs`` has the first index and the term of its latest
     terms. ``entries`` is a selection from that log, and ``overwritten`` has entries that a leader has replaced.
@@ -45,6 +56,7 @@ class ReplicaReport(NamedTuple):
     runs: Sequence[Sequence[int]] = ()
     entries: Sequence[ReportedEntry] = ()
     overwritten: Sequence[ReportedEntry] = ()
+    records: Sequence[ReportedRecord] = ()
 
     @classmethod
     def from_wire(cls, fields: Sequence[Any]) -> ReplicaReport:
@@ -53,6 +65,7 @@ class ReplicaReport(NamedTuple):
             values=[ReportedValue(*value) for value in report.values],
             entries=[ReportedEntry(*entry) for entry in report.entries],
             overwritten=[ReportedEntry(*entry) for entry in report.overwritten],
+            records=[ReportedRecord(*record) for record in report.records],
         )
 
     def term_at(self, index: int) -> int | None:

@@ -6,8 +6,7 @@ puts the entries into words, so that nothing about any other key leaves it.
 
 from __future__ import annotations
 
-import reprlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from xxhash import xxh32_intdigest
@@ -16,8 +15,15 @@ from gostore.consensus.configuration import Configuration
 from gostore.consensus.log import RaftLog
 from gostore.consensus.messages import CONFIGURATION, NOOP, LogEntry
 from gostore.core.packing import pack
-from gostore.core.replica_reports import ELECTION_WORDS, ReplicaReport, ReportedEntry, ReportedValue
-from gostore.core.values import unpack
+from gostore.core.replica_reports import (
+    CONFIGURATION_WORDS,
+    ELECTION_WORDS,
+    ReplicaReport,
+    ReportedEntry,
+    ReportedRecord,
+    ReportedValue,
+)
+from gostore.core.value_text import DECODED_BYTES_MAX, describe_value, dotted, shorten
 from gostore.services.db.mvcc import Store
 from gostore.services.db.raft import RaftReplication
 from gostore.services.db.state_machine import Outcome, is_well_formed, unpack_command
@@ -28,9 +34,6 @@ if TYPE_CHECKING:
 TAIL_ENTRIES: Final = 6
 """A report has this many of the last entries, and of the latest ones about the followed keys."""
 TERMS_MAX: Final = 16
-TEXT_MAX: Final = 32
-DECODED_BYTES_MAX: Final = 4096
-"""A larger value is described by its size, and a larger entry is decoded only if it contains a followed key."""
 
 _OTHER_KEYS: Final = "other keys"
 _REFUSALS: Final = {"conflict": "conflict", "error": "invalid", "dropped": "no container", "forgotten": "too late"}
@@ -44,44 +47,60 @@ def describe_replica(shard: Shard, places: Places) -> ReplicaReport | None:
     replication = shard.replication
     if replication.role == "idle":
         return None
-    values = [_value_of(shard.machine.store, container, key) for container, key in places]
+    present = [_read_value(shard.machine.store, container, key) for container, key in places]
+    values = [value for value, _ in present]
+    records = [ReportedRecord(number, 0, 0, value.text, fields) for number, (value, fields) in enumerate(present)]
     applied = shard.machine.applied
     raft = replication._group.raft if isinstance(replication, RaftReplication) else None
     if raft is None:
-        return ReplicaReport(values, replication.role, replication.status().generation, applied)
+        return ReplicaReport(values, replication.role, replication.status().generation, applied, records=records)
     log = raft.log
     outcomes = dict(shard.outcomes)
     versions = [value.version for value in values]
     entries = []
-    for entry in _select_entries(log, applied, outcomes, versions, places):
+    selected = _select_entries(log, applied, outcomes, versions, places)
+    for entry in selected:
         described = _describe_entry(entry, places, outcomes.get(entry.index))
         entries.append(described._replace(is_followed=True) if entry.index in versions else described)
     # A later leader may bring back an entry that an earlier one has removed (figure 8 of the Raft paper).
     overwritten = [_describe_entry(old, places, None) for old in log.overwritten if log.term(old.index) != old.term]
+    for entry in (*selected, *log.overwritten):
+        if not _is_internal(entry) and _may_name(entry, places):
+            records += _written_records(entry, places, records)
     return ReplicaReport(
         values, raft.role, raft.term, applied, log.start.index, log.committed, log.durable, log.last.index,
-        log.runs[-TERMS_MAX:], entries, overwritten,
+        log.runs[-TERMS_MAX:], entries, overwritten, [record for record in records if record.fields],
     )  # fmt: skip
 
 
-def _value_of(store: Store, container: str, key: str) -> ReportedValue:
+def _read_value(store: Store, container: str, key: str) -> tuple[ReportedValue, Mapping[str, str]]:
     for name in store.containers():
         if name.partition("@")[0] == container and (stored := store.current(name, key)):
-            return ReportedValue(_text_of(stored.packed), stored.version, xxh32_intdigest(stored.packed))
-    return ReportedValue("absent", 0, 0)
+            text, fields = describe_value(stored.packed)
+            return ReportedValue(text, stored.version, xxh32_intdigest(stored.packed)), fields
+    return ReportedValue("absent", 0, 0), {}
 
 
-def _text_of(packed: bytes) -> str:
-    if len(packed) > DECODED_BYTES_MAX:
-        return f"{len(packed):,} bytes"
-    try:
-        return _shorten(reprlib.repr(unpack(packed)))
-    except (ValueError, TypeError):  # A node stores the bytes that a client has sent.
-        return "unreadable"
+def _written_records(entry: LogEntry, places: Places, present: Sequence[ReportedRecord]) -> list[ReportedRecord]:
+    """Return the record that an entry writes, if it has a single write to the followed keys."""
+    writes = list(_followed_writes(unpack_command(entry.payload), places))
+    if len(writes) != 1:
+        return []
+    number, path, packed = writes[0]
+    text, fields = describe_value(packed)
+    if path:  # The entry's words name the field. The record only tells that this field changes.
+        text, fields = "", {**present[number].fields, dotted(path): ""}
+    return [ReportedRecord(number, entry.index, entry.term, text, fields)]
 
 
-def _shorten(text: str) -> str:
-    return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX - 1]}…"
+def _followed_writes(part: object, places: Places, depth: int = 4) -> Iterator[tuple[int, list[Any], bytes]]:
+    match part:
+        case ["set" | "add", str(physical), str(key), list(path), bytes(packed), *_]:
+            if (place := [physical.partition("@")[0], key]) in places:
+                yield places.index(place), path, packed
+        case list() if depth:  # A batch has its writes four lists deep.
+            for inner in part:
+                yield from _followed_writes(inner, places, depth - 1)
 
 
 def _select_entries(
@@ -117,8 +136,8 @@ def _describe_entry(entry: LogEntry, places: Places, outcome: Outcome | None) ->
         words = ELECTION_WORDS
     elif entry.kind == CONFIGURATION:
         members = Configuration.unpack(entry.payload)
-        words = "add learner" if members.learners else "new voters"
-        words = "joint vote" if members.joint else words
+        learner, joint, voters = CONFIGURATION_WORDS
+        words = joint if members.joint else learner if members.learners else voters
     elif len(entry.payload) <= DECODED_BYTES_MAX or _may_name(entry, places):
         match command := unpack_command(entry.payload):
             case _ if not is_well_formed(command):
@@ -166,7 +185,7 @@ def _describe_access(reads: Any, writes: Any, places: Places, *, is_prepare: boo
     for access in accesses:
         match access:
             case [operation, str(physical), str(key), *operands] if [physical.partition("@")[0], key] in places:
-                name = _shorten(f"{physical.partition('@')[0]}/{key}" if is_ambiguous else key)
+                name = shorten(f"{physical.partition('@')[0]}/{key}" if is_ambiguous else key)
                 actions.setdefault(name, []).extend(_describe_write(operation, name, operands))
     words = []
     for name, changes in actions.items():
@@ -179,8 +198,9 @@ def _describe_write(operation: object, name: str, operands: list[Any]) -> list[s
     """Return the words for a write, and none for a read."""
     match operation, operands:
         case "set" | "add" | "delete" as verb, [list(path), bytes(packed)]:
-            target = _shorten(".".join([name, *(str(step) for step in path if isinstance(step, str | int))]))
+            target = dotted([name, *path])
             if verb == "delete":
                 return [f"delete {target}"]
-            return [f"set {target} = {_text_of(packed)}" if verb == "set" else f"{target} += {_text_of(packed)}"]
+            text, _ = describe_value(packed)
+            return [f"set {target} = {text}" if verb == "set" else f"{target} += {text}"]
     return []

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, Final, NamedTuple
 
 from gostore.core.replica_reports import ReplicaReport, ReportedEntry
+from gostore.core.value_text import Fields, record_text
 from gostore.testbed.index.queries import StoreIndex, reachability
 from gostore.testbed.index.reader import ClusterIndex
 from gostore.testbed.index.records import KeyPlace
+
+VERSIONS_MAX: Final = 16
+"""A field of a record counts as changing if it differs between this many of the latest versions that were seen."""
 
 
 class ShardReplicas(NamedTuple):
@@ -16,12 +20,19 @@ class ShardReplicas(NamedTuple):
 
     The nodes in ``unknown`` run, but have not answered, for example because they are of an earlier release.
     ``doubtful`` has the first entry about the keys that each node was last seen to hold without a commit.
+
+    The lists have an item for each key. ``behind`` has the nodes with an older value. Most of them only wait for a
+    message, but those in ``missed`` have missed a write, until they reach the given progress. ``versions`` has the
+    fields of the key's latest records.
     """
 
     keys: list[tuple[str, KeyPlace]]
     reports: dict[str, ReplicaReport]
     unknown: list[str]
     doubtful: dict[str, ReportedEntry]
+    behind: list[list[str]]
+    missed: list[dict[str, int]]
+    versions: list[list[Fields]]
 
 
 def read_replicas(
@@ -38,20 +49,71 @@ def read_replicas(
     up = [node["name"] for node in index._snapshot["nodes"] if reachability(node) == "up"]
     replies = index._ask("replicas", dict.fromkeys(up, wanted))
     unknown = [node for node in up if node not in replies]
-    replicas = {shard: ShardReplicas(keys, {}, unknown, {}) for shard, keys in by_shard.items()}
+    replicas = {shard: ShardReplicas(keys, {}, unknown, {}, [], [], []) for shard, keys in by_shard.items()}
     for node in up:
         for shard, fields in zip(by_shard, replies.get(node, ()), strict=False):
             if fields is not None:
                 replicas[shard].reports[node] = ReplicaReport.from_wire(fields)
     for shard, now in replicas.items():
-        if shard in before and _names(before[shard]) == _names(now):
-            now.doubtful.update(before[shard].doubtful)
+        earlier = before[shard] if shard in before and _names(before[shard]) == _names(now) else None
+        now.doubtful.update(earlier.doubtful if earlier else {})
+        for number in range(len(now.keys)):
+            _compare_values(now, number, shard, index._snapshot, earlier.missed[number] if earlier else {})
+            _show_changing_fields(now, number, earlier.versions[number] if earlier else [])
         _recall_overwritten(now)
     return replicas
 
 
 def _names(replicas: ShardReplicas) -> list[tuple[str, str]]:
     return [(place.container, key) for key, place in replicas.keys]
+
+
+def _compare_values(
+    replicas: ShardReplicas, number: int, shard: int, snapshot: Mapping[str, Any], missed: Mapping[str, int]
+) -> None:
+    """Add the nodes whose value of a key is behind. Such a node has missed the write if it was out of contact."""
+    reports = replicas.reports
+    health = next((one for one in snapshot.get("health", {}).get("shards", ()) if one["shard"] == shard), {})
+    values = {node: report.values[number] for node, report in reports.items()}
+    if health.get("leaderless"):  # The latest timestamp wins. An absent value has none, and may be a later deletion.
+        progress = {node: value.version for node, value in values.items() if value.version}
+    else:
+        progress = {node: report.applied for node, report in reports.items()}
+    newest = max(progress, key=progress.__getitem__, default="")
+    behind = [node for node in progress if progress[node] < progress[newest]]
+    behind = [node for node in behind if values[node].digest != values[newest].digest]
+    missed = {node: target for node, target in missed.items() if progress.get(node, 0) < target}
+    if newest:
+        written = values[newest].version or progress[newest]
+        term = reports[newest].term_at(written)
+        away = {node["name"] for node in snapshot["nodes"] if node["state"] != "online" or reachability(node) != "up"}
+        lossy = [link for link in snapshot.get("links", ()) if link.get("blocked") or link.get("drop")]
+        away.update(link["to"] for link in lossy if link["from"] == newest)
+        for node in sorted(away):
+            has_entry = node in reports and term is not None and reports[node].term_at(written) == term
+            if not has_entry and (node in behind or node not in reports):
+                missed[node] = written
+    replicas.behind.append(behind)
+    replicas.missed.append(missed)
+
+
+def _show_changing_fields(replicas: ShardReplicas, number: int, earlier: Sequence[Fields]) -> None:
+    """Rewrite the texts of a key's records. No node can do that, because a stale one has not seen what changed."""
+    records = {node: [one for one in own.records if one.number == number] for node, own in replicas.reports.items()}
+    seen = [*earlier, *(record.fields for own in records.values() for record in own)]
+    versions = list({tuple(fields.items()): fields for fields in reversed(seen)}.values())[:VERSIONS_MAX][::-1]
+    replicas.versions.append(versions)
+    for node, report in replicas.reports.items():
+        values, entries, overwritten = list(report.values), list(report.entries), list(report.overwritten)
+        for record in records[node]:
+            text = record_text(record.text, record.fields, versions)
+            if not record.position:
+                values[number] = values[number]._replace(text=text)
+            for log in (entries, overwritten):
+                for row, entry in enumerate(log):
+                    if (entry.position, entry.term) == (record.position, record.term):
+                        log[row] = entry._replace(words=entry.words.replace(record.text, text))
+        replicas.reports[node] = report._replace(values=values, entries=entries, overwritten=overwritten)
 
 
 def _recall_overwritten(replicas: ShardReplicas) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from gostore.core.health import AVAILABLE, UNKNOWN
@@ -28,17 +28,17 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
     shards = {shard.number: shard for shard in index.shards()}
     for shard in filter(None, map(shards.get, followed)):
         has_faults = bool(picture["links"]) or shard.health not in AVAILABLE
-        keys, reports, unknown, _ = followed[shard.number]
+        replicas = followed[shard.number]
+        reports = replicas.reports
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
-        silent |= dict.fromkeys(unknown, UNKNOWN)
+        silent |= dict.fromkeys(replicas.unknown, UNKNOWN)
         members = _members_line(shard, groups, reports)
         logs = AlignedLogs(reports, roles.get("leader", ""))
         news.append(logs.news(has_faults=has_faults))
-        for number, (key, place) in enumerate(keys):
-            values = _value_line(reports, number, silent, has_leader=has_leader)
+        for number, (key, place) in enumerate(replicas.keys):
+            values = _value_line(replicas, number, silent, shard.copies, has_leader=has_leader)
             lines += [key_heading(key, place), members, values | {"key": key, "container": place.container}]
-            if has_faults:  # Without faults, a follower is stale for a moment after every write.
-                news.append(_describe_stale(key, values))
+            news.append(_describe_stale(key, values, has_faults=has_faults))
         if len(followed) == 1 and has_leader:
             lines += [_role_line(reports, silent, roles), *logs.lines()]
     if not has_leader:
@@ -57,28 +57,24 @@ def _members_line(shard: Shard, groups: Groups, reports: Mapping[str, ReplicaRep
 
 
 def _value_line(
-    reports: Mapping[str, ReplicaReport], number: int, silent: Mapping[str, str], *, has_leader: bool
+    replicas: ShardReplicas, number: int, silent: Mapping[str, str], members: Collection[str], *, has_leader: bool
 ) -> Line:
-    values = {node: report.values[number] for node, report in reports.items()}
-    if has_leader:
-        progress = {node: report.applied for node, report in reports.items()}
-    else:  # The latest timestamp wins. An absent value has none, and may be a later deletion.
-        progress = {node: value.version for node, value in values.items() if value.version}
-    newest = max(progress, key=progress.__getitem__, default="")
-    behind = [node for node in progress if progress[node] < progress[newest]]
-    stale = {node: "stale" for node in behind if values[node].digest != values[newest].digest}
+    values = {node: report.values[number] for node, report in replicas.reports.items()}
+    missed = replicas.missed[number]
+    notes = {node: "stale" if node in missed or node not in members else "lags" for node in replicas.behind[number]}
     cells = {**silent, **{node: value.text for node, value in values.items()}}
     empty = {node: "none" for node in cells if node not in values or not values[node].version}
-    line: Line = {"kind": "value", "label": "value", "cells": cells, "notes": stale, "looks": empty | stale}
-    if progress and (absent := [node for node in values if node not in progress]):
+    line: Line = {"kind": "value", "label": "value", "cells": cells, "notes": notes, "looks": empty | notes}
+    absent = [node for node in values if node in empty]
+    if not has_leader and 0 < len(absent) < len(values):
         line |= {"note": "differs", "is_troubled": True, "absent": absent}
     return line
 
 
-def _describe_stale(key: str, values: Line) -> str:
-    if "absent" in values:
+def _describe_stale(key: str, values: Line, *, has_faults: bool) -> str:
+    if "absent" in values and has_faults:  # Without faults, they disagree for a moment after the first write.
         return f"The replicas disagree: {short(key, NAME_MAX)} is absent on {names_of(values['absent'])}."
-    nodes = list(values["notes"])
+    nodes = [node for node, note in values["notes"].items() if note == "stale"]
     return f"{short(key, NAME_MAX)} is stale on {names_of(nodes)}: another replica has a later write." if nodes else ""
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from gostore.core.replica_reports import ELECTION_WORDS, ReplicaReport, ReportedEntry
+from gostore.core.replica_reports import CONFIGURATION_WORDS, ELECTION_WORDS, ReplicaReport, ReportedEntry
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.store_table.rows import Line
 
@@ -47,7 +47,11 @@ class AlignedLogs:
         stuck = [entry.position] if (entry := self._uncommitted()) else []
         lost = [self._overwritten.position] if self._overwritten else []
         followed = [entry.position for entry in reversed(self._effects)]
-        ranked = list(dict.fromkeys([*divergence, *stuck, *followed[:1], *lost, *newest[:1], *followed[1:3], *newest]))
+        # Entries about leaders and voters appear only where the logs diverge or end, as a partition causes many.
+        internal = (ELECTION_WORDS, *CONFIGURATION_WORDS)
+        commands = sorted((one.position for one in self._entries.values() if one.words not in internal), reverse=True)
+        wanted = [*divergence, *stuck, *followed[:1], *lost, *newest[:1], *followed[1:3], *commands]
+        ranked = list(dict.fromkeys(wanted))
         lines = []
         for index in sorted(ranked[:INDEXES_MAX]):
             line = {"kind": "entry", "label": f"log {index}", "index": index, "rank": ranked.index(index)}

@@ -197,6 +197,77 @@ def test_several_keys_show_their_values_shortened_and_as_text(shards):
         assert "'<b>&'" in still.itertext()
 
 
+@pytest.mark.parametrize(
+    ("policy", "delay_s"), [({}, 0), ({}, 0.05), ({"replication": "quorum", "write_quorum": 1}, 0.05)]
+)
+def test_a_replica_that_waits_for_a_message_lags_and_is_not_stale(policy, delay_s):
+    with following(**policy) as (cluster, view):
+        if delay_s:
+            cluster.faults.delay_sync(delay_s)
+        cluster.db.set_sync("demo", "x", 3)
+        view.pause()
+        assert set(lines(view, "value")[0]["notes"].values()) == {"lags"}
+        assert "stale" not in row(view)["news"]
+
+
+@pytest.mark.parametrize(("fault", "remedy"), [("isolate", "heal"), ("kill", "restart"), ("pause", "resume")])
+def test_a_replica_that_was_away_is_stale_until_it_has_caught_up(fault, remedy):
+    with following() as (cluster, view):
+        place = cluster.locate_sync("x", container="demo")
+        away = next(node for node in place["holders"] if node != place["leader"])
+        getattr(cluster.faults, f"{fault}_sync")(away)
+        cluster.db.set_sync("demo", "x", 3)
+        cluster.faults.delay_sync(0.2, target=away)
+        view.pause()
+        getattr(cluster.faults, f"{remedy}_sync")(*([] if remedy == "heal" else [away]))
+        view.pause()
+        assert lines(view, "value")[0]["notes"].get(away) == "stale"
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        cluster.db.set_sync("demo", "x", 4)
+        view.pause()
+        assert set(lines(view, "value")[0]["notes"].values()) == {"lags"}
+
+
+def account(balance):
+    return {"active": True, "age": 31, "owner": "Alice", "city": "Rome", "wallet": {"balance": balance}}
+
+
+@pytest.mark.parametrize("policy", ["raft", "quorum"])
+def test_a_record_shows_the_field_that_changes_also_on_a_replica_that_has_seen_no_change(policy):
+    with following(replication=policy) as (cluster, view):
+        cluster.db.set_sync("demo", "alice", account(100))
+        cluster.sleep_sync(1)
+        cluster.faults.isolate_sync("n3")
+        cluster.db.set_sync("demo", "alice", account(4711), via="n1")
+        view.follow("alice")
+        view.step(0.5)
+        old, new = "{…, wallet.balance: 100}", "{…, wallet.balance: 4711}"
+        assert lines(view, "value")[0]["cells"] == {"n1": new, "n2": new, "n3": old}
+        assert policy != "raft" or (f"set alice = {new}", "applied") in log_of(view, "n1")
+
+
+def test_a_record_shows_the_field_that_an_earlier_write_has_named():
+    with following() as (cluster, view):
+        cluster.db.set_sync("demo", "alice", account(100))
+        for _ in range(20):
+            cluster.db.add_sync("demo", "alice", 1, "wallet", "balance")
+        view.follow("alice")
+        view.step(0.5)
+        assert lines(view, "value")[0]["cells"]["n1"] == "{…, wallet.balance: 120}"
+
+
+def test_entries_about_leaders_and_voters_do_not_fill_the_log():
+    with following(4) as (cluster, view):
+        strand_a_write(cluster)
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        advance(view)
+        words = [next(iter(line["cells"].values())) for line in lines(view, "entry")]
+        assert len([one for one in words if one in ("new leader", "add learner", "joint vote", "new voters")]) <= 2
+        assert "set x = 3" in words
+
+
 @pytest.fixture
 def replies(monkeypatch):
     """The reports that have left the nodes. n3 refuses the question, like a node of an earlier release."""
@@ -254,7 +325,8 @@ def test_a_page_gets_values_only_by_its_option(replies, options):
 
 
 @pytest.mark.parametrize(
-    ("name", "planted"), [("_text_of", lambda packed: "9"), ("_refusal_in", lambda outcome, index: "conflict")]
+    ("name", "planted"),
+    [("describe_value", lambda packed: ("9", {})), ("_refusal_in", lambda outcome, index: "conflict")],
 )
 def test_the_oracle_catches_a_false_report(monkeypatch, name, planted):
     with following() as (_, view):
