@@ -11,26 +11,31 @@ from gostore.comm import Endpoint
 from gostore.core.errors import UnknownFunction
 from gostore.services.db import state_machine
 from tests.support import liveness
+from tests.support.checked_load import CheckedLoad
 
 QUICK = [("kill", 3), ("link", 3), ("mute", 3), ("onepeer", 5)]
 ROWS = [(name, nodes) for name in liveness.FAULTS for nodes in (3, 5)]
+CALLS = ("get", "add", "transaction", "read", "write", "append")
 
 
 @pytest.mark.parametrize(
     ("fault", "nodes", "seconds"),
-    [*((*row, 3) for row in QUICK), *(pytest.param(*row, 8, marks=pytest.mark.slow) for row in ROWS)],
+    [*((*row, 2) for row in QUICK), *(pytest.param(*row, 7, marks=pytest.mark.slow) for row in ROWS)],
 )
 def test_every_call_keeps_its_bound_and_takes_effect_once(fault, nodes, seconds):
-    run = liveness.simulate(fault, nodes, 1, seconds)
-    assert (run.errors, run.wrong_counters) == ([], [])
-    assert run.longest_s <= liveness.FAULTS[fault][0], "of virtual time"
+    bound_s = liveness.FAULTS[fault][0]
+    # Slower links make the calls fewer, and so the test cheaper. They only make the bound harder to keep.
+    load = liveness.simulate(fault, nodes, 1, seconds, CALLS, latency=0.005 if bound_s <= 2 else 0.01)
+    assert load.errors + load.wrong_effects + liveness.too_slow(load, bound_s) == []
+    assert load.took_s.keys() >= set(CALLS)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "isolate", "link"])
-def test_every_call_succeeds_on_real_processes(fault):
-    run = liveness.launch(fault, 5, 1, 6, {})
-    assert (run.errors, run.wrong_counters) == ([], [])
+def test_every_call_fails_over_on_real_processes(fault):
+    """Other tests share the machine, so the bound is five times that of ``liveness --real``."""
+    load = liveness.launch(fault, 5, 1, 6, CALLS)
+    assert load.errors + load.wrong_effects + liveness.too_slow(load, 5 * liveness.FAULTS[fault][0]) == []
 
 
 @pytest.mark.slow
@@ -39,11 +44,35 @@ def test_the_counters_notice_a_shard_that_does_not_deduplicate(monkeypatch):
         for name in ("n1", "n3"):
             run.cluster.sim.net.links.set(name, run.cluster.sim.net.client, cut=True)
 
+    def wrong_effects():
+        return liveness.simulate("replies", 3, 1, 3, ("add", "transaction", "append"), latency=0.01).wrong_effects
+
     monkeypatch.setitem(liveness.FAULTS, "replies", (5, lose_replies))
-    assert not liveness.simulate("replies", 3, 1, 3).wrong_counters
+    assert not wrong_effects()
     once = state_machine.ShardMachine._once
     monkeypatch.setattr(state_machine.ShardMachine, "_once", lambda self, request, *rest: once(self, None, *rest))
-    assert liveness.simulate("replies", 3, 1, 3).wrong_counters
+    assert wrong_effects()
+
+
+@pytest.mark.parametrize(
+    ("kind", "planted"),
+    [
+        ("move", lambda fs, source, target: fs.copy(source, target, overwrite=True)),
+        ("delete", lambda fs, path: fs.exists(path)),
+        ("append", lambda fs, path, data: fs.exists(path)),
+    ],
+)
+def test_the_load_notices_a_call_with_a_wrong_effect(monkeypatch, kind, planted):
+    async def scenario():
+        load = CheckedLoad(cluster, 1)
+        await load.prepare()
+        monkeypatch.setattr(type(cluster.fs), kind, planted)
+        await getattr(load, kind)()
+        await load.check()
+        return load.wrong_effects
+
+    with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
+        assert len(cluster.run(scenario())) == 1
 
 
 @pytest.fixture

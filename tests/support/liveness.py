@@ -1,36 +1,41 @@
-"""Measures the longest call of each kind while one tolerated fault lasts, and checks counters afterwards.
+"""Measures the longest call of each kind while one tolerated fault lasts, and checks the effects of all calls.
 
     python -m tests.support.liveness --seeds 10                      every fault, on 3 and 5 simulated nodes
-    python -m tests.support.liveness --real --nodes 5 kill link      real processes
-    python -m tests.support.liveness --real --old DIRECTORY n1,n2    these nodes run the source in that directory
+    python -m tests.support.liveness --real                          the table's first three rows on real processes
+    python -m tests.support.liveness --real --old DIRECTORY n1,n2    these nodes and a second client run that source
 
-Each kind of call has a closed loop. The nodes have default settings, and the client is told of no fault.
+The load is that of checked_load.py. The nodes have default settings, and the client is told of no fault. The exit
+status is 1 if a call has failed or exceeded its bound, or if an effect was lost or repeated.
 """
 
 import argparse
 import asyncio
+import json
+import os
 import random
 import signal
+import sys
 import tempfile
-from collections import Counter, defaultdict
-from contextlib import suppress
+from collections import defaultdict
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from itertools import product
 from math import inf
 from pathlib import Path
+from subprocess import PIPE
 
 import gostore as gs
 from gostore.core.link_fault import LinkFault
 from tests.hosts.conftest import SECRET, NodeProcess
+from tests.support import checked_load
+from tests.support.checked_load import CALLS, CheckedLoad
 
 VICTIM = "n3"
-DIRECTORIES = 8
-KEYS = 16
-FILE_BYTES = 9000
+ONSET_S = (0.1, 0.3)
+"""The fault begins at a random time in this range, so that each seed interrupts the calls at other steps."""
 
 
-async def repeat(run, begin, down_s, end, up_s):
+async def repeat(begin, down_s, end, up_s):
     while True:
-        run.onsets_s.append(run.now())
         await begin(VICTIM)
         await asyncio.sleep(down_s)
         await end()
@@ -39,7 +44,7 @@ async def repeat(run, begin, down_s, end, up_s):
 
 async def cut_client(run):
     for direction in ("in", "out"):
-        run.cluster._connected().endpoint.links.set(VICTIM, LinkFault(drop=1.0), direction)
+        run.client._connected().endpoint.links.set(VICTIM, LinkFault(drop=1.0), direction)
 
 
 # The bound in seconds, and the fault. Loss on all links has no bound but the deadline.
@@ -50,14 +55,14 @@ FAULTS = {
     "mute": (2, lambda run: run.faults.isolate(VICTIM, direction="out")),
     "link": (2, lambda run: run.faults.partition(["n1"], [VICTIM])),
     "link1way": (2, lambda run: run.faults.partition(["n1"], [VICTIM], one_way=True)),
-    "flap": (3, lambda run: repeat(run, run.faults.isolate, 3, run.faults.heal, 3)),
+    "flap": (3, lambda run: repeat(run.faults.isolate, 3, run.faults.heal, 3)),
     "full": (3, lambda run: run.faults.full_disk(VICTIM)),
     "pause": (5, lambda run: run.processes.pause(VICTIM)),
     "deaf": (5, lambda run: run.faults.isolate(VICTIM, direction="in")),
     "onepeer": (5, lambda run: run.faults.partition([VICTIM], run.peers[1:])),
     "twolinks": (5, lambda run: run.faults.partition([VICTIM], run.peers[:2])),
     "client": (5, cut_client),
-    "crashloop": (5, lambda run: repeat(run, run.processes.kill, 1, lambda: run.processes.restart(VICTIM), 2)),
+    "crashloop": (5, lambda run: repeat(run.processes.kill, 1, lambda: run.processes.restart(VICTIM), 2)),
     "disk0.3": (5, lambda run: run.faults.slow_disk(VICTIM, 0.3)),
     "disk2": (5, lambda run: run.faults.slow_disk(VICTIM, 2)),
     "stall": (5, lambda run: run.faults.slow_disk(VICTIM, 60)),
@@ -69,132 +74,49 @@ FAULTS = {
     "loss30": (inf, lambda run: run.faults.loss(0.3)),
 }
 ONLY_SIMULATED = ("full", "disk0.3", "disk2", "stall", "busy", "skew")
+FIRST_ROWS = ("kill", "isolate", "mute", "link")
+"""The faults of the first three rows of the manual's table."""
 
 
 class Run:
-    """One load under one fault. ``exempt`` counts the slow or failed copies that were in flight at its onset."""
+    """One load under one fault. ``client`` makes the calls, and ``processes`` kills, restarts and pauses nodes."""
 
-    def __init__(self, cluster, processes, seed):
-        self.cluster, self.faults, self.processes = cluster, cluster.faults, processes
-        self.rng = random.Random(seed)
+    def __init__(self, cluster, client, processes, seed):
+        self.cluster, self.faults, self.client, self.processes = cluster, cluster.faults, client, processes
+        self.load = CheckedLoad(client, seed)
+        rng = random.Random(seed)
+        self.onset_s = rng.uniform(*ONSET_S)
         self.peers = sorted(set(cluster.nodes) - {VICTIM})
-        self.rng.shuffle(self.peers)
-        self.onsets_s = []
-        self.took_s = defaultdict(list)
-        self.errors = []
-        self.exempt = 0
-        self.least, self.most = Counter(), Counter()
-        self.wrong_counters = []
-
-    def now(self):
-        return asyncio.get_running_loop().time()
-
-    def path(self, name=None):
-        return f"/d{self.rng.randrange(DIRECTORIES)}/{name or self.rng.random()}"
-
-    def key(self, prefix):
-        return f"{prefix}{self.rng.randrange(KEYS)}"
-
-    async def count(self, call, *counters):
-        self.most.update(counters)
-        try:
-            await call
-        except gs.GoStoreError as error:
-            if error.definite:
-                self.most.subtract(counters)
-            raise
-        self.least.update(counters)
-
-    async def get(self):
-        await self.cluster.db.get("t", self.key("k"), default=0)
-
-    async def add(self):
-        key = self.key("k")
-        await self.count(self.cluster.db.add("t", key, 1), key)
-
-    async def transaction(self):
-        keys = self.key("a"), self.key("b")
-        transaction = self.cluster.db.transaction()
-        for key in keys:
-            transaction.add("t", key, 1)
-        await self.count(transaction.commit(), *keys)
-
-    async def read(self):
-        assert len(await self.cluster.fs.read(self.path("r"))) == FILE_BYTES
-
-    async def write(self):
-        await self.cluster.fs.write(self.path(), self.rng.randbytes(FILE_BYTES))
-
-    async def copy(self):
-        await self.cluster.fs.copy(self.path("r"), self.path())  # A repeated copy would raise AlreadyExists.
-
-    async def append(self):
-        path = self.path("tally")
-        await self.count(self.cluster.fs.append(path, b"x"), path)
-
-    async def loop(self, call, until_s, bound_s):
-        while self.now() < until_s:
-            await asyncio.sleep(self.rng.uniform(0.2, 0.6))
-            began_s, errors = self.now(), []
-            try:
-                await call()
-            except gs.GoStoreError as error:
-                errors.append(error)
-            took_s = self.now() - began_s
-            was_in_flight = call == self.copy and any(0 <= onset_s - began_s < 0.1 for onset_s in self.onsets_s)
-            if was_in_flight and (took_s > bound_s or any(not error.definite for error in errors)):
-                self.exempt += 1
-            else:
-                self.took_s[call.__name__].append(took_s)
-                self.errors += [f"{call.__name__}: {error!r}" for error in errors]
+        rng.shuffle(self.peers)
 
     async def inject(self, fault):
-        await asyncio.sleep(0.5)
-        self.onsets_s.append(self.now())
+        await asyncio.sleep(self.onset_s)
         await fault(self)
 
-    async def prepare(self):
-        cluster = self.cluster
-        await cluster.db.create_container("t")
-        for number in range(DIRECTORIES):
-            await cluster.fs.write(f"/d{number}/r", self.rng.randbytes(FILE_BYTES))
-            await cluster.fs.write(f"/d{number}/tally", b"")
-        await cluster.wait_settled()
-        await self.get()
-
-    async def measure(self, name, seconds):
-        await self.prepare()
-        bound_s, fault = FAULTS[name]
-        injection = asyncio.ensure_future(self.inject(fault))
-        calls = (self.get, self.add, self.transaction, self.read, self.write, self.copy, self.append)
-        await asyncio.gather(*(self.loop(call, self.now() + seconds, bound_s) for call in calls))
-        injection.cancel()
-        with suppress(asyncio.CancelledError):
-            await injection
-        # Attempts that were held up get their chance to take effect a second time.
-        await self.faults.heal()
-        if name == "pause":
-            await self.processes.resume(VICTIM)
+    async def measure(self, name, seconds, calls, *others):
+        """Return the load with its results. ``others`` are further clients, which run beside it."""
+        await self.load.prepare()
+        await self.cluster.wait_settled(120)
+        async with self.load.watching():
+            injection = asyncio.ensure_future(self.inject(FAULTS[name][1]))
+            await asyncio.gather(self.load.repeat(seconds, calls), *(other.repeat() for other in others))
+            injection.cancel()
+            with suppress(asyncio.CancelledError):
+                await injection
+            # Attempts that were held up get their chance to take effect a second time.
+            await self.faults.heal()
+            if name == "pause":
+                await self.processes.resume(VICTIM)
         await asyncio.sleep(1)
-        await asyncio.gather(*map(self.check, self.most))
-        return self
-
-    async def check(self, counter):
-        if counter.startswith("/"):
-            value = len(await self.cluster.fs.read(counter))
-        else:
-            value = await self.cluster.db.get("t", counter, default=0)
-        if not self.least[counter] <= value <= self.most[counter]:
-            self.wrong_counters.append(f"{counter} is {value}, not {self.least[counter]} to {self.most[counter]}")
-
-    @property
-    def longest_s(self):
-        return max(map(max, self.took_s.values()))
+        await self.load.check()
+        for other in others:
+            self.load.wrong_effects += await other.check()
+        return self.load
 
 
-def simulate(name, nodes, seed, seconds):
-    with gs.simulate(nodes, seed=seed, hashed=False, routing="connect") as cluster:
-        return cluster.run(Run(cluster, cluster.faults, seed).measure(name, seconds))
+def simulate(name, nodes, seed, seconds, calls=CALLS, **options):
+    with gs.simulate(nodes, seed=seed, hashed=False, routing="connect", **options) as cluster:
+        return cluster.run(Run(cluster, cluster, cluster.faults, seed).measure(name, seconds, calls))
 
 
 class Processes:
@@ -223,16 +145,55 @@ class Processes:
         self.nodes[name].process.send_signal(signal.SIGCONT)
 
 
-def launch(name, nodes, seed, seconds, sources):
+class OtherClient:
+    """The same load in a process of its own, with the client of another release."""
+
+    def __init__(self, process):
+        self.process = process
+
+    @classmethod
+    @asynccontextmanager
+    async def start(cls, source, address, seed, seconds):
+        command = [sys.executable, "-P", checked_load.__file__, address, str(seed), str(seconds)]
+        environment = os.environ | {"PYTHONPATH": source, "GOSTORE_SECRET": SECRET}
+        process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE, env=environment)
+        try:
+            imported = (await process.stdout.readline()).decode()
+            assert Path(imported).is_relative_to(source), f"the other client runs {imported!r}"
+            yield cls(process)
+        finally:
+            with suppress(ProcessLookupError):
+                process.kill()
+            await process.wait()
+
+    async def repeat(self):
+        self.process.stdin.write(b"\n")
+        assert await self.process.stdout.readline(), "the other client has failed"
+
+    async def check(self):
+        result = json.loads((await self.process.communicate(b"\n"))[0])
+        print(f"    the other client has made {result['calls']} calls")
+        return [f"other client: {text}" for text in result["wrong_effects"]]
+
+
+def launch(name, nodes, seed, seconds, calls=CALLS, old=None):
+    """Measure on real processes. ``old`` is the directory of another release, and the nodes that run it."""
+    source, old_nodes = old or (None, ())
+
     async def main():
         for number in range(nodes):
             await processes.restart(f"n{number + 1}")
-        async with gs.connect(processes.nodes["n1"].address, SECRET) as client:
-            await client.cluster.wait_settled(120)
-            return await Run(client.cluster, processes, seed).measure(name, seconds)
+        address = processes.nodes["n1"].address
+        async with AsyncExitStack() as stack:
+            # The faults go through a connection of their own, so that the load's client learns nothing from them.
+            cluster = (await stack.enter_async_context(gs.connect(address, SECRET))).cluster
+            await cluster.wait_settled(120)
+            client = await stack.enter_async_context(gs.connect(address, SECRET))
+            others = [await stack.enter_async_context(OtherClient.start(source, address, seed, seconds))] if old else []
+            return await Run(cluster, client, processes, seed).measure(name, seconds, calls, *others)
 
     with tempfile.TemporaryDirectory() as directory:
-        processes = Processes(directory, sources)
+        processes = Processes(directory, dict.fromkeys(old_nodes, source))
         try:
             return asyncio.run(main())
         finally:
@@ -240,35 +201,53 @@ def launch(name, nodes, seed, seconds, sources):
                 node.stop()
 
 
-def main():
+def too_slow(load, bound_s):
+    return [f"{kind} took {took_s:.2f} s" for kind, took_s in load.longest_s.items() if took_s > bound_s]
+
+
+def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("faults", nargs="*", help=" ".join(FAULTS))
     parser.add_argument("--nodes", type=int, choices=(3, 5))
     parser.add_argument("--seeds", type=int, default=1)
     parser.add_argument("--first-seed", type=int, default=1)
-    parser.add_argument("--seconds", type=float, default=10)
+    parser.add_argument("--seconds", type=float, default=4)
+    parser.add_argument("--calls", nargs="+", choices=CALLS, default=CALLS)
+    parser.add_argument(
+        "--latency", type=float, help="of simulated links; longer calls are fewer, and cost less CPU time"
+    )
     parser.add_argument("--real", action="store_true")
-    parser.add_argument("--old", nargs=2, metavar=("DIRECTORY", "NODES"), help="only the counters are judged then")
+    parser.add_argument("--old", nargs=2, metavar=("DIRECTORY", "NODES"), help="only the effects are judged then")
     args = parser.parse_args()
+    if unknown := set(args.faults) - FAULTS.keys():
+        parser.error(f"unknown faults: {sorted(unknown)}")
+    if args.real and (args.latency is not None or set(args.faults) & set(ONLY_SIMULATED)):
+        parser.error(f"--latency and the faults {ONLY_SIMULATED} are only simulated")
     if args.old and not args.real:
         parser.error("--old needs --real")
-    sources = dict.fromkeys(args.old[1].split(","), args.old[0]) if args.old else {}
-    names = args.faults or [name for name in FAULTS if not (args.real and name in ONLY_SIMULATED)]
+    if args.old:
+        args.old = os.path.abspath(args.old[0]), args.old[1].split(",")
+    return args
+
+
+def main():
+    args = parse_arguments()
+    options = {} if args.latency is None else {"latency": args.latency}
+    names = args.faults or (FIRST_ROWS if args.real else FAULTS)
     has_failed = False
     for name, nodes in product(names, [args.nodes] if args.nodes else [3, 5]):
-        longest_s, problems, exempt, increments = defaultdict(float), [], 0, 0
+        longest_s, problems, calls = defaultdict(float), [], 0
         for seed in range(args.first_seed, args.first_seed + args.seeds):
-            case = (name, nodes, seed, args.seconds)
-            run = launch(*case, sources) if args.real else simulate(*case)
-            for kind, times_s in run.took_s.items():
-                longest_s[kind] = max(longest_s[kind], *times_s)
-            exempt += run.exempt
-            increments += run.least.total()
-            slow = [f"{run.longest_s:.2f} s exceed the bound"] if run.longest_s > FAULTS[name][0] else []
-            problems += [f"\n    seed {seed}: {text}" for text in run.wrong_counters + run.errors + slow]
-            has_failed |= bool(run.wrong_counters if args.old else problems)
+            case = (name, nodes, seed, args.seconds, args.calls)
+            load = launch(*case, args.old) if args.real else simulate(*case, **options)
+            for kind, took_s in load.longest_s.items():
+                longest_s[kind] = max(longest_s[kind], took_s)
+            calls += sum(map(len, load.took_s.values()))
+            found = load.wrong_effects + load.errors + too_slow(load, FAULTS[name][0])
+            problems += [f"\n    seed {seed}: {text}" for text in found]
+            has_failed |= bool(load.wrong_effects if args.old else found)
         cells = "  ".join(f"{kind} {seconds:.1f}" for kind, seconds in sorted(longest_s.items()))
-        print(f"{name:10} {nodes} nodes  {cells}  exempt {exempt}  increments {increments}", *problems, flush=True)
+        print(f"{name:10} {nodes} nodes  {cells}  calls {calls}", *problems, flush=True)
     return has_failed
 
 
