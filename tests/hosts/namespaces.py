@@ -80,6 +80,11 @@ class Switch:
         """``down`` cuts the cable of a host."""
         self._ip("sw", "link", "set", host, state)
 
+    def limit(self, host: str, rate: str) -> None:
+        """Let a host send at most at this rate, such as ``1mbit``. Its interface queues 0.2 s, and drops the rest."""
+        bucket = ("tbf", "rate", rate, "burst", "8kb", "latency", "200ms")
+        _run(*self._inside(host, "tc", "qdisc", "add", "dev", "eth0", "root", *bucket))
+
     def start(self, host: str, /, *join: str, program: str = "", source: str = "", **settings: str) -> None:
         """A node on a host, as a process manager starts it.
 
