@@ -10,19 +10,25 @@ from __future__ import annotations
 import asyncio
 import os
 import weakref
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from gostore.client.bootstrap import open_connection
 from gostore.client.cluster_file import RECORD
 from gostore.client.cluster_location import Target, read_connection
 from gostore.client.file_operations import FileOperations
 from gostore.client.io_thread import ClientThread, client_thread
+from gostore.core.errors import ConfigError
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
 
 _Stamp = tuple[int, int, int] | None
+
+_REMEDY: Final = (
+    'For a cluster from gs.launch, pass storage_options={"at": cluster.fs.at}; '
+    "for a simulated one, use cluster.fs.to_fsspec()"
+)
 
 
 class LazyConnection(SyncTwins):
@@ -47,7 +53,7 @@ class LazyConnection(SyncTwins):
             current = self._current
             stamp = self._stamp()
             if current is None or current[0] != stamp:
-                target = read_connection(self._at)
+                target = self._read_target()
                 if current is None or current[1] != target:
                     client = await self._open(target)
                 else:
@@ -56,6 +62,12 @@ class LazyConnection(SyncTwins):
             return current[2]
 
     fs_sync = sync_twin(fs)
+
+    def _read_target(self) -> Target:
+        try:
+            return read_connection(self._at)
+        except ConfigError as error:
+            raise ConfigError(f"{error.message}. {_REMEDY}") from None
 
     async def _open(self, target: Target) -> FileOperations:
         """Return a client with a new connection, which stays open until its last user drops it."""

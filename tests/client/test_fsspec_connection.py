@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import fsspec
+import pandas
 import pytest
 
 import gostore as gs
@@ -76,6 +77,17 @@ def test_a_directory_may_get_another_cluster(tmp_path: Path) -> None:
         subprocess.run(["rm", "-r", str(tmp_path / "place")], check=True)
     with pytest.raises(ConfigError, match="there is no cluster.json"):
         fs.ls("/")
+
+
+def test_the_error_of_pandas_without_a_cluster_names_the_option_that_works(
+    cluster: Testbed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    cluster.fs.write_sync("/remedy.csv", "x\n7\n")
+    with pytest.raises(ConfigError) as raised:
+        pandas.read_csv("gostore://remedy.csv")
+    assert 'storage_options={"at": cluster.fs.at}' in raised.value.message
+    assert list(pandas.read_csv("gostore://remedy.csv", storage_options={"at": cluster.fs.at})["x"]) == [7]
 
 
 def test_a_simulated_cluster_stays_in_its_process() -> None:
