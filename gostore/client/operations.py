@@ -2,7 +2,8 @@
 
 An *operation* is a call of a handle's method, such as ``db.set``, ``transaction.get`` or ``fs.move``. The reads and
 commits by which ``db`` performs a call are operations too: ``kv.get``, ``kv.scan`` and ``kv.commit``. Their results
-contain versions. All operations lie above batching and retries, so each has one outcome.
+contain versions. Locks, leases, watches and the calls of users' services have theirs, such as ``lock.acquire`` and
+``service.call``. All operations lie above batching and retries, so each has one outcome.
 
 An *observer* wraps an operation. It may record it, delay it, fail it, or leave it out::
 
@@ -21,13 +22,15 @@ import inspect
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeVar, cast
 
 from gostore.core.errors import GoStoreError
 from gostore.core.sync_wrappers import SyncTwins, is_read_only
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
+
+F = TypeVar("F", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
 @dataclass(slots=True, eq=False)
@@ -96,6 +99,28 @@ async def observe(
 _signature_of: Final = functools.cache(inspect.signature)
 
 
+def _observers_of_handle(handle: Any) -> Sequence[Observer]:
+    try:
+        return observers_of(handle._connection())
+    except GoStoreError:  # There is no connection, which the method itself reports.
+        return ()
+
+
+def observed(name: str, *, is_read: bool) -> Callable[[F], F]:
+    """Make one coroutine method the operation ``name``. Its object has a method ``_connection``."""
+
+    def decorate(method: F) -> F:
+        @functools.wraps(method)
+        def call(*args: Any, **keywords: Any) -> Coroutine[Any, Any, Any]:
+            if observers := _observers_of_handle(args[0]):
+                return observe(observers, name, method, args, keywords, is_read=is_read)
+            return method(*args, **keywords)
+
+        return cast("F", call)
+
+    return decorate
+
+
 class ObservedHandle(SyncTwins):
     """A handle whose public coroutine methods are operations, named ``_operation_prefix.method``."""
 
@@ -105,10 +130,7 @@ class ObservedHandle(SyncTwins):
     def _coroutine_of(
         self, method: Callable[..., Coroutine[Any, Any, Any]], args: Sequence[Any], keywords: Mapping[str, Any]
     ) -> Coroutine[Any, Any, Any]:
-        try:
-            observers = observers_of(self._connection())
-        except GoStoreError:  # There is no connection, which the method itself reports.
-            observers = ()
+        observers = _observers_of_handle(self)
         coroutine = method(self, *args, **keywords)
         if not observers:
             return coroutine

@@ -52,6 +52,7 @@ from itertools import islice
 from typing import Final, NamedTuple, Self
 
 from gostore.client.connection import TIMEOUT_S, Connection
+from gostore.client.operations import observed
 from gostore.client.watching.feeds import Subscription, WatchTarget
 from gostore.client.watching.hub import WatchHub, gap_error
 from gostore.client.watching.positions import ShardPosition, Start, checksum_of, position_text, shard_text
@@ -154,6 +155,7 @@ class Watch(SyncTwins):
             self._hub = hub
             self._subscription = subscription
 
+    @observed("watch.open", is_read=True)
     async def _locate(self) -> tuple[WatchTarget, dict[int, _ShardState]]:
         reply = await self._connection().call("db", "watch", *self._what, repeatable=True, timeout_s=self._timeout_s)
         physical, start, end, states = reply.value
@@ -279,6 +281,11 @@ class Watch(SyncTwins):
         ``taken`` is the number of changes that the consumer has received so far; these are dropped from the buffer.
         Returns an empty list if ``timeout_s`` expires or the watch is closed.
         """
+        # A service's runner recognizes the waits of a watch by this coroutine's code, which an observer would replace.
+        return await self._next_changes(taken, timeout_s, count_max)
+
+    @observed("watch.next", is_read=True)
+    async def _next_changes(self, taken: int, timeout_s: float | None, count_max: int | None) -> list[Change]:
         subscription = self._subscription
         if self._hub is None or subscription is None:
             raise Unavailable("this watch has not started; use it inside `async with` or `with`")

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import History
 from gostore.check.request_mapping import MODEL
+from gostore.client.connection import Connection
+from gostore.client.operations import observed
 from gostore.client.service_calls import (
     as_received,
     decode_value,
@@ -124,11 +126,11 @@ class ServiceClient:
 
         The history records it as an operation of ``client`` with this ``kind`` and these ``args``.
         """
-        connection = self._cluster._connected()
+        self._connection()  # A call that fails for lack of a connection stays out of the history.
         operation = self._recorder.invoke(self.history, node, kind, args, client)
         try:
-            reply = await connection.call_node(node, *rpc, timeout_s=timeout_s, leave=leave)
-            result = decode_value(reply.value, self.classes)
+            encoded = await self._request(node, rpc, timeout_s, leave)
+            result = decode_value(encoded, self.classes)
         except BaseException as error:
             suggest_timeout(error)
             if isinstance(error, PolicyError):
@@ -137,7 +139,7 @@ class ServiceClient:
             raise
         else:
             self.history.ok(operation, copy_for_history(result))
-            self._history_bytes += size_at_least(reply.value, HISTORY_BYTES_MAX)
+            self._history_bytes += size_at_least(encoded, HISTORY_BYTES_MAX)
             return result
         finally:
             self._recorder.release(operation)
@@ -146,6 +148,15 @@ class ServiceClient:
             if self.is_history_full:
                 self.history.operations.clear()
 
+    def _connection(self) -> Connection:
+        connection: Connection = self._cluster._connected()
+        return connection
+
+    @observed("service.call", is_read=False)
+    async def _request(self, to: str, rpc: list[Any], timeout_s: float | None, leave: Leave | None) -> Any:
+        return (await self._connection().call_node(to, *rpc, timeout_s=timeout_s, leave=leave)).value
+
+    @observed("service.call_owner", is_read=False)
     async def call_owner(self, key: str, request: Callable[[str, float], Awaitable[Any]], timeout_s: float) -> Any:
         """Call ``request(node, seconds)`` for the owner of ``key``, or for the next owner if that one is down."""
         return await route_to_owner(self, key, request, timeout_s, may_repeat=False)

@@ -79,3 +79,24 @@ def test_an_observer_decides_the_outcome():
         await cluster.db.get("c", "k")
 
     assert observed(scenario)[-1][1] == 1
+
+
+@gs.service("echo")
+class Echo:
+    @gs.remote
+    async def echo(self, value):
+        return value
+
+
+def test_locks_watches_and_calls_of_services_are_operations():
+    async def scenario(cluster):
+        async with cluster.db.lock("a"), cluster.db.watch("c", key="k") as watch:
+            await cluster.db.set("c", "k", await cluster.call_owner("key", "echo", "echo", 7))
+            await anext(watch)
+
+    ended = observed(scenario, services=[Echo])
+    outermost = [operation.name for operation, _ in ended if operation.parent is None]
+    assert outermost == ["lock.acquire", "watch.open", "service.call_owner", "db.set", "watch.next", "lock.release"]
+    results = {operation.name: result for operation, result in ended}
+    assert results["service.call"] == results["watch.next"][0].value == 7
+    assert "lease.renew" in results

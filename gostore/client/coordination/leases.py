@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any, Final, Self
 
 from gostore.client.connection import Connection
+from gostore.client.operations import observed
 from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired, NotSupported, UnknownFunction
 from gostore.core.lease_records import check_lease_id, check_ttl
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
@@ -170,6 +171,7 @@ class Lease(SyncTwins):
         for renewal in self._renewals:  # Its retries would extend the lease after an outage.
             renewal.cancel()
 
+    @observed("lease.renew", is_read=False)
     async def _renew(self, timeout_s: float | None) -> None:
         sent_s = asyncio.get_running_loop().time()
         leader, self._leader = self._leader, None  # If it does not answer, the next renewal asks another node.

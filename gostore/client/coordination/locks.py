@@ -16,6 +16,7 @@ from urllib.parse import quote
 
 from gostore.client.coordination import dropped_holders
 from gostore.client.coordination.leases import Lease
+from gostore.client.operations import observed
 from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
 from gostore.core.keyvalue import Value
 from gostore.core.lease_records import LOCKS, check_ttl
@@ -73,6 +74,7 @@ class _Contender(SyncTwins):
             raise BadRequest(f"name = {name!r:.60}: expected a string that is not empty")
         check_ttl(ttl_s)
         self._runner = db._runner
+        self._connection = db._connection
         self._db = db
         self._title = f"{kind} {name!r}"
         self._counter = f"{kind}:{quote(name, safe='')}"
@@ -90,6 +92,7 @@ class _Contender(SyncTwins):
     def _key(self, token: int) -> str:
         return f"{self._prefix}{token:020d}"
 
+    @observed("lock.acquire", is_read=False)
     async def _acquire(self, value: Value, timeout_s: float | None) -> int:
         if timeout_s is not None and not (isinstance(timeout_s, int | float) and timeout_s >= 0):
             raise BadRequest(f"timeout_s = {timeout_s!r:.60}: expected None, or a number of seconds from 0")
@@ -174,6 +177,7 @@ class _Contender(SyncTwins):
             raise BadRequest(f"this object does not hold the {self._title}")
         return self.lease
 
+    @observed("lock.release", is_read=False)
     async def _release(self) -> None:
         lease = self._held_lease()
         try:

@@ -37,7 +37,7 @@ class ServiceHost:
     def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
         self._env = env
         self._membership = membership
-        self._connection = InNodeConnection(env, endpoint, config, membership)
+        self.connection = InNodeConnection(env, endpoint, config, membership)
         self._directory = NodeDirectory(endpoint, membership)
         self.lives: dict[str, LifeCycle] = {}
 
@@ -49,7 +49,7 @@ class ServiceHost:
         life = self.lives[name] = LifeCycle(self._env, self._membership, name, source)
         names = vars(sys.modules.get(cls.__module__, cls))  # The next simulated node replaces this module.
         classes = NodeClasses(lambda _: value_classes_in(names.values(), _own_modules(cls)))
-        node = ServiceNode(self._connection, self._directory, life, classes)
+        node = ServiceNode(self.connection, self._directory, life, classes)
         if modules_of(cls) is None:  # The service uses the modules of this process, with its builtins.
             vars(builtins).setdefault("display", display)
         with life.output.captured():

@@ -15,6 +15,7 @@ from typing import Any, Final, Literal, Protocol, TypeVar, overload
 from gostore.client.connection import BUILT_IN_SERVICES, Connection
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
+from gostore.client.operations import observed
 from gostore.client.service_calls import (
     TYPED_CALL,
     decode_value,
@@ -189,8 +190,9 @@ class ServiceNode:
         self.random = env.rng
         self.log = logging.Logger(service, logging.INFO)  # Its records are captured like those of any logger.
         runner = NodeLoopRunner(life)
-        self.db = DbHandle(runner, lambda: connection)
-        self.fs = FsHandle(runner, lambda: connection)
+        self._connection = lambda: connection
+        self.db = DbHandle(runner, self._connection)
+        self.fs = FsHandle(runner, self._connection)
         self._env = env
         self._endpoint = connection.endpoint
         self._directory = directory
@@ -250,16 +252,20 @@ class ServiceNode:
         self, service: str, rpc: list[Any], to: str, timeout_s: float | None, leave: Leave | None = None
     ) -> Any:
         _note_effect()
-        data = b"" if self._life.started.is_set() or service in BUILT_IN_SERVICES else FROM_ON_START
         self._life.activity.others += 1
         try:
-            reply = await self._endpoint.call(to, service, *rpc, data=data, timeout_s=timeout_s, leave=leave)
+            encoded = await self._request(to, [service, *rpc], timeout_s, leave)
         except GoStoreError as error:
             self._life.activity.failures += 1
             suggest_timeout(error)
             raise
         self._life.on_step()
-        return decode_value(reply.value, self._classes)
+        return decode_value(encoded, self._classes)
+
+    @observed("service.call", is_read=False)
+    async def _request(self, to: str, rpc: list[Any], timeout_s: float | None, leave: Leave | None) -> Any:
+        data = b"" if self._life.started.is_set() or rpc[0] in BUILT_IN_SERVICES else FROM_ON_START
+        return (await self._endpoint.call(to, *rpc, data=data, timeout_s=timeout_s, leave=leave)).value
 
     @forwards_keywords
     async def call_owner(
@@ -282,6 +288,10 @@ class ServiceNode:
         """
         rpc = encode_call(function, args, keywords, self._classes)
         request = partial(self._send, self._service, rpc, leave=Leave.PROBED)
+        return await self._route(key, request, timeout_s)
+
+    @observed("service.call_owner", is_read=False)
+    async def _route(self, key: str, request: Callable[[str, float], Awaitable[Any]], timeout_s: float) -> Any:
         return await route_to_owner(self._directory, key, request, timeout_s, may_repeat=True)
 
     @forwards_keywords
