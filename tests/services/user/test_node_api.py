@@ -8,6 +8,7 @@ import pytest
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
 from gostore.client.watch import Watch
+from gostore.core.sync_wrappers import SyncTwins
 from gostore.services.user.main_loops import Activity
 from gostore.services.user.node_api import NodeLoopRunner
 
@@ -27,7 +28,9 @@ def test_a_call_counts_as_its_kind_of_request(method, arguments, expected):
     async def counts():
         # The node has not joined, so the call waits before it uses its handle.
         life = SimpleNamespace(activity=Activity(), store_requests=0, joined=asyncio.Event())
-        call = asyncio.create_task(method(SimpleNamespace(_runner=NodeLoopRunner(life)), *arguments))
+        handle = SyncTwins()
+        handle._runner = NodeLoopRunner(life)
+        call = asyncio.create_task(method(handle, *arguments))
         await asyncio.sleep(0)
         call.cancel()
         return life.activity.reads, life.activity.others, life.store_requests
