@@ -157,6 +157,13 @@ CALLBACK_TEXTS: Final = {
 }
 
 GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
+    "The store": (
+        "The parts of a node, and its clients.",
+        (
+            "", "core", "system", "cluster", "storage", "comm", "consensus", "services", "services/membership",
+            "services/db", "services/fs", "services/admin", "client", "recovery", "compat",
+        ),
+    ),
     "Your own code": (
         "The library of algorithms, and how a protocol class gets to the nodes and runs there.",
         ("algorithms", "problems", "usercode", "protocol", "programs", "recordings", "services/user"),
@@ -173,13 +180,6 @@ GROUPS: Final[dict[str, tuple[str, tuple[str, ...]]]] = {
     "Teach and measure": (
         "Programs that use the rest as any user could.",
         ("lab", "workloads", "experiments", "bench"),
-    ),
-    "The store": (
-        "The parts of a node, and its clients.",
-        (
-            "", "core", "system", "cluster", "storage", "comm", "consensus", "services", "services/membership",
-            "services/db", "services/fs", "services/admin", "client", "recovery", "compat",
-        ),
     ),
 }  # fmt: skip
 """The groups of packages: heading -> description and folders in ``gostore/``. Subpackages follow their parent."""
