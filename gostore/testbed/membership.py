@@ -26,7 +26,7 @@ UNREAD_CHANGES_MAX: Final = 100_000
 
 
 class MembershipChange(NamedTuple):
-    """A member's new ``state``, the ``epoch`` of the view that has it, and the cluster's time of the first report."""
+    """The news that ``member`` has a new ``state`` from ``epoch`` on. A node first reported it at ``time_s``."""
 
     member: str
     state: str
@@ -84,7 +84,7 @@ class ClsHandle(SyncTwins, HandleHints):
     members_sync = sync_twin(members)
 
     async def master(self) -> str | None:
-        """Return the master that has committed the newest view. A crashed one stays until the next election."""
+        """Return the name of the master, which decides the membership. It may have crashed since its last decision."""
         master: str | None = (await self.beliefs())["master"]
         return master
 

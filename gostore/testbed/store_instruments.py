@@ -248,9 +248,9 @@ class StoreInstruments(Cluster):
     async def totals(self) -> Report:
         """Return the :meth:`statistics` summed over all nodes; ``docs/reference/statistics.md`` has the keys.
 
-        ``sent``, ``received``, ``packets``, ``bytes``, ``requests`` and ``dropped`` describe the nodes' traffic. A
-        simulation includes all processes that have ended. A real process that has ended or does not answer counts with
-        its figures at the previous call, and its node is listed in ``incomplete``.
+        ``sent``, ``received``, ``packets``, ``bytes``, ``requests`` and ``dropped`` describe the nodes' traffic. In a
+        simulation, the sums include the work of processes that have since ended. If a real process has ended or does
+        not answer, the sums use the counters that it reported at the previous call, and ``incomplete`` names its node.
 
         Only a simulation has ``messages``, the counts by type, and ``bytes_max``, the size of the largest message.
         """

@@ -47,9 +47,10 @@ class Hop:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class FollowedWrite:
-    """The ``hops`` of one write, in order. It is true if the write was acknowledged; otherwise ``error`` says why not.
+    """The way of one write through the cluster, as ``cluster.follow_write`` returns it. ``hops`` lists its steps.
 
-    ``notes`` say what was written in place of the user's data, and which nodes could not be observed.
+    The object counts as true if the write was acknowledged; otherwise ``error`` says why it was not. ``notes`` say
+    which sample was written if you gave no value, and which nodes could not be observed.
     """
 
     subject: str

@@ -101,16 +101,16 @@ class BackgroundLoad(SyncTwins):
         return self._generator.table()
 
     def timeline(self, every_s: float = INTERVAL_S) -> pd.DataFrame:
-        """Return one row for each whole interval so far, about the requests that have ended in it.
+        """Divide the load's time so far into intervals, and summarize the requests that have ended in each.
 
         Args:
             every_s: The length of an interval.
 
         Returns:
             A table with the interval's start ``time_s``, the successful requests' ``throughput`` (per second),
-            ``median_ms`` and ``p99_ms``, and the numbers of ``conflicts`` and of other ``failures`` per second. If a
-            request has failed in the partial interval at the end, that interval has a row. An interval has a throughput
-            only if the load was sending until its end.
+            ``median_ms`` and ``p99_ms``, and the numbers of ``conflicts`` and of other ``failures`` per second. The
+            last interval is usually incomplete, and has a row only if a request has failed in it. An interval has no
+            throughput if the load stopped sending before that interval ended.
         """
         check_number("every_s", every_s)
         if self._error is not None:

@@ -54,7 +54,9 @@ class CostMeter:
             if last is None:
                 continue
             later.append(last.statistics)
-            if first is None and name in self._before:  # All that this process has ever done must not count.
+            if first is None and name in self._before:
+                # The node missed the first reading, so its counters also include its work before the load.
+                # Subtracting the last reading from itself leaves this node out of the result.
                 earlier.append(last.statistics)
             elif first is not None and first.incarnation == last.incarnation:
                 earlier.append(first.statistics)
