@@ -8,7 +8,9 @@ COPY labs /src/labs
 COPY docs /src/docs
 
 FROM source AS lab
-RUN pip install --no-cache-dir '/src[notebook]' && rm -rf /src && useradd --create-home gostore
+# A JupyterHub starts the image with jupyterhub-singleuser, whose version should be the hub's.
+ARG JUPYTERHUB=jupyterhub
+RUN pip install --no-cache-dir '/src[notebook]' "$JUPYTERHUB" && rm -rf /src && useradd --create-home gostore
 USER gostore
 WORKDIR /home/gostore
 RUN gostore materials .

@@ -127,6 +127,13 @@ def test_the_container_file_copies_what_the_package_is_built_of() -> None:
     assert {name for line in copied for name in line.split()} == needed | folders
 
 
+def test_the_image_for_a_hub_installs_the_server_that_the_hub_starts() -> None:
+    stages = (ROOT / "docs" / "container" / "Dockerfile").read_text().split("\nFROM ")
+    (lab,) = (stage for stage in stages if stage.startswith("source AS lab"))
+    assert "\nARG JUPYTERHUB=jupyterhub\n" in lab
+    assert re.search(r'^RUN pip install [^&]*"\$JUPYTERHUB"', lab, re.M)
+
+
 def test_the_wheel_has_the_whole_manual_and_nothing_else_of_the_docs() -> None:
     included = PYPROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
     manual = {f"docs/{file.relative_to(materials.folder('docs')).parts[0]}" for file in materials.manual_files()}
