@@ -166,6 +166,7 @@ class Node(StoppableNode):
         self.fs = FsService(
             env, self.endpoint, self.cls, self.db.database, self.blobs, config, local=self.db.local, shards=self.db
         )
+        self.groups.is_closed = self.fs.holder.is_closed = lambda: self.cls.has_drained
         self.rest = RestServer(env, self.fs, config)
         self.rest.on_refusal = self.endpoint.count_refusal
         self.admin = AdminService(

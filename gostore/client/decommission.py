@@ -1,17 +1,30 @@
 """Decommissions a node: repeats the removal request until the node has left the cluster.
 
-A running node leaves only after it has handed over all its data. An offline node cannot, so :func:`guard_removal` first
-verifies that nothing needs its disk. Python and the command line both call it, unless the user accepts the loss.
+The rule
+========
+
+**A voter or a disk is given up only on fresh proof from those that remain, never on a view.** A membership view lags
+behind a failure, and an isolated node's view lags without limit. So a view may suggest a step, but never permits one:
+
+* *A voter* of a shard or of the masters is dropped after a majority of the remaining voters has stored a new entry
+  (:meth:`gostore.consensus.group.Group.change`).
+* *A node* has left once the masters have replaced it and committed its departure (``MasterLoop.release``). Before a
+  node tells a caller so, it fetches the master's view (:mod:`gostore.services.membership.decommission`).
+* *A running node's disk* is empty by then, because a node deletes a copy only when the new owners have confirmed it.
+* *An offline node's disk* is given up after the running nodes have shown that they hold its chunks and can commit in
+  every shard without it (:func:`guard_removal`). Python and the command line ask for this last proof unless the user
+  accepts the loss. The bare RPC ``cls.remove`` does not.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from typing import Final
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
 
 from gostore.client.connection import Connection
-from gostore.core.errors import BadRequest, Timeout, Unavailable, UnknownFunction, Unreachable
+from gostore.core.errors import BadRequest, Fenced, Forgotten, Timeout, Unavailable, UnknownFunction, Unreachable
 
 LOOK_S: Final = 0.2
 """The interval at which to poll whether a node that is being removed has left, in seconds."""
@@ -19,72 +32,27 @@ LOOK_S: Final = 0.2
 RETIRE_TIMEOUT_S: Final = 120.0
 
 ANSWER_S: Final = 2.0
-"""Seconds within which a node must answer the request to leave, before its state is looked up again."""
+"""Seconds within which a node must answer a step of a removal, before the removal's state is looked up again."""
 
 ELECTION_WAIT_S: Final = 10.0
 """Seconds for which the guard waits for shards to elect leaders, before it refuses a removal."""
+
+_UNANSWERED: Final = (Unavailable, Unreachable, Timeout, Forgotten)
+
+_HANDING_OVER: Final = "it is still handing over its data; if other nodes are offline, start them or remove them first"
 
 
 async def guard_removal(
     connection: Connection, name: str, is_disk_spare: Callable[[], Awaitable[bool]] | None = None
 ) -> None:
-    """Wait until a node's disk is not needed: the node has handed over its data, or is offline and has no last copy.
+    """Remove a node as soon as its disk is not needed: it has handed over its data, or the others have replaced it.
 
     The running nodes cannot tell what is on which offline disk. If they miss anything, ``is_disk_spare`` decides, which
     a caller with access to the disks provides.
 
     Raises ``BadRequest`` if an offline node may be needed, and otherwise the errors of :func:`retire`.
     """
-    loop = asyncio.get_running_loop()
-    live_s = loop.time()
-
-    async def is_spare(timeout_s: float) -> bool:
-        nonlocal live_s
-        state = await _drain(connection, name, timeout_s)
-        if state != "offline":
-            live_s = loop.time()
-            return state == "left"
-        try:
-            await _require_shards(connection)
-            # No copy on any offline node counts, so two concurrent removals cannot rely on each other's node.
-            files = (await connection.call("fs", "lost", True, repeatable=True)).value
-        except (Unavailable, Timeout) as error:
-            if loop.time() < live_s + ELECTION_WAIT_S:
-                raise
-            at_risk = f"data that cannot be checked now ({error.message})"
-        else:
-            if not files:
-                return True
-            at_risk = files[0]["path"] + (f" and {len(files) - 1} more" if len(files) > 1 else "")
-        if is_disk_spare is not None and await is_disk_spare():
-            return True
-        raise BadRequest(
-            f"{name} is offline and may have the last copies of {at_risk}: start it again, and wait until `gostore "
-            "status` exits with 0; or accept the loss with --accept-lost-files (in Python, accept_lost_files=True)"
-        )
-
-    await _poll(name, is_spare, RETIRE_TIMEOUT_S)
-
-
-async def _drain(connection: Connection, name: str, timeout_s: float) -> str:
-    """Ask a node to leave and return its state. Unlike ``cls.remove``, this never expels one that has just failed."""
-    try:
-        return str((await connection.call("cls", "drain", name, repeatable=True, timeout_s=timeout_s)).value)
-    except UnknownFunction:  # An earlier release has answered. Ask the node itself, which cannot expel itself.
-        status = (await connection.call("admin", "status", repeatable=True, timeout_s=timeout_s)).value
-    connection.learn(status)
-    state: str = status["members"].get(name, {"state": "left"})["state"]
-    if state not in ("offline", "left"):
-        await connection.call_node(name, "cls", "remove", name, timeout_s=ANSWER_S)
-    return state
-
-
-async def _require_shards(connection: Connection) -> None:
-    """Raise ``Unavailable`` if a shard may need an offline node."""
-    for shard in (await connection.call("db", "shards", repeatable=True)).value:
-        # A leaderless shard, which states its write quorum, survives on one replica. Any other needs its majority.
-        if shard["primary"] is None and not ("write_quorum" in shard and shard.get("holders")):
-            raise Unavailable(f"shard {shard['shard']} has no quorum")
+    await _poll(name, _GuardedRemoval(connection, name, is_disk_spare).advance, RETIRE_TIMEOUT_S)
 
 
 async def retire(connection: Connection, name: str, timeout_s: float = RETIRE_TIMEOUT_S) -> None:
@@ -95,22 +63,160 @@ async def retire(connection: Connection, name: str, timeout_s: float = RETIRE_TI
     repeated.
     """
 
-    async def has_left(left_s: float) -> bool:
-        return bool((await connection.call("cls", "remove", name, repeatable=True, timeout_s=left_s)).value)
+    async def advance(left_s: float) -> tuple[str, str]:
+        has_left = (await connection.call("cls", "remove", name, repeatable=True, timeout_s=left_s)).value
+        return "left" if has_left else "leaving", _HANDING_OVER
 
-    await _poll(name, has_left, timeout_s)
+    await _poll(name, advance, timeout_s)
 
 
-async def _poll(name: str, is_done: Callable[[float], Awaitable[bool]], timeout_s: float) -> None:
-    """Repeat a step of a removal, which is given the seconds that are left, until it returns true."""
+async def _poll(name: str, advance: Callable[[float], Awaitable[tuple[str, str]]], timeout_s: float) -> None:
+    """Repeat a step of a removal until the node has left.
+
+    The step is given the seconds that remain. It returns the node's state, and what the removal is waiting for.
+    """
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + timeout_s
-    why = "it is still handing over its data; if other nodes are offline, start them or remove them first"
+    state, obstacle = "", _HANDING_OVER
     while loop.time() < deadline_s:
         try:
-            if await is_done(max(LOOK_S, deadline_s - loop.time())):
-                return
-        except (Unavailable, Unreachable, Timeout) as error:
-            why = error.message
+            state, obstacle = await advance(max(LOOK_S, deadline_s - loop.time()))
+        except _UNANSWERED as error:
+            state, obstacle = "", error.message
+        if state == "left":
+            return
         await asyncio.sleep(LOOK_S)
-    raise Timeout(f"{name} has not left after {timeout_s:g} s: {why}. Call this again to continue")
+    outlook = {"leaving": "is leaving", "offline": "is not leaving"}.get(state, "may be leaving")
+    raise Timeout(
+        f"{name} has not left after {timeout_s:g} s: {obstacle}. Nothing was erased, and {name} {outlook}. Call this "
+        f"again to continue, or restart {name} to keep it"
+    )
+
+
+class _GuardedRemoval:
+    """The steps of :func:`guard_removal`."""
+
+    def __init__(self, connection: Connection, name: str, is_disk_spare: Callable[[], Awaitable[bool]] | None) -> None:
+        self._connection = connection
+        self._name = name
+        self._is_disk_spare = is_disk_spare
+        self._now_s = asyncio.get_running_loop().time
+        self._patient_until_s = self._now_s() + ELECTION_WAIT_S
+
+    async def advance(self, left_s: float) -> tuple[str, str]:
+        """Take the next step, and return the node's state and what the removal is waiting for."""
+        state = await self._drain(left_s)
+        if state != "offline":
+            self._patient_until_s = self._now_s() + ELECTION_WAIT_S
+            return state, _HANDING_OVER
+        began_s = self._now_s()
+        status = (await self._connection.call("admin", "status", repeatable=True)).value
+        member = status["members"].get(self._name, {})
+        if member.get("state") != "offline":
+            return "", f"{status['name']} does not see it as offline yet"
+        if obstacle := await self._find_obstacle():
+            await asyncio.sleep(min(self._now_s() - began_s, ANSWER_S))  # The checks compete with the repair.
+            return state, obstacle
+        # The master refuses if the node has returned since this incarnation, because it may then hold new data.
+        with suppress(Fenced):
+            await self._connection.call(
+                "cls", "retire", self._name, member["incarnation"], repeatable=True, timeout_s=ANSWER_S
+            )
+        return "", "the master has not confirmed its departure"
+
+    async def _drain(self, timeout_s: float) -> str:
+        """Ask the node to leave and return its state. Unlike ``cls.remove``, this never expels one that has failed."""
+        connection, name = self._connection, self._name
+        try:
+            return str((await connection.call("cls", "drain", name, repeatable=True, timeout_s=timeout_s)).value)
+        except UnknownFunction:  # An earlier release has answered. Ask the node itself, which cannot expel itself.
+            status = (await connection.call("admin", "status", repeatable=True, timeout_s=timeout_s)).value
+        connection.learn(status)
+        state: str = status["members"].get(name, {"state": "left"})["state"]
+        if state == "offline" and status.get("fixed_replicas"):
+            raise BadRequest(
+                f"{name} may hold a replica of your log, which cannot move: start it, or upgrade the nodes"
+            )
+        if state not in ("offline", "left"):
+            await connection.call_node(name, "cls", "remove", name, timeout_s=ANSWER_S)
+        return state
+
+    async def _find_obstacle(self) -> str:
+        """Return what must happen before the offline node's disk can be given up, or "" if nothing must.
+
+        Raises ``BadRequest`` if waiting cannot help.
+        """
+        try:
+            shards = await self._fetch_shards()
+            # No copy on any offline node counts, so two concurrent removals cannot rely on each other's node.
+            chunks = await self._check_chunks()
+            is_complete = not (chunks.get("lost") or chunks.get("unreachable"))
+            files = [] if is_complete else (await self._connection.call("fs", "lost", True, repeatable=True)).value
+        except (Unavailable, Timeout) as error:
+            if self._now_s() < self._patient_until_s:
+                return error.message
+            return await self._consult_disks(f"data that cannot be checked now ({error.message})")
+        if files:
+            return await self._consult_disks(files[0]["path"] + (f" and {len(files) - 1} more" * (len(files) > 1)))
+        self._patient_until_s = self._now_s() + ELECTION_WAIT_S
+        if not is_complete or chunks.get("under_replicated") or self._name not in chunks.get("away", [self._name]):
+            return "the other nodes are still copying its chunks; `gostore status` shows what hinders them"
+        if any(map(self._is_replacing, shards)) or not await self._can_shards_spare(shards):
+            return "the other nodes are still taking over its shards; `gostore status` shows what hinders them"
+        return ""
+
+    async def _fetch_shards(self) -> list[dict[str, Any]]:
+        """Return the status of every shard. Raises ``Unavailable`` if a shard may need an offline node."""
+        shards: list[dict[str, Any]] = (await self._connection.call("db", "shards", repeatable=True)).value
+        for shard in shards:
+            # A leaderless shard, which states its write quorum, survives on one replica. Any other needs its majority.
+            if shard["primary"] is None and not ("write_quorum" in shard and shard.get("holders")):
+                raise Unavailable(f"shard {shard['shard']} has no quorum")
+        return shards
+
+    async def _check_chunks(self) -> dict[str, Any]:
+        """Return the report of ``fs.check``. It is empty for a store without a file system, which a check would add."""
+        if "fs" not in (await self._connection.call("db", "containers", repeatable=True)).value:
+            return {}
+        return dict((await self._connection.call("fs", "check", repeatable=True)).value)
+
+    def _is_replacing(self, shard: Mapping[str, Any]) -> bool:
+        """Return whether a shard reports that another node has yet to take the offline node's place."""
+        if _uses_raft(shard):
+            return self._name in (*shard["replicas"], *shard["outgoing"]) and self._name not in shard["planned"]
+        # The other policies drop an offline node at once, and copy afterwards.
+        return shard["primary"] is not None and self._name not in shard["replicas"] and not shard["settled"]
+
+    async def _can_shards_spare(self, shards: Sequence[Mapping[str, Any]]) -> bool:
+        """Have the leader of each Raft shard prove that the shard can commit without the offline node."""
+        numbers_by_leader: dict[str, list[int]] = {}
+        for shard in filter(_uses_raft, shards):
+            numbers_by_leader.setdefault(shard["primary"], []).append(shard["shard"])
+
+        async def ask(leader: str, numbers: list[int]) -> bool:
+            try:
+                reply = await self._connection.call_node(
+                    leader, "db", "spares", self._name, numbers, timeout_s=ANSWER_S
+                )
+            except UnknownFunction:  # A leader of an earlier release has no better proof than its report.
+                return True
+            except _UNANSWERED:
+                return False
+            return bool(reply.value)
+
+        return all(await asyncio.gather(*(ask(*item) for item in numbers_by_leader.items())))
+
+    async def _consult_disks(self, at_risk: str) -> str:
+        """Return "" if the other disks, running or not, make up for the offline node's. Otherwise refuse."""
+        if self._is_disk_spare is not None and await self._is_disk_spare():
+            return ""
+        raise BadRequest(
+            f"{self._name} is offline and may have the last copies of {at_risk}: start it again, and wait until "
+            "`gostore status` exits with 0; or accept the loss with --accept-lost-files (in Python, "
+            f"accept_lost_files=True). Nothing was erased, and {self._name} is not leaving"
+        )
+
+
+def _uses_raft(shard: Mapping[str, Any]) -> bool:
+    """Return whether a shard's status comes from the built-in Raft, the only policy with joint configurations."""
+    return "outgoing" in shard

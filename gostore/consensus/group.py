@@ -22,6 +22,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Protocol
@@ -144,6 +145,7 @@ class Group:
         self._read_number = 0  # the number of the latest read-index request
         self._gathering: list[asyncio.Future[None]] | None = None  # the reads of the request that is not sent yet
         self._changed = asyncio.Event()  # set, and replaced, at each change of status
+        self._stepped = asyncio.Event()  # set whenever the core may have changed; a roll call clears it
         self._compacting = False  # whether a task is writing a snapshot
         self._installing_term = 0  # the term in which the latest snapshot from a leader began to arrive
         self._early: dict[str, Vote] = {}  # vote requests that arrived before this node joined, by sender
@@ -170,6 +172,7 @@ class Group:
         See :meth:`Raft.ready`.
         """
         self._gathering = None  # later reads cannot rely on the heartbeat round that is sent now
+        self._stepped.set()
         return None if self.raft is None else self.raft.ready(now_s)
 
     # state
@@ -499,12 +502,19 @@ class Group:
     async def change(self, voters: Sequence[str], learners: Sequence[str], deadline_s: float) -> None:
         """Change the Raft group's members and wait until the change is committed.
 
-        Raises the errors of :meth:`Raft.change`, and ``Timeout`` (indefinite) if the change is not committed in time or
-        this node loses its leadership.
+        A voter is dropped only after a :meth:`call_roll` of the new ``voters``. A change takes effect as soon as it is
+        in the log, so without their majority the group could neither finish it nor take it back.
+
+        Raises the errors of :meth:`call_roll` and :meth:`Raft.change`, and ``Timeout`` (indefinite) if the change is
+        not committed in time or this node loses its leadership.
         """
+        # The names are resolved once, because a node may come back with another disk during the roll call.
+        new_voters = self._replicas.all_at(voters)
+        new_learners = self._replicas.all_at(learners)
+        if voters and any(voter not in new_voters for voter in self._core().log.configuration.voters):
+            await self.call_roll(voters, deadline_s)
         raft = self._core()
-        replicas = self._replicas
-        point = raft.change(replicas.all_at(voters), replicas.all_at(learners), self._now_s())
+        point = raft.change(new_voters, new_learners, self._now_s())
         self._groups.mark(self)
         # A change may take two entries, the joint and the final configuration. ``point`` is the first of them.
         while not (self.settled and self.applied >= point.index):
@@ -514,6 +524,27 @@ class Group:
                     f"{self.name}: {self._env.name} is no longer the leader: the change may still be committed"
                 )
             await self.wait_changed(deadline_s)
+
+    async def call_roll(self, voters: Sequence[str], deadline_s: float, absent: Sequence[str] = ()) -> None:
+        """Wait until a majority of ``voters`` has stored a new, empty entry. The ``absent`` voters do not count.
+
+        This *roll call* proves that the majority was running, reachable and able to write after the call began. A
+        membership view may be outdated, and a node with a full disk still answers a ping.
+
+        Raises ``NotOwner`` or ``Unavailable``; both are definite.
+        """
+        quorum = Configuration(self._replicas.all_at(voters))
+        ignored = dict.fromkeys(self._replicas.all_at(absent), False)
+        entry = self._core().call_roll(quorum.voters, self._now_s())
+        self._groups.mark(self)
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(deadline_s):
+                while not quorum.lost(answers := self._core().answers(entry, self._now_s()) | ignored):
+                    if quorum.won(answers):
+                        return
+                    self._stepped.clear()
+                    await self._stepped.wait()
+        raise Unavailable(f"no majority of {', '.join(voters)} has stored a new entry of {self.name}")
 
     async def wait_changed(self, deadline_s: float) -> None:
         """Wait for the Raft group's next change of status, such as a new leader.
@@ -609,10 +640,13 @@ class Group:
             if isinstance(message, Vote) and self.journal.empty and len(self._early) < EARLY_MAX:
                 self._early[source] = message
             return
+        if self._groups.is_closed() and not self.is_member:
+            return
         if type(message) is Vote and self._is_behind_tombstone(raft):
             return
         if raft.receive(source, message, self._now_s()):
             self._groups.mark(self)
+        self._stepped.set()
         if self._reads:  # The message may have confirmed reads. Answer them now, without waiting for the next batch.
             for read in raft.confirmed():
                 self._answer(read)

@@ -38,6 +38,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from gostore.cluster.member_state import node_of
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.log import RaftLog
 from gostore.consensus.messages import (
@@ -181,6 +182,22 @@ class Leadership:
                     f"lacks no more than {self._tunables.learner_lag_entries_max} of the leader's entries"
                 )
         return self._configure(target, now_s)
+
+    def call_roll(self, voters: tuple[str, ...], now_s: float) -> Point:
+        """Append an empty entry, and return its index and term. See :meth:`Raft.call_roll`."""
+        self._check_not_leaving()
+        self.touch(now_s)  # The followers of a quiescent group only seem silent.
+        if Configuration(voters).lost(self.answers(self._log.last.index + 1, now_s)):
+            raise Unavailable(f"no majority of {', '.join(map(node_of, voters))} answers")
+        return self._append(NOOP, [b""], now_s)
+
+    def answers(self, index: int, now_s: float) -> dict[str, bool]:
+        """Map the replicas that have the entry ``index`` on disk to True, and the silent ones to False."""
+        answers = {self._name: True} if self._log.durable >= index else {}
+        for name, progress in self.progress.items():
+            if progress.match >= index or self._is_silent(progress, now_s):
+                answers[name] = progress.match >= index
+        return answers
 
     def caught_up(self, name: str) -> bool:
         """Return whether a follower (a Raft learner) is missing so few log entries that it may become a voter."""

@@ -34,7 +34,7 @@ import asyncio
 import heapq
 import math
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import copy_context
 from dataclasses import dataclass
 from itertools import islice
@@ -112,6 +112,8 @@ class Groups:
         self.wal = wal
         self.tunables = tunables
         self.replicas = Replicas(env.name)
+        self.is_closed: Callable[[], bool] = lambda: False
+        """Whether this node is about to leave its cluster, and must not become a member of any further group."""
         self._endpoint = endpoint
         endpoint.entry_counters[b"raft.messages"] = _count_entries
         self._groups: dict[int, Group] = {}

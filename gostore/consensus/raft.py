@@ -201,6 +201,23 @@ class Raft:
         """
         return self._require_leadership().change(tuple(voters), tuple(learners), now_s)
 
+    def call_roll(self, voters: Sequence[str], now_s: float) -> Point:
+        """Append an empty entry, whose :meth:`answers` show which replicas can still write. Return its index and term.
+
+        Raises ``NotOwner``, and ``Unavailable`` during a leadership transfer or if too many of ``voters`` are silent to
+        leave a majority. Nothing is appended then, so repeated attempts do not fill the log.
+        """
+        return self._require_leadership().call_roll(tuple(voters), now_s)
+
+    def answers(self, entry: Point, now_s: float) -> dict[str, bool]:
+        """Map the replicas that have an entry of this leader on disk to True, and the silent ones to False.
+
+        Raises ``NotOwner`` if this replica has lost the leadership since it appended the entry.
+        """
+        if self.term != entry.term:
+            raise NotOwner(f"the leader of term {entry.term} has stepped down", owner=None)
+        return self._require_leadership().answers(entry.index, now_s)
+
     def caught_up(self, name: str) -> bool:
         """Return whether this replica leads and the learner ``name`` lacks few enough log entries to become a voter."""
         return self._leading is not None and self._leading.caught_up(name)

@@ -46,28 +46,22 @@ def plan(view: View, owners: tuple[str, ...], voters: Sequence[str]) -> tuple[st
     return (*owners, *kept[:vacancies])
 
 
-def has_live_majority(view: View, voters: Sequence[str]) -> bool:
-    """Return whether a majority of these voters is alive. Without one, the group could never commit again."""
-    alive = [name for name in voters if (member := view.members.get(name)) is not None and member.live]
-    return 2 * len(alive) > len(voters)
-
-
 def next_move(
     configuration: Configuration,
     planned: tuple[str, ...],
     me: str,
-    online: Sequence[str],
+    live: Sequence[str],
     caught_up: Callable[[str], bool],
 ) -> Move | None:
     """Return the next Raft configuration change that the leader ``me`` should make to reach the voters ``planned``.
 
-    Returns None if no change is needed or a learner is still catching up. Among outgoing voters, those that are down
-    are removed first, and the leader last.
+    Returns None if no change is needed or a learner is still catching up. Among outgoing voters, those that are not
+    ``live`` are removed first, and the leader last.
     """
     voters = configuration.voters
     learners = configuration.learners
     missing = [name for name in planned if name not in voters]
-    surplus = sorted((name for name in voters if name not in planned), key=lambda name: (name in online, name == me))
+    surplus = sorted((name for name in voters if name not in planned), key=lambda name: (name in live, name == me))
 
     def ordered(names: Sequence[str]) -> tuple[str, ...]:
         return (*(name for name in planned if name in names), *(name for name in names if name not in planned))
@@ -80,7 +74,7 @@ def next_move(
             return Move(ordered(after), (), comes, goes)
         if any(name in learners for name in missing):
             return None
-        comes = next((name for name in missing if name in online), None)
+        comes = next((name for name in missing if name in live), None)
         if comes is not None:
             return Move(voters, (comes,), comes, None)
     elif surplus:

@@ -9,6 +9,7 @@ from gostore.cluster.member_state import LIVE, NodeState
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.health import AVAILABLE, HEALTHY, ReplicaReport, shard_health
 from gostore.core.ring_tokens import shard_location
+from gostore.services.db.raft import RaftReplication
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.shard_host import ShardHost
 
@@ -59,6 +60,23 @@ class ReportingShardHost(ShardHost):
                 status |= {"primary": None, "settled": False}
             statuses.append(status)
         return statuses
+
+    async def can_spare(self, name: str, numbers: Sequence[int], deadline_s: float) -> bool:
+        """Return whether these shards, which this node leads with Raft, provably do without an offline node's disk."""
+
+        async def ask(number: int) -> bool:
+            replication = self._shards[number].replication
+            assert isinstance(replication, RaftReplication)
+            try:
+                return await replication.can_spare(name, deadline_s)
+            except GoStoreError as error:
+                self._env.log.info("shard %d may still need %s: %s", number, name, error.message)
+                return False
+
+        led = [shard.number for shard in self._shards if isinstance(shard.replication, RaftReplication)]
+        if not all(number in led for number in numbers):
+            raise BadRequest(f"numbers = {numbers!r:.60}: expected the numbers of shards that use Raft")
+        return all(await gather_tasks(self._env, "db-spare", map(ask, numbers)))
 
     async def locate(self, number: int) -> dict[str, Any]:
         """Return where a shard is: the owners to which requests are routed, its holders, its leader and its health."""

@@ -201,6 +201,13 @@ class DepartureRequest:
 
 
 @dataclass(frozen=True, slots=True)
+class UnseatRequest:
+    """A request that an offline member give up its voter slot among the masters, because it is about to be removed."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
 class PlacementRequest:
     """A request to install another placement policy, which decides which nodes hold a key, for the cluster's main hash
     ring.
@@ -216,7 +223,7 @@ class ReplicaCountRequest:
     replicas: int
 
 
-Request = JoinRequest | DeathReport | DepartureRequest | PlacementRequest | ReplicaCountRequest
+Request = JoinRequest | DeathReport | DepartureRequest | UnseatRequest | PlacementRequest | ReplicaCountRequest
 
 
 def next_group(
@@ -227,8 +234,7 @@ def next_group(
 
     Returns ``None`` if no change is needed or possible. A new voter is first a learner, and then replaces a voter that
     has lost its slot. Members that are not alive are not added. The number of voters stays odd if the live members
-    allow it. No step is taken if the new voters would lack a live majority, because the group would then stall
-    permanently.
+    allow it.
 
     The masters are the members chosen to replicate the membership. Each holds one voter slot in this Raft group.
     """
@@ -237,8 +243,6 @@ def next_group(
         wanted.remove(new[-1])
     if not wanted or sorted(wanted) == sorted(voters):
         return (tuple(voters), ()) if learners else None
-    if 2 * sum(view.members[name].live and name not in suspected for name in wanted) <= len(wanted):
-        return None
     missing = [name for name in wanted if name not in voters]
     if all(name in learners for name in missing):
         return tuple(wanted), ()
@@ -366,6 +370,10 @@ class Master:
                     draft.take(member.to(NodeState.OFFLINE, incarnation=incarnation))
             case DepartureRequest():
                 _depart(draft, request)
+            case UnseatRequest(name):
+                member = draft.members.get(name)
+                if member is not None and member.state is NodeState.OFFLINE:  # It gets no slot until it returns.
+                    draft.take(_without_seat(member))
             case PlacementRequest(policy):
                 draft.policy = policy
             case ReplicaCountRequest(replicas):

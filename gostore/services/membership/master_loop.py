@@ -12,16 +12,18 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from gostore.cluster import GLOBAL_RING, View, initial_shard_members
+from gostore.cluster import GLOBAL_RING, NodeState, View, initial_shard_members
 from gostore.comm import Call
 from gostore.core.errors import GoStoreError, NotOwner, Unavailable
 from gostore.services.membership import state_machine
 from gostore.services.membership.decision_rules import (
     DeathReport,
+    DepartureRequest,
     Master,
     MembershipPlan,
     ReplicaCountRequest,
     Request,
+    UnseatRequest,
     is_complete,
 )
 from gostore.services.membership.node_state import MembershipState
@@ -133,6 +135,27 @@ class MasterLoop:
             except NotOwner:
                 continue
         raise Unavailable("the master is changing; try again later")
+
+    async def release(self, call: Call, name: str, incarnation: int) -> int:
+        """Declare that a member has left, like :meth:`decide`, once the masters' Raft group has replaced it.
+
+        Raises :class:`Unavailable` until then. The declaration follows the group's change in the log, so that change is
+        committed when this returns.
+        """
+        state = self._state
+        self.require(call)
+        if name in state.group.configuration.members:
+            await self.decide(call, UnseatRequest(name))
+            raise Unavailable(f"{name} still votes among the masters; ask again")
+        epoch = await self.decide(call, DepartureRequest(name, incarnation, NodeState.LEFT))
+        view = state.committed
+        replicas = view.rings[GLOBAL_RING].replicas
+        if len(view.online) < replicas:
+            state.env.log.warning(
+                "%s has left, and the data has fewer copies than configured: %d instead of ring.replicas = %d. "
+                "Add or start a node", name, len(view.online), replicas,
+            )  # fmt: skip
+        return epoch
 
     async def run(self) -> None:
         """Run a round of membership decisions each time this loop is woken, until the task is cancelled."""

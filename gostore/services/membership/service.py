@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
 from gostore.cluster import (
@@ -33,7 +34,16 @@ from gostore.comm import Call, Endpoint, remote, service
 from gostore.config import SEED_WITH_PLACEMENT, NodeConfig
 from gostore.consensus.multi_raft import Groups
 from gostore.core.address import Address
-from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, NotOwner, PolicyError, Timeout, Unavailable
+from gostore.core.errors import (
+    AlreadyExists,
+    BadRequest,
+    GoStoreError,
+    NotOwner,
+    PolicyError,
+    Timeout,
+    Unavailable,
+    UnknownFunction,
+)
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env
 from gostore.services.membership import decision_rules, decommission, gossip, swim
@@ -94,6 +104,8 @@ class MembershipService:
         self.group = state.group
         self.drains: list[Callable[[], Awaitable[None]]] = []
         """Hooks that hand over this node's data. :meth:`leave` awaits them between the states leaving and left."""
+        self.has_drained = False
+        """Whether this leaving node has handed over its data. It then accepts no more, even from outdated senders."""
         self.on_left: Callable[[], None] = lambda: None
         """Called when this node was removed from the cluster."""
         self.watchers = Watchers(self._watcher_failed)
@@ -152,10 +164,11 @@ class MembershipService:
         """
         await self._hand_over()
         await self._depart(NodeState.LEAVING)
+        await self._wait_group(lambda: not self._state.votes and self.group.leader != self.name)
         async with asyncio.timeout(timeout_s):
             for drain in self.drains:
                 await drain()
-        await self._wait_group(lambda: not self._state.votes and self.group.leader != self.name)
+        self.has_drained = True
         await self._depart(NodeState.LEFT)
 
     async def _retire(self) -> None:
@@ -344,10 +357,8 @@ class MembershipService:
         departures = (NodeState.DISCONNECTING, NodeState.LEAVING, NodeState.LEFT)
         if state not in departures:
             raise BadRequest(f"state must be one of {', '.join(departures)}, got {state!r}")
-        leads = self._state.leads
-        if state == NodeState.LEFT and leads and self.group.configuration.is_voter(call.source):
-            # The masters' group could not continue if its last voter left.
-            raise Unavailable(f"{call.source} still votes among the masters; ask again")
+        if state == NodeState.LEFT:
+            return await self._leader.release(call, call.source, incarnation)
         return await self._leader.decide(call, DepartureRequest(call.source, incarnation, NodeState(state)))
 
     @remote
@@ -370,14 +381,36 @@ class MembershipService:
                 f"{name} cannot be removed: it holds a replica of the log {self.config.log_class}, which cannot move "
                 "to another node. Kill the node instead, or use the built-in Raft"
             )
-        return await decommission.retire(self._state, name, expel=expel, leave=self._retire)
+        return await decommission.retire(self._state, name, expel=expel, leave=self._retire, refresh=self._refresh)
+
+    async def _refresh(self) -> None:
+        """Install the latest membership view, which the master confirms. Raises :class:`Unavailable`."""
+        master = self._state.acting_master() or self.name
+        ask = partial(self.endpoint.call, master, "cls", timeout_s=decommission.ANSWER_S)
+        try:
+            try:
+                reply = await ask("latest")
+            except UnknownFunction:  # An earlier release has no read barrier for its view.
+                reply = await ask("state", 0)
+        except GoStoreError as error:
+            raise Unavailable(f"the master has not confirmed {self.name}'s list of members: {error.message}") from None
+        if reply.value["view"] is None:
+            raise Unavailable(f"{master} is not a member now")
+        self.adopt(View.from_wire(reply.value["view"], self.cache), master)
 
     @remote
     async def retire(self, call: Call, name: str, incarnation: int) -> int:
         """Declare that an offline member has left the cluster, and return the membership epoch."""
         if self._state.leads and (member := self._state.committed.members.get(name)) is not None and member.live:
             raise Unavailable(f"{name} is {member.state} again")
-        return await self._leader.decide(call, DepartureRequest(name, incarnation, NodeState.LEFT))
+        return await self._leader.release(call, name, incarnation)
+
+    @remote
+    async def latest(self, call: Call) -> dict[str, Any]:
+        """Return the latest membership view that exists, in the form of :meth:`state`, after a read barrier."""
+        self._leader.require(call)
+        await self.group.read_barrier(call.deadline_s)
+        return {"master": self.name, "view": self._state.committed.to_wire()}
 
     @remote
     async def install_placement(self, call: Call, policy: dict[str, Any]) -> int:
@@ -647,6 +680,7 @@ class MembershipService:
         )
         if self.is_member:
             self._expelled = False
+            self.has_drained &= me is not None and me.state is NodeState.LEAVING
         elif self._state.is_gone and ours:
             self.env.log.warning("%s was removed from the cluster; it is stopping", self.name)
             self._expelled = False

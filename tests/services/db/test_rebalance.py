@@ -12,7 +12,7 @@ from gostore.cluster.member_state import Member, NodeState
 from gostore.cluster.view import RingSpec, View
 from gostore.consensus import Configuration
 from gostore.core.address import Address
-from gostore.services.db.rebalance import Move, has_live_majority, next_move, plan
+from gostore.services.db.rebalance import Move, next_move, plan
 
 NAMES = ("a", "b", "c", "d", "e", "f", "g")
 
@@ -33,14 +33,6 @@ def test_a_voter_that_may_come_back_keeps_its_seat_where_nobody_else_can_take_it
         assert plan(view_of(a=online, b=online, c=state), ("a", "b"), ("a", "b", "c")) == ("a", "b")
     assert plan(view, ("a", "b"), ("a", "b", "unknown")) == ("a", "b")
     assert plan(view, (), ("b", "c")) == ("b", "c"), "the ring cannot be asked: everybody stays"
-
-
-def test_a_group_goes_on_only_with_a_living_majority() -> None:
-    view = view_of(a=NodeState.OFFLINE, b=NodeState.ONLINE, c=NodeState.LEAVING)
-    assert has_live_majority(view, "abc")
-    assert has_live_majority(view, "b")
-    assert not has_live_majority(view, "ab")
-    assert not has_live_majority(view, ("b", "unknown"))
 
 
 def move(

@@ -37,7 +37,7 @@ from contextlib import contextmanager
 from typing import Any, Final, NamedTuple, Protocol
 
 from gostore.comm import Call, Reply, remote, service
-from gostore.core.errors import BadRequest, Corrupt, Fenced, NotFound
+from gostore.core.errors import BadRequest, Corrupt, Fenced, NotFound, Unavailable
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import ViewSource
 
@@ -104,6 +104,7 @@ class LocalChunks:
         self.on_corrupt: Callable[[str], None] = lambda _key: None
         self.on_loose: Callable[[], None] = lambda: None
         self.is_copying: Callable[[], bool] = lambda: False  # whether this node's repair is making progress
+        self.is_closed: Callable[[], bool] = lambda: False  # whether this node has handed over all, and is leaving
         self.collections_seen = 0  # grows whenever any node's garbage collection lists the chunks here
         self.removed = 0  # the number of completed removals
         self.moved = 0  # the number of removals that were begun because the owners have the chunk
@@ -203,6 +204,8 @@ class LocalChunks:
             self._env.events.publish("chunk_stored", chunk=key, bytes=len(data))
             sender_has_other_view = epoch != self._epoch()
             self.on_stored(key, sender_has_other_view)
+        if self.is_closed():  # Only now, because the put may have begun before. Nobody may count on this copy.
+            raise Unavailable(f"{self._env.name} is leaving the cluster, and accepts no more chunks")
         return is_new
 
     def get(self, key: str) -> bytes:
