@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+import gostore as gs
 from gostore.core.errors import (
     Conflict,
     GoStoreError,
@@ -15,6 +16,7 @@ from gostore.core.errors import (
 from gostore.core.events import Event
 from gostore.core.keyvalue import Write
 from gostore.core.optimistic_transaction import Transaction, transact
+from gostore.core.ring_tokens import shard_of
 from gostore.core.values import pack
 from gostore.services.db import coordinator
 
@@ -330,3 +332,24 @@ def test_a_participant_that_missed_the_abort_asks(monkeypatch: pytest.MonkeyPatc
         assert [(await db.get("t", key)).value for key in keys] == [None, None, "mine"]
 
     play(scenario)
+
+
+def test_transfers_share_the_syncs_that_delete_their_records():
+    """A transfer needs four entries on three replicas. A round of its own for ``forget`` would add three syncs."""
+
+    async def scenario():
+        await cluster.db.create_container("bank")
+        await cluster.wait_settled()
+        before = await cluster.totals()
+        for source, target in pairs:
+            async with cluster.db.transaction() as t:
+                t.add("bank", source, -1)
+                t.add("bank", target, 1)
+        await cluster.sleep(1)
+        after = await cluster.totals()
+        assert after["db"]["coordinated"] == 0
+        assert (after["wal"]["syncs"] - before["wal"]["syncs"]) / len(pairs) < 14
+
+    pairs = [(f"a{n}", f"b{n}") for n in range(60) if shard_of(f"a{n}", None, 16) != shard_of(f"b{n}", None, 16)]
+    with gs.simulate(3, seed=1) as cluster:
+        cluster.run(scenario())
