@@ -16,7 +16,6 @@ from contextlib import suppress
 from typing import BinaryIO, NoReturn
 
 from gostore.config import NodeConfig
-from gostore.launch.lazy_ca_certificates import defer_certificate_loading
 from gostore.launch.supervisor import apply_options, run_node_and_exit
 from gostore.system import parent_death
 from gostore.system.process import signals
@@ -39,8 +38,7 @@ def main() -> NoReturn:
         threading.Thread(target=_obey, args=(orders,), name="lifeline", daemon=True).start()
         sockets = adopt_sockets(order["sockets"])
         apply_options(order)
-        with defer_certificate_loading():
-            entry = pkgutil.resolve_name(order["entry"])
+        entry = pkgutil.resolve_name(order["entry"])
         gc.freeze()
         gc.enable()
         return int(entry(NodeConfig.from_dict(order["config"]), sockets, ready_fd))

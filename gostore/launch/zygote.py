@@ -29,7 +29,6 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from gostore.config import NodeConfig
-from gostore.launch.lazy_ca_certificates import defer_certificate_loading
 from gostore.launch.supervisor import (
     LINE_SIZE_BYTES_MAX,
     OWNER_POLL_S,
@@ -216,8 +215,7 @@ def _close_all_but(keep: list[int]) -> None:
 
 
 def _create_zygote(options: dict[str, Any], commands: int, answers: int) -> Zygote:
-    with defer_certificate_loading():
-        entry: Entry = pkgutil.resolve_name(options["entry"])
+    entry: Entry = pkgutil.resolve_name(options["entry"])
     gc.freeze()  # Skip the usual collection first: it would take longer than forking five nodes.
     return Zygote(entry, commands, answers, options["owner"], options.get("lifeline"))
 

@@ -1,4 +1,4 @@
-"""Defers loading the system's CA certificates until their first use, so that nodes start faster.
+"""Defers loading the system's CA certificates until their first use, so that nodes and simulations start faster.
 
 aiohttp creates TLS client contexts at import time. A node serves plain HTTP and needs none, yet loading 140
 certificates takes a sixth of its import time. User code in a node may still make HTTPS requests, so the certificates

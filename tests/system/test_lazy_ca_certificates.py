@@ -1,8 +1,10 @@
 """A context that was made while nodes were imported trusts whom any other trusts, once it is used."""
 
 import ssl
+import subprocess
+import sys
 
-from gostore.launch.lazy_ca_certificates import defer_certificate_loading
+from gostore.system.lazy_ca_certificates import defer_certificate_loading
 
 
 def use(context):
@@ -44,3 +46,24 @@ def test_others_read_them_at_once(monkeypatch):
     assert read == [server]
     context = ssl.create_default_context()
     assert read == [server, context]
+
+
+PROGRAM = """
+import ssl
+
+read = []
+ssl.SSLContext.load_default_certs = ssl.SSLContext.set_default_verify_paths = lambda *args: read.append(args)
+import gostore as gs
+
+with gs.simulate(1, db={"shards": 1}) as cluster:
+    cluster.fs.write_sync("/a", b"x")
+assert not read
+from aiohttp.connector import _SSL_CONTEXT_VERIFIED
+
+_SSL_CONTEXT_VERIFIED.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="example.org")
+assert len(read) == 1
+"""
+
+
+def test_a_simulated_store_reads_none_and_leaves_them_to_the_programs_first_https_request():
+    subprocess.run([sys.executable, "-c", PROGRAM], check=True)
