@@ -41,7 +41,7 @@ ENTRIES: Final = 1_000_000
 RECOVERY_S_MAX: Final = 20.0
 
 TARGETS: Final[dict[tuple[int, str], float]] = {(64, "put"): 1.5, (64, "get"): 1.5, (1, "put"): 1.0, (1, "get"): 1.0}
-"""The project's target throughput as a multiple of etcd's, by (number of clients, operation)."""
+"""The ``target`` of each row, by (number of clients, operation): a multiple of etcd's throughput."""
 
 
 def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:

@@ -3,6 +3,9 @@
 The cluster is ``gs.launch(3)`` with its default settings, and tasks on an ordinary asyncio loop await ``cluster.db``.
 The same tasks on the same loop call etcd's leader through gRPC. Rounds alternate between the stores. The CPU time is
 that of the servers and the client together.
+
+GoStore's client batches concurrent calls, and etcd's does not. To separate the client's share of a ratio from the
+servers', concurrent puts and gets are also compared with a client for etcd that batches.
 """
 
 from __future__ import annotations
@@ -21,13 +24,17 @@ from typing import Final, NamedTuple
 import gostore as gs
 from gostore.bench.processes import cpu_s
 from gostore.bench.result_format import Case, case
-from gostore.bench.store_adapters import CONTAINER, MEMBERS, Etcd, EtcdClient
+from gostore.bench.store_adapters import CONTAINER, MEMBERS, BatchingEtcdClient, Etcd, EtcdClient
 from gostore.client.objects import DbHandle, TransactionHandle
 
 SECONDS: Final = 1.5
 KEYS: Final = [f"key{number}" for number in range(1_000)]
 ACCOUNTS: Final = [f"account{number}" for number in range(1_000)]
+SEPARATOR: Final = "/"
+NEIGHBOURS: Final = [f"branch{SEPARATOR}{account}" for account in ACCOUNTS]
+"""Accounts that GoStore keeps in one shard, because their keys agree up to the container's separator."""
 VALUE_SIZE_BYTES: Final = 64
+BATCHED_OPERATIONS: Final = ("put", "get", "mixed")
 
 CASES: Final[dict[tuple[str, int], float | None]] = {
     ("put", 1): 1.0,
@@ -39,8 +46,10 @@ CASES: Final[dict[tuple[str, int], float | None]] = {
     ("mixed", 64): 1.2,
     ("transfer", 8): None,
     ("read-only transaction", 8): None,
+    ("transfer in one shard", 8): None,
+    ("read-only in one shard", 8): None,
 }
-"""The project's target rate as a multiple of etcd's, if it has one, by (operation, number of tasks)."""
+"""The cases, as (operation, number of tasks), with the ``target`` of their row: a multiple of etcd's rate."""
 
 
 class _HandleClient:
@@ -81,10 +90,13 @@ class _Sample(NamedTuple):
 
 
 def bench_defaults(*, with_etcd: bool, rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    """Return a row for each of :data:`CASES`. ``cpu_ms`` and ``peer_cpu_ms`` are the CPU times per operation."""
+    """Return a row for each of :data:`CASES`, and then the rows that compare with etcd's batching client.
+
+    ``cpu_ms`` and ``peer_cpu_ms`` are the CPU times per operation.
+    """
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory, ExitStack() as stack:
         cluster = stack.enter_context(gs.launch(MEMBERS, path=Path(directory, "gostore")))
-        cluster.db.create_container_sync(CONTAINER)
+        cluster.db.create_container_sync(CONTAINER, separator=SEPARATOR)
         cluster.wait_settled_sync()
         ours = _Store("gostore", _HandleClient(cluster.db), cluster.pids())
         etcd = Etcd(Path(directory), stack) if with_etcd else None
@@ -92,41 +104,48 @@ def bench_defaults(*, with_etcd: bool, rounds: int, progress: Callable[[str], No
         async def compare() -> list[Case]:
             if etcd is None:
                 return await _compare([ours], rounds, progress)
-            client = EtcdClient({"at": etcd.specs(1)[0]})
+            spec = {"at": etcd.specs(1)[0]}
+            plain, batching = EtcdClient(spec), BatchingEtcdClient(spec)
             try:
-                return await _compare([ours, _Store(etcd.name, client, etcd.pids)], rounds, progress)
+                peers = _Store(etcd.name, plain, etcd.pids), _Store("batched etcd", batching, etcd.pids)
+                return await _compare([ours, *peers], rounds, progress)
             finally:
-                await client.close()
+                await asyncio.gather(plain.close(), batching.close())
 
         return asyncio.run(compare())
 
 
 async def _compare(stores: Sequence[_Store], rounds: int, progress: Callable[[str], None]) -> list[Case]:
-    for store in stores:
+    """Measure all cases. ``stores`` is GoStore alone, or GoStore, etcd, and the same etcd with the batching client."""
+    distinct = stores[:2]
+    for store in distinct:
         await asyncio.gather(*(store.client.put(key, bytes(VALUE_SIZE_BYTES)) for key in KEYS))
-        await asyncio.gather(*(store.client.put(account, b"0") for account in ACCOUNTS))
-    rows = []
+        await asyncio.gather(*(store.client.put(account, b"0") for account in ACCOUNTS + NEIGHBOURS))
+    rows, batched_rows = [], []
     for (operation, tasks), target in CASES.items():
         name = f"cluster.db: {operation}, {tasks} task{'s' if tasks > 1 else ''}"
-        samples: dict[str, list[_Sample]] = {store.name: [] for store in stores}
+        compared = stores if tasks > 1 and operation in BATCHED_OPERATIONS else distinct
+        samples: dict[str, list[_Sample]] = {store.name: [] for store in compared}
         for number in range(rounds):
-            order = reversed(stores) if number % 2 else stores
+            order = reversed(compared) if number % 2 else compared
             for store in order:
                 sample = await _measure(store, operation, tasks, Random(number))
                 samples[store.name].append(sample)
                 progress(f"{name}: {store.name}, {sample.rate:,.0f}/s, {sample.cpu_ms:.2f} ms of CPU time each")
-        rows.append(_row(name, target, *map(_median, samples.values())))
-    for store in stores:
-        if sum(map(int, await asyncio.gather(*map(store.client.get, ACCOUNTS)))):
+        ours, *peers = map(_median, samples.values())
+        rows.append(_row(name, ours, peers[0] if peers else None, target))
+        batched_rows += [_row(f"{name}, both batched", ours, peer, None) for peer in peers[1:]]
+    for store in distinct:
+        if sum(map(int, await asyncio.gather(*map(store.client.get, ACCOUNTS + NEIGHBOURS)))):
             raise AssertionError(f"the transfers have changed the sum of the accounts in {store.name}")
-    return rows
+    return rows + batched_rows
 
 
 def _median(samples: Sequence[_Sample]) -> _Sample:
     return _Sample(*map(statistics.median, zip(*samples, strict=True)))
 
 
-def _row(name: str, target: float | None, ours: _Sample, peer: _Sample | None = None) -> Case:
+def _row(name: str, ours: _Sample, peer: _Sample | None, target: float | None) -> Case:
     cpu = {"cpu_ms": round(ours.cpu_ms, 3)}
     if peer is None:
         return case(name, "1/s", ours.rate) | cpu
@@ -143,6 +162,8 @@ async def _measure(store: _Store, operation: str, tasks: int, rng: Random) -> _S
         "mixed": lambda: calls["put"]() if rng.getrandbits(1) else calls["get"](),
         "transfer": lambda: client.transfer(*rng.sample(ACCOUNTS, 2)),
         "read-only transaction": lambda: client.total(*rng.sample(ACCOUNTS, 2)),
+        "transfer in one shard": lambda: client.transfer(*rng.sample(NEIGHBOURS, 2)),
+        "read-only in one shard": lambda: client.total(*rng.sample(NEIGHBOURS, 2)),
     }
 
     async def repeat() -> int:

@@ -27,6 +27,11 @@ OPERATIONS: Final = ("put", "get")
 CONTAINER: Final = "bench"
 ETCD_MOD_REVISION: Final = 2
 """The target of a comparison in etcd that means the revision of a key's last write."""
+ETCD_RANGE: Final = 1
+ETCD_PUT: Final = 2
+"""The fields that hold a read and a write in an operation of an etcd transaction, and in its reply."""
+ETCD_BATCH_MAX: Final = 128
+"""The most operations that etcd accepts in one transaction by default (its option ``--max-txn-ops``)."""
 
 
 class BenchStore(Protocol):
@@ -232,6 +237,43 @@ class EtcdClient:
 
     async def close(self) -> None:
         await self._channel.close()
+
+
+class BatchingEtcdClient(EtcdClient):
+    """A client for etcd that batches as GoStore's does: concurrent puts share one request, and so do concurrent gets.
+
+    A batch is a transaction without conditions, whose reads are linearizable. etcd's own clients do not batch.
+    """
+
+    def __init__(self, spec: Spec) -> None:
+        super().__init__(spec)
+        self._open_batches: dict[int, tuple[dict[str, bytes], asyncio.Task[dict[str, bytes]]]] = {}
+
+    async def put(self, key: str, value: bytes) -> None:
+        await self._request(ETCD_PUT, key, encode_protobuf_field(1, key.encode()) + encode_protobuf_field(2, value))
+
+    async def get(self, key: str) -> bytes:
+        reply = await self._request(ETCD_RANGE, key, encode_protobuf_field(1, key.encode()))
+        answer = dict(decode_protobuf_fields(reply))
+        return bytes(dict(decode_protobuf_fields(answer[2]))[5])
+
+    async def _request(self, kind: int, key: str, request: bytes) -> bytes:
+        """Add a request to the open batch of its kind, and return its reply."""
+        requests, sender = self._open_batches.get(kind, ({}, None))
+        is_second_put = kind == ETCD_PUT and key in requests  # etcd refuses two puts of one key in a transaction.
+        if sender is None or is_second_put or len(requests) == ETCD_BATCH_MAX:
+            requests = {}
+            sender = asyncio.create_task(self._send(kind, requests))
+            self._open_batches[kind] = requests, sender
+        requests[key] = encode_protobuf_field(2, encode_protobuf_field(kind, request))
+        return (await sender)[key]
+
+    async def _send(self, kind: int, requests: dict[str, bytes]) -> dict[str, bytes]:
+        """Send a batch in the loop's next iteration, when all tasks that are ready have added their requests."""
+        self._open_batches.pop(kind, None)
+        fields = decode_protobuf_fields(await self._txn(b"".join(requests.values())))
+        replies = (dict(decode_protobuf_fields(reply))[kind] for number, reply in fields if number == 3)
+        return dict(zip(requests, replies, strict=True))
 
 
 class Redis(BenchStore):
