@@ -5,7 +5,7 @@ cell, which has its own event loop) awaits a handle, the coroutine becomes a tas
 the simulation runs until that task ends. Several handles may be awaited at once (``asyncio.gather`` in a cell).
 Whichever is running advances the simulation for all, so they proceed concurrently in virtual time. The simulation runs
 in slices, between which the outer loop gets a turn. Slices are measured in callbacks, not in real time, so that a run
-does not depend on the speed of the machine.
+does not depend on the speed of the machine. :mod:`gostore.sim.outside_callers` keeps the cost of many callers linear.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from gostore.core.tracebacks import hide_internal_frames
 from gostore.sim import determinism_guard
 from gostore.sim.errors import LimitError, add_seed_and_time
 from gostore.sim.loop import SimTask
+from gostore.sim.outside_callers import OutsideCallers
 from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World
 
 T = TypeVar("T")
@@ -60,6 +61,7 @@ class SimRunner:
         self._turn = threading.RLock()
         self._ended = 0
         """The number of awaited tasks that have ended."""
+        self._callers: dict[asyncio.AbstractEventLoop, OutsideCallers] = {}  # of the loops that await a task
         self.over = False
         """Set by simulated code to have the simulation closed once the current run returns."""
         self.observers: dict[Callable[[], None], float] = {}
@@ -119,13 +121,21 @@ class SimRunner:
         wake_on_signals()
         limits = self._limits()
         ended = self._ended
+        loop = asyncio.get_running_loop()
+        with self._turn:
+            callers = self._callers.setdefault(loop, OutsideCallers())
+        callers.pollers += 1
         try:
             while not task.done():
+                if callers.has_spare_poller:
+                    await callers.sleep(task)
+                    continue
                 # Let the program's other tasks start at the same virtual time.
                 await asyncio.sleep(0)
                 if ended != self._ended:
                     # An awaited task has ended. Let its caller continue before any virtual time passes.
                     ended = self._ended
+                    callers.wake_ended()
                     for _ in range(TURNS_AFTER_END):
                         await asyncio.sleep(0)
                     continue
@@ -134,6 +144,10 @@ class SimRunner:
             task.cancel()
             raise
         finally:
+            callers.leave()
+            if not callers.pollers:
+                with self._turn:
+                    del self._callers[loop]
             self._end()
         result: T = self._result(task)
         return result
@@ -181,7 +195,9 @@ class SimRunner:
             task.add_done_callback(self._halt)
             return task
 
-    def _halt(self, _: asyncio.Task[Any]) -> None:
+    def _halt(self, task: asyncio.Task[Any]) -> None:
+        for callers in self._callers.values():
+            callers.note_end(task)
         self._ended += 1
         self._scheduler.halt()
 
@@ -255,7 +271,8 @@ class SimRunner:
         world = self._world()
         with self._turn:
             if world is not None and not self._scheduler.running and not self._scheduler.dead:
-                world.client().loop.sweep()
+                if not self._callers:  # A sweep visits every task, so only the last caller does it.
+                    world.client().loop.sweep()
                 if self.over:
                     world.close()
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import copy
+import heapq
 import logging
 import sys
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from contextvars import Context
 from typing import Any, Final, NamedTuple
@@ -37,6 +39,9 @@ class RequestRecorder:
 
     def __init__(self) -> None:
         self._busy: dict[int | str, None] = {}  # an ordered set of the clients with a request outstanding
+        self._issued: Counter[str] = Counter()  # the highest number in an automatic name, by node
+        self._released: defaultdict[str, list[int]] = defaultdict(list)  # a heap of the lower, free ones
+        self._taken: dict[int | str, tuple[str, int]] = {}  # the node and the number of each other automatic name
         self.ids = RequestIds()  # gives each request its `request.id`
 
     def invoke(self, history: History, node: str, kind: str, args: Sequence[Any], client: str | None) -> Operation:
@@ -54,15 +59,21 @@ class RequestRecorder:
     def release(self, operation: Operation) -> None:
         """Record that a request has ended, so that its client's name can be used again."""
         self._busy.pop(operation.process, None)
+        if operation.process in self._taken:
+            node, number = self._taken.pop(operation.process)
+            heapq.heappush(self._released[node], number)
 
     def _free_client(self, node: str) -> str:
         """Return the first of the names ``node``, ``node/2``, ... that has no request outstanding."""
-        name = node
-        number = 1
-        while name in self._busy:
-            number += 1
-            name = f"{node}/{number}"
-        return name
+        while True:
+            if self._released[node]:
+                number = heapq.heappop(self._released[node])
+            else:
+                number = self._issued[node] = self._issued[node] + 1
+            name = node if number == 1 else f"{node}/{number}"
+            self._taken[name] = (node, number)
+            if name not in self._busy:  # A user may have chosen this name.
+                return name
 
 
 def copy_for_history(value: Any) -> Any:
