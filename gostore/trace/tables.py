@@ -12,6 +12,7 @@ from gostore.core.value_flattening import plain_value
 from gostore.system.browser_stubs import refuse_without
 from gostore.system.extras import how_to_install
 from gostore.trace.causality import Causality
+from gostore.usercode.module_origin import imported
 
 COLUMNS: Final = ("stamp", "time_s", "node", "seq", "kind", "category", "id", "cause")
 """The columns of every event table. They are followed by the fields of the kinds that occur, in schema order."""
@@ -31,7 +32,7 @@ def table(causality: Causality, chosen: Iterable[int], *, plain: bool = False, o
     """
     refuse_without("pandas", "A table", "use events.select(...) here")
     try:
-        import pandas as pd
+        pd = imported("pandas")  # A plain import would be refused inside a simulation.
     except ImportError:
         raise NotSupported(f"a table needs pandas; {how_to_install('notebook')}") from None
     order = list(chosen)
