@@ -94,6 +94,7 @@ def _raft_tunables(config: NodeConfig) -> RaftTunables:
     return replace(
         profile,
         election_timeout_s=election_s,
+        may_elect_early=not chosen.election_timeout_s,
         election_spread=chosen.election_spread,
         heartbeat_s=chosen.heartbeat_s or min(profile.heartbeat_s, election_s / 4),
         quiet_after_s=chosen.quiet_after_s or profile.quiet_after_s,

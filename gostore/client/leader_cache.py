@@ -7,6 +7,7 @@ message. Entries are fetched in the background; until they arrive, calls go to a
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -86,6 +87,13 @@ class LeaderCache:
         self.doubt(container)
         if container in self._fetches:
             await self._fetches[container].wait()
+
+    async def load(self, containers: Sequence[str]) -> None:
+        """Fetch the routes of these containers anew, as far as the cache has room for them."""
+        now_s = asyncio.get_running_loop().time()
+        for container in containers[: CONTAINERS_MAX - len(self._routes)]:
+            self._routes.setdefault(container, _Route(now_s, None, ()))
+        await asyncio.gather(*(self._ask(container) for container in containers if container in self._routes))
 
     def doubt(self, container: str) -> None:
         """Refresh a container's route in the background, unless it is new."""

@@ -115,6 +115,8 @@ class Groups:
         self.is_closed: Callable[[], bool] = lambda: False
         """Whether this node is about to leave its cluster, and must not become a member of any further group."""
         self._endpoint = endpoint
+        self.pace = endpoint.pace
+        self.pace.on_forget.append(self._limit_election_timers)
         endpoint.entry_counters[b"raft.messages"] = _count_entries
         self._groups: dict[int, Group] = {}
         self._running = False
@@ -199,6 +201,12 @@ class Groups:
         """Prepare for an election in every Raft group led by ``suspected``, a member that may have failed."""
         for group in self._groups.values():
             group.wake(suspected)
+
+    def _limit_election_timers(self) -> None:
+        for group in self._groups.values():
+            if group.raft is not None:
+                group.raft.limit_election_timer(self.time_s())
+                self.mark(group)
 
     def statistics(self) -> dict[str, int]:
         """Return the counters of the driver that runs this node's Raft groups.

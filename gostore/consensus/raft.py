@@ -286,6 +286,11 @@ class Raft:
             self.quiet = False
             self._reset_election_timer(now_s)
 
+    def limit_election_timer(self, now_s: float) -> None:
+        """Let a running election timer expire within one timeout from now, after that timeout has become shorter."""
+        if self._election_s < math.inf:
+            self._election_s = min(self._election_s, now_s + self._tunables.election_timeout_s * self._timeout_factor)
+
     def held_by_all(self, now_s: float) -> int:
         """Return the last index that all responsive followers have; on a non-leader, the last index of its own log."""
         return self.log.last.index if self._leading is None else self._leading.held_by_all(now_s)

@@ -87,17 +87,18 @@ class ClusterQueries(ClusterState):
         return replies
 
     async def _ask_nodes(
-        self, names: Sequence[str], function: str, timeout_s: float
+        self, names: Sequence[str], function: str, timeout_s: float, *args: object
     ) -> dict[str, dict[str, Any] | GoStoreError]:
         """Call an ``admin`` RPC on these nodes concurrently, and return each node's result or error."""
         connection = self._connected()
 
         async def ask(name: str) -> dict[str, Any] | GoStoreError:
             try:
-                reply: dict[str, Any] = (await connection.call_node(name, "admin", function, timeout_s=timeout_s)).value
+                reply = await connection.call_node(name, "admin", function, *args, timeout_s=timeout_s)
             except GoStoreError as error:
                 return error
-            return reply
+            value: dict[str, Any] = reply.value
+            return value
 
         replies = await asyncio.gather(*map(ask, names))
         return dict(zip(names, replies, strict=True))

@@ -45,3 +45,15 @@ def leaderless_s(seed, **raft):
 def test_a_dead_leader_is_replaced_after_the_chosen_time():
     assert 0 < leaderless_s(1, election_timeout_s=0.2) < 0.6
     assert 4 < leaderless_s(1, election_timeout_s=5.0, election_spread=0.1) < 7
+
+
+@pytest.mark.parametrize("quiet_after_s", [0, 1e9])
+def test_a_shards_leader_is_not_replaced_before_a_long_election_timeout(quiet_after_s):
+    raft = {"election_timeout_s": 4.0, "election_spread": 0.1, "quiet_after_s": quiet_after_s}
+    with gs.simulate(5, seed=1, raft=raft, db={"shards": 1}, routing="launch", hashed=False) as cluster:
+        cluster.db.create_container_sync("c")
+        cluster.sleep_sync(1)
+        cluster.faults.kill_sync(cluster.db.shards_sync()[0]["primary"])
+        killed_s = cluster.time_s
+        cluster.db.set_sync("c", "k", 1)
+        assert 3.8 < cluster.time_s - killed_s < 6

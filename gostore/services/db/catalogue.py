@@ -297,6 +297,15 @@ class Catalogue:
             start = page.next_start
         return containers
 
+    async def load(self, names: Iterable[str]) -> None:
+        """Cache the records of those containers that exist, unless they are cached already."""
+
+        async def resolve(name: str) -> None:
+            with suppress(NotFound):
+                await self._resolve(name)
+
+        await self._router.each(names, resolve)
+
     def known(self, name: str) -> Container | None:
         """Return this node's cached record of the container (key-value collection) with this name, or None."""
         return _SYSTEM if name == SYSTEM else self._cache.get(name)

@@ -32,6 +32,10 @@ class FlapDamper:
         self._failed_s: dict[tuple[str, str], float] = {}  # by (node, symptom)
         self._trusted_s: dict[str, float] = {}
 
+    def forget(self) -> None:
+        self._failed_s.clear()
+        self._trusted_s.clear()
+
     def note_failure(self, name: str, symptom: Literal["returned", "deposed"], now_s: float) -> None:
         """Record that a node has failed. One failure may show both symptoms, so only equal ones count as a repeat."""
         interval_s = now_s - self._failed_s.get((name, symptom), -math.inf)

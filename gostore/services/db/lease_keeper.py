@@ -113,11 +113,15 @@ class LeaseKeeper:
     def _store(self) -> Store:
         return self._shard.machine.store
 
+    def exist(self) -> bool:
+        """Return whether this replica stores a lease."""
+        return self._store.count(LEASES, "", None) > 0
+
     # Timers
 
     def serving(self) -> None:
         """Give every lease a full TTL if this node has begun to lead in a new term."""
-        if not (self._timers or self._store.count(LEASES, "", None)):
+        if not (self._timers or self.exist()):
             return
         term = self._shard.replication.status().generation
         if term == self._term:

@@ -166,6 +166,7 @@ class ReportingShardHost(ShardHost):
             "holds": holds,
             "failures": [status.details["failure"] for status in statuses if "failure" in status.details],
             "replicas": [[status["shard"], *_replica_report(status)] for status in described if _holds(status)],
+            "handovers": [status.details["handover"] for status in statuses if "handover" in status.details],
             "leaderless": self._is_leaderless,
             "unsettled": unsettled,
             "short_of_memory": short,

@@ -68,7 +68,7 @@ from gostore.services.fs.maintenance.lost_files import damaged_file_error
 from gostore.services.fs.maintenance.repair import Repair
 from gostore.services.fs.maintenance.scrubber import Scrubber
 from gostore.services.fs.namespace.transactions import ClientRequest, Transactions
-from gostore.services.fs.namespace.tree import RemovalProgress, Tree
+from gostore.services.fs.namespace.tree import ENTRIES, RemovalProgress, Tree
 from gostore.services.fs.ops import renames
 from gostore.services.fs.ops.batch_read import read_together
 from gostore.services.fs.ops.write_path import UploadSessions, WritePosition, Writer, WriterContext
@@ -117,6 +117,7 @@ class FileSystem:
         )  # fmt: skip
         self.holder = LocalChunks(env, blobs, lambda: cls.view.epoch)
         self.replicas = Replicas(env, endpoint, cls, self.holder)
+        endpoint.pace.on_forget.append(self.replicas.forget_reads)
         self.intents = Intents(env.name, kv, self._transactions)
         self.collector = Collector(env, endpoint, cls, kv, self.tree, self._transactions, shards)
         in_flight_max = config.fs.repairs_in_flight_max
@@ -163,6 +164,11 @@ class FileSystem:
         ):
             self._env.tasks.start(loop.run(), name=f"fs {name}")
         self._look_around(self._cls.view)
+
+    async def warm_up(self, containers: Sequence[str]) -> None:
+        """Prepare this node for its first use of the file system, if ``containers`` shows that it exists."""
+        if ENTRIES in containers:
+            await self.tree.warm_up()
 
     async def stop(self) -> None:
         """Stop watching membership changes. The background tasks stop with the node."""

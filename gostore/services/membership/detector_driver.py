@@ -64,6 +64,7 @@ class DetectorDriver:
         self.gossip: Gossip[NodeEvent] = Gossip(state.name, tunables, state.env.rng)
         self._state = state
         self._pace = state.endpoint.pace
+        self._pace.on_forget.append(self._forget)
         self._wake_leader = wake_leader
         self._pull = pull
         self._rejoin = rejoin
@@ -90,6 +91,10 @@ class DetectorDriver:
     def stop(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
+
+    def _forget(self) -> None:
+        self.swim.forget(self._state.now_s())
+        self.arm()
 
     def statistics(self) -> dict[str, int]:
         counters = {"messages": self._messages}

@@ -353,6 +353,12 @@ class Swim:
         """
         self._period_s = now_s + self._rng.uniform(0.0, self.tunables.period_s)
 
+    def forget(self, now_s: float) -> None:
+        """Reset the local health score, and begin a new period, because the present one may have been lengthened."""
+        self.health = 0
+        self._probe = None
+        self.begin(now_s)
+
     # Members
 
     def add(self, name: str, incarnation: int) -> None:

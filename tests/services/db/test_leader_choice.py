@@ -20,9 +20,12 @@ async def leaders(cluster):
 
 
 @pytest.mark.parametrize(("nodes", "fault", "remedy"), [(3, "pause", "resume"), (5, "kill", "restart")])
-def test_a_node_leads_again_at_once_after_one_failure_but_not_after_several(nodes, fault, remedy):
+@pytest.mark.parametrize("has_lease", [True, False])
+def test_only_a_shard_with_leases_is_withheld_from_a_node_that_fails_repeatedly(nodes, fault, remedy, has_lease):
     async def scenario(cluster):
         await cluster.wait_settled()
+        if has_lease:
+            await cluster.db.lease(1000)
         (first,) = await leaders(cluster)
         leads_again = []
         for _ in range(4):
@@ -31,8 +34,9 @@ def test_a_node_leads_again_at_once_after_one_failure_but_not_after_several(node
             await getattr(cluster.faults, remedy)(first)
             await asyncio.sleep(5)
             leads_again.append(await leaders(cluster) == [first])
-        assert leads_again == [True, False, False, False]
-        await asyncio.sleep(FLAPPING_S + STEADY_S)
+        assert leads_again == [True, *[not has_lease] * 3]
+        if has_lease:
+            await asyncio.sleep(FLAPPING_S + STEADY_S)
         assert await leaders(cluster) == [first]
 
     with gs.simulate(nodes, seed=1, db={"shards": 1}, hashed=False) as cluster:

@@ -67,6 +67,11 @@ class HedgedReads:
         self._tokens = TOKENS_MAX
         self._slow_until_s: dict[str, float] = {}
 
+    def forget(self) -> None:
+        self._durations_s.clear()
+        self._tokens = TOKENS_MAX
+        self._slow_until_s.clear()
+
     def is_slow(self, node: str) -> bool:
         return _now_s() < self._slow_until_s.get(node, -math.inf) or node in self._suspected()
 

@@ -1,0 +1,145 @@
+"""Brings a store's cluster into the state from which an experiment can begin, for ``wait_settled``.
+
+A cluster whose membership, replicas and chunks are stable may still differ from a fresh one in two ways:
+
+* Its processes remember the faults that have ended, mostly as longer timeouts. They are told to *forget*, and the
+  preferred leaders get their shards back.
+* A node that has not used a container yet needs several round trips to find it. Each node is told to *warm up*.
+
+Users time the wait after a crash to measure the recovery, so that wait ends as soon as the cluster is stable.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import warnings
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.client.status import wait_conditions
+from gostore.client.status.wait_conditions import Condition, Missing, Statuses, successful_statuses
+from gostore.core.errors import GoStoreError, MeasurementWarning, Timeout, UnknownFunction
+from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
+
+if TYPE_CHECKING:
+    from gostore.testbed.store_cluster import Testbed
+
+UNSETTLED: Final = "the cluster is not settled"
+
+WARM_UP_TIMEOUT_S: Final = 10.0
+"""How long a node may take to warm up. One that needs longer stays cold until the next wait."""
+
+
+class Settling:
+    """Tracks what has happened to a cluster since it last settled, and waits until it has settled again."""
+
+    def __init__(self) -> None:
+        self._ended: set[str] = set()  # the kinds of the events that have ended a fault which is not forgotten yet
+        self._slowed: dict[tuple[str, str], float] = {}  # the seconds of each slow disk or busy CPU, by (kind, node)
+        self._known_down: set[str] = set()  # the nodes that have been down since the cluster last settled
+        self._warm_containers: list[str] = []  # those of the last complete warm-up
+        self._warm_processes: dict[str, int] = {}  # the incarnations of its nodes
+
+    def note_fault(self, kind: str, arguments: Mapping[str, Any]) -> None:
+        """Record an injected fault, or the end of one."""
+        if kind in ("slow_disk", "busy"):
+            place = (kind, arguments["node"])
+            seconds = arguments["sync_s" if kind == "slow_disk" else "wait_s"]
+            if self._slowed.pop(place, seconds) != seconds:
+                self._ended.add(kind)
+            if seconds:
+                self._slowed[place] = seconds
+        elif kind in ("heal", "restart", "resume"):
+            self._ended.add(kind)
+            self._known_down.discard(arguments.get("node"))
+
+    async def wait(self, cluster: Testbed, timeout_s: float) -> None:
+        """Wait until the cluster is stable, has forgotten the faults that have ended, and is warm."""
+        loop = asyncio.get_running_loop()
+        deadline_s = loop.time() + timeout_s
+        is_recovering = not _down(cluster) <= self._known_down
+        early = asyncio.create_task(self._warm_up(cluster, only_new=True)) if is_recovering else None
+        try:
+            await cluster.wait_until(_instability(cluster), UNSETTLED, timeout_s)
+        finally:
+            if early is not None:
+                early.cancel()
+        self._known_down = _down(cluster)
+        if is_recovering:
+            return
+        if self._is_forgetting_due(cluster):
+            await self._forget(cluster)
+            condition = _instability(cluster, with_handovers=True)
+            await cluster.wait_until(condition, UNSETTLED, max(deadline_s - loop.time(), WAIT_STATUS_TIMEOUT_S_MAX))
+        await self._warm_up(cluster)
+
+    def _is_forgetting_due(self, cluster: Testbed) -> bool:
+        """Return whether a fault has ended. Not if a disk or CPU is as slow as before, which no ping would show."""
+        slowed_kinds = {kind for kind, node in self._slowed if node in cluster.nodes}
+        return bool(self._ended) and slowed_kinds <= self._ended
+
+    async def _forget(self, cluster: Testbed) -> None:
+        ended = self._ended
+        self._ended = set()
+        self._warm_processes = {}  # A fault may have closed connections and moved leaders.
+        has_lagged = not ended.isdisjoint(("busy", "resume"))
+        running = cluster._answering_nodes()
+        replies = await cluster._ask_nodes(running, "forget_faults", WAIT_STATUS_TIMEOUT_S_MAX, has_lagged)
+        cluster._connected().endpoint.pace.forget(asyncio.get_running_loop().time())
+        if failures := _failures(replies):
+            self._ended |= ended
+            text = f"{failures[0]}, so its timeouts may still reflect earlier faults; call wait_settled again"
+            warnings.warn(text, MeasurementWarning, stacklevel=1)
+
+    async def _warm_up(self, cluster: Testbed, *, only_new: bool = False) -> None:
+        """Make all processes look up the containers, if these have changed or, without ``only_new``, the nodes have."""
+        reports = successful_statuses(await cluster._ask_all("local_containers", WAIT_STATUS_TIMEOUT_S_MAX))
+        containers = sorted({name for report in reports.values() for name in report["containers"]})
+        processes = {node: report["incarnation"] for node, report in reports.items()}
+        is_warm = containers == self._warm_containers and (only_new or processes == self._warm_processes)
+        if is_warm or not containers:
+            return
+        routes = cluster._connected().routes
+        nodes = cluster._ask_nodes(list(reports), "warm_up", WARM_UP_TIMEOUT_S, containers)
+        replies, _ = await asyncio.gather(nodes, routes.load(containers))
+        if not _failures(replies):
+            self._warm_containers = containers
+            self._warm_processes = processes
+
+
+def _down(cluster: Testbed) -> set[str]:
+    return set(cluster.nodes).difference(cluster._answering_nodes())
+
+
+def _failures(replies: Statuses) -> list[str]:
+    """Describe the calls that have failed. A node of an earlier release lacks the function, and is skipped."""
+    return [
+        f"{node} has not answered wait_settled ({reply.message})"
+        for node, reply in replies.items()
+        if isinstance(reply, GoStoreError) and not isinstance(reply, UnknownFunction)
+    ]
+
+
+def _instability(cluster: Testbed, *, with_handovers: bool = False) -> Condition:
+    """Return a condition that holds once the membership, the replicas and the chunks are stable."""
+    not_counted = wait_conditions.not_counted()
+
+    def missing(statuses: Statuses) -> Missing:
+        replies = successful_statuses(statuses)
+        for status in replies.values():
+            if failures := status.get("shard_failures"):  # A user's log stays stopped until its node restarts.
+                raise Timeout(f"{UNSETTLED}, and cannot settle: {failures[0]}")
+        down = (name for name in cluster.nodes if name not in statuses)
+        unmet = wait_conditions.not_settled(statuses, down)
+        if not unmet and not statuses:  # a cluster in which no node runs is not settled either
+            return cluster._why_each_ended(cluster.nodes)
+        if with_handovers:
+            unmet += [
+                (name, f"hands shard {handover['shard']} over to {handover['to']}")
+                for name, status in replies.items()
+                for handover in status.get("handovers", ())
+                if not handover["withheld_s"]
+            ]
+        return [*wait_conditions.not_served(statuses), *unmet] or not_counted(statuses)
+
+    return missing
