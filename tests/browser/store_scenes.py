@@ -30,9 +30,10 @@ async with cluster.db.transaction() as transaction:
 class StoreNotebook(Controls):
     """A notebook whose only cell launches a store, and docks its view."""
 
-    def __init__(self, tools: Any, lab: Any, driver: Any, nodes: int) -> None:
+    def __init__(self, tools: Any, lab: Any, driver: Any, nodes: int, **settings: Any) -> None:
         name = f"store_{nodes}"
-        cell = f"import gostore as gs\ncluster = await gs.launch({nodes})\nview = cluster.view(dock=True)\nview"
+        launch = f"cluster = await gs.launch({nodes}, **{settings})"
+        cell = f"import gostore as gs\n{launch}\nview = cluster.view(dock=True)\nview"
         lab.write(f"{name}.ipynb", [cell])
         set_window(driver, 1366, 768)
         self.page = tools.Page(driver, lab, f"{name}.ipynb")
@@ -47,6 +48,11 @@ class StoreNotebook(Controls):
         field = self.find(".gs-ask input")[0]
         field.clear()
         field.send_keys(f"{text}\n")
+
+    def select(self, node: str) -> None:
+        """Select a node by the head of its column."""
+        self.click(f".gs-columns [title='{node}']")
+        self.expect(".gs-send", f"Send to {node}")
 
     def go_to_step(self, number: int) -> None:
         self.wait("a replay", lambda: self.find(".gs-frame > .gs-walk:not([hidden])"))

@@ -82,3 +82,95 @@ def test_values_and_logs_are_legible_docked_and_inline(tools, lab, chromium, nod
                 store.photograph(f"{scene}_{layout}")
                 store.toggle_dock()
     assert faults == {}
+
+
+IDLE = """
+await cluster.wait_settled()
+db = cluster.db
+await db.create_container("bank")
+await db.set("bank", "bob", 30)
+await db.set("bank", "eve", 100)
+"""
+# A busy primary notices that its heartbeats get no replies, and steps down.
+UNTIL_QUIESCENT = """
+import asyncio
+async with asyncio.timeout(60):
+    while not all(shard["quiet"] for shard in await db.shards()):
+        await cluster.sleep(0.1)
+"""
+LOST_UPDATE = """
+balances = [await db.get("bank", "eve") for _ in range(2)]
+await db.set("bank", "eve", balances[0] - 30)
+await db.set("bank", "eve", balances[1] - 80)
+"""
+COLLISION = """
+from contextlib import suppress
+await db.set("bank", "ann", {"active": True, "age": 31, "balance": 100, "owner": "Ann"})
+transactions = [db.transaction(), db.transaction()]
+records = [await t.get("bank", "ann") for t in transactions]
+for t, record, amount in zip(transactions, records, (30, 80)):
+    t.set("bank", "ann", record | {"balance": record["balance"] - amount})
+    with suppress(gs.core.errors.Conflict):
+        await t.commit()
+"""
+
+
+def ask(store, node, text):
+    store.select(node)
+    field = store.find(".gs-request input")[0]
+    field.clear()
+    field.send_keys(f"{text}\n")
+
+
+def request_scenes(store):
+    """Produce a stale read in the lecture mode, with nothing but its controls. Then let cells send requests."""
+    store.execute(IDLE)
+    store.click(".gs-to-lecture")
+    store.follow("bob")
+    store.expect("[data-kind=value]", "303030")
+    roles = [cell.text for cell in store.find("[data-kind=role] .gs-slot")]
+    nodes = [cell.text for cell in store.find(".gs-columns .gs-slot")]
+    old = next(node for node, role in zip(nodes, roles, strict=True) if "primary" in role)
+    store.execute(UNTIL_QUIESCENT)
+    store.select(old)
+    store.click("[data-act=cut]")
+    store.expect(".gs-story", "Network partition")
+    ask(store, next(node for node in nodes if node != old), "set 31")
+    store.expect("[data-look=answered]", "set 31 → ok")
+    ask(store, old, "get")
+    store.expect("[data-look=stale]", "get → 30, stale")
+    store.expect(".gs-story", f"A stale read: {old} answered 30")
+    store.click(".gs-to-lecture")
+    yield "stale"
+    ask(store, old, "set 8")
+    store.expect("[data-look=waiting]", "set 8 … waits")
+    yield "waiting"
+    store.expect("[data-look=failed]", "maybe done")
+    yield "failed"
+    store.execute("await cluster.faults.heal()\nawait cluster.wait_settled()")
+    store.follow("eve")
+    store.expect("[data-kind=value]", "100100100")
+    store.execute(LOST_UPDATE)
+    store.expect("[data-kind=request]", "set 20 → ok")
+    yield "lost_update"
+    store.follow("ann")
+    store.expect("[data-kind=heading]", "no such key")
+    store.execute(COLLISION)
+    store.expect("[data-look=failed]", "Conflict")
+    yield "collision"
+
+
+@pytest.mark.parametrize("nodes", [3, 5, 12])
+def test_requests_are_sent_and_legible_in_every_layout(tools, lab, chromium, nodes):
+    faults = {}
+    with closing(StoreNotebook(tools, lab, chromium, nodes, db={"replication": "primary_backup"})) as store:
+        chromium.execute_script(axe_source())
+        for scene in request_scenes(store):
+            for layout, button in (("docked", "beside"), ("inline", "lecture"), ("lecture", "lecture")):
+                if found := store.illegible() + chromium.execute_script(SERIOUS):
+                    faults[scene, layout] = found
+                assert store.find(".gs-scroll[hidden]"), f"{scene}, {layout}: requests are scrolled out of sight"
+                store.photograph(f"requests_{scene}_{layout}")
+                store.click(f".gs-to-{button}")
+            store.toggle_dock()
+    assert faults == {}

@@ -73,9 +73,9 @@ def _compare_values(
 ) -> None:
     """Add the nodes whose value of a key is behind. Such a node has missed the write if it was out of contact."""
     reports = replicas.reports
-    health = next((one for one in snapshot.get("health", {}).get("shards", ()) if one["shard"] == shard), {})
+    leaderless = [one["shard"] for one in snapshot.get("health", {}).get("shards", ()) if one["leaderless"]]
     values = {node: report.values[number] for node, report in reports.items()}
-    if health.get("leaderless"):  # The latest timestamp wins. An absent value has none, and may be a later deletion.
+    if shard in leaderless:  # The latest timestamp wins. An absent value has none, and may be a later deletion.
         progress = {node: value.version for node, value in values.items() if value.version}
     else:
         progress = {node: report.applied for node, report in reports.items()}

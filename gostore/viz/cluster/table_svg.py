@@ -69,10 +69,11 @@ def draw_table(table: Mapping[str, Any], colors: Mapping[str, str], left: float,
 def _split_words(lines: list[Any], letters: int) -> list[Any]:
     """Give the values, roles and entries of a followed key a second line, for their terms and states."""
     split = []
+    indexes = LOG_INDEXES_MAX - (2 if any(line["kind"] == "request" for line in lines) else 0)
     for line in lines:
         if "looks" not in line:
             split.append(line | {"note": ""} if line["kind"] == "shard" else line)
-        elif line.get("rank", 0) < LOG_INDEXES_MAX:
+        elif line.get("rank", 0) < indexes:
             states = line["looks"] if line["kind"] == "entry" else {}
             notes = line["notes"] | {node: state for node, state in states.items() if state != "applied"}
             for label, words, color in ((line["label"], line["cells"], INK), (line.get("note", ""), notes, MUTED)):
@@ -95,6 +96,15 @@ def _line(line: Mapping[str, Any], xs: Mapping[str, float], colors: Mapping[str,
     parts = [text_at(x, y, short(words, 24), size=11, weight=600 if line.get("is_chosen") else 400)]
     for node in filter(line["cells"].__contains__, xs):
         state = line["cells"][node]
+        if kind == "request":  # Its neighbours are empty, so it may be wider than its column.
+            text = short(
+                f"{node}: {short(state, 20)} {line['notes'][node]}", int((TABLE_PX - LOG_LABEL_PX) / LETTER_PX)
+            )
+            half = len(text) * LETTER_PX / 2
+            middle = min(max(xs[node], x + LOG_LABEL_PX + half), x + TABLE_PX - half)
+            color = INK if line["look"] == "answered" else DROP
+            parts.append(text_at(middle, y, text, size=11, color=color, anchor="middle"))
+            continue
         if kind == "words":
             parts.append(text_at(xs[node], y, state, size=11, color=line["color"], anchor="middle"))
             continue

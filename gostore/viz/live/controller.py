@@ -568,6 +568,7 @@ class LiveViewController(StoreFollowing, Filming):
             if self._ended:
                 return
             self._ended = True
+            self._stop_observing()
             self._keep()
         self._cells.close()
         self._unsubscribe()

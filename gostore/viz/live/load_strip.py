@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from gostore.viz.cluster.recent_events import format_clock
+
 SLOTS: Final = 60
 """The number of intervals across a chart."""
 
@@ -13,7 +15,7 @@ SHOWN_AFTER_END_S: Final = 120.0
 
 
 def load_strip(snapshot: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return three charts with bars from 0 to 100, and the faults by slot; or None if there is no load to show."""
+    """Return three charts with bars from 0 to 100, their time axis, and the faults by slot; or None without a load."""
     load = snapshot.get("load")
     if load is None or snapshot["time_s"] > load["time_s"] + SHOWN_AFTER_END_S:
         return None
@@ -27,6 +29,7 @@ def load_strip(snapshot: Mapping[str, Any]) -> dict[str, Any] | None:
     faults = [[round((time_s - first_s) / load["every_s"], 1), text] for time_s, text in marks]
     return {
         "slots": SLOTS,
+        "times": [format_clock(first_s), format_clock(first_s + SLOTS * load["every_s"])],
         "error": load["error"],
         "faults": [[slot, text] for slot, text in faults if slot >= 0],
         "charts": [
@@ -46,5 +49,6 @@ def _chart(name: str, unit: str, values: list[float | None]) -> dict[str, Any]:
         "name": name,
         "latest": text(values[-1] if values else None),
         "peak": text(peak),
+        "top": text(peak).removesuffix(unit) if peak else "",
         "bars": [max(4, round(100 * value / peak)) if value else 0 for value in values],  # The least one is visible.
     }

@@ -12,6 +12,9 @@ from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
 from gostore.core.events import EVENT_KEYS_MAX
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.following import Following
+from gostore.viz.live.simulated_moments import GAP_S, SimulatedMoments
+from gostore.viz.live.store_requests import EXAMPLES, send_request
+from gostore.viz.store_table.key_requests import KeyRequests
 from gostore.viz.store_table.open_row import OpenRow
 from gostore.viz.store_table.replays import repair_replay, rumour_replay, transaction_replay
 from gostore.viz.store_table.service_rows import service_rows
@@ -20,6 +23,7 @@ from gostore.viz.store_table.table import ROWS, Selection, live_table
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
     from gostore.testbed.index.records import KeyPlace
+    from gostore.viz.live.periodic import PeriodicThread
 
 TEXT_MAX: Final = 4096
 PLACES_MAX: Final = 4
@@ -40,6 +44,14 @@ class StoreFollowing(Following):
     _snapshot: dict[str, Any]
     _selection = Selection()
     _shows_values = True
+    _has_requests = False
+    """Whether the view shows and sends requests. A web page does not, because its readers need no secret."""
+    _requests: KeyRequests | None = None
+    _observers: list[Any]
+    _has_request_changed = False
+    _moments: SimulatedMoments | None
+    _snapshots: PeriodicThread
+    _ended: bool
 
     def follow(self, target: str, *, container: str | None = None) -> None:
         """Show a file, a key or a node in the store's table, and keep it up to date. Nothing is written.
@@ -177,8 +189,11 @@ class StoreFollowing(Following):
         if self._index is None:
             return
         with self._drawing:
+            if selection.text != self._selection.text:
+                self._stop_observing()
             self._selection = selection
             self._row.follow(selection.row)
+            self._observe_requests()
         self._draw()
         self._update_traits()
 
@@ -225,11 +240,40 @@ class StoreFollowing(Following):
         renewed = self._with_replicas(renewed)
         with self._drawing:
             self._selection = renewed if self._selection is selection else self._selection
+            self._observe_requests()
+
+    def _observe_requests(self) -> None:
+        """Observe the client while keys are followed. At other times, its calls cost nothing more."""
+        places = self._selection.places
+        shards = {(place.container, key): place.shard for key in places for place in places[key]}
+        connection = getattr(self._source, "_connection", None)
+        if self._requests is None and shards and self._has_requests and connection is not None and not self._ended:
+            self._requests = KeyRequests(connection.env.wall_ms, self._on_request)
+            self._observers = connection.observers
+            self._observers.append(self._requests)
+        if self._requests is not None:
+            self._requests.shards = shards
+
+    def _stop_observing(self) -> None:
+        if self._requests is not None:
+            self._observers.remove(self._requests)
+        self._requests = None
+
+    def _on_request(self) -> None:
+        self._has_request_changed = True
+        if (moments := self._moments) is not None:
+            moments.request("look", GAP_S)
+
+    def _send_store_request(self, node: str, text: str) -> None:
+        places = {} if self._requests is None else self._requests.shards
+        send_request(self._source, places, node, text, self._snapshots.nudge)
 
     def _is_table_outdated(self) -> bool:
         if (index := self._index) is None:
             return False
         if self.picture.get("table", {}).get("services"):  # No event tells of a service's calls.
+            return True
+        if self._has_request_changed or ((requests := self._requests) and requests.waiting):
             return True
         # No event tells that a follower has caught up, or that a leader without a majority has stored an entry.
         for shard in (self._selection.replicas or {}).values():
@@ -241,7 +285,13 @@ class StoreFollowing(Following):
         clock = picture["clock"]
         is_still = clock is not None and not (clock["playing"] or clock["held"])
         self._row.note_activity(self._take_active_rows(index), time.monotonic(), is_still=is_still)
-        picture["table"] = live_table(index, picture, self._selection, self._row.name) | {"choices": self._row.choices}
+        self._has_request_changed = False
+        table = live_table(index, picture, self._selection, self._row.name, self._requests)
+        picture["table"] = table | {"choices": self._row.choices}
+        if headline := (database := table["rows"]["database"]).get("headline"):
+            picture["story"] = picture["story"] | {"head": headline, "more": database["news"]}
+        if self._requests is not None and picture["status"] != "stopped":
+            picture["request_kinds"] = EXAMPLES
         if services := service_rows(self._snapshot, picture["table"]["columns"]):
             picture["table"]["services"] = services
         if ring.get("tokens") and (dots := index.dots()):

@@ -105,6 +105,7 @@ class ClusterView(PictureView, LiveViewController):
     selected_node = traitlets.Unicode(None, allow_none=True).tag(sync=True)
     """The node that was clicked, whose details are shown and to which the buttons for faults apply; or None."""
     _debugger: Any = None
+    _has_requests = True
 
     @suggests_keywords
     def __init__(
@@ -211,6 +212,10 @@ class ClusterView(PictureView, LiveViewController):
                 return
             case {"type": "debugged"}:
                 self._close_debugger()
+            # The controller does not handle this, because it also serves web pages, whose readers may not write.
+            case {"type": "request", "node": str(node), "text": str(text)} if self._index is not None:
+                self._perform("request", node, lambda: self._send_store_request(node, text))
+                return
         super().receive(content)
 
     def graph(self) -> nx.DiGraph:

@@ -50,7 +50,7 @@ class AlignedLogs:
         # Entries about leaders and voters appear only where the logs diverge or end, as a partition causes many.
         internal = (ELECTION_WORDS, *CONFIGURATION_WORDS)
         commands = sorted((one.position for one in self._entries.values() if one.words not in internal), reverse=True)
-        wanted = [*divergence, *stuck, *followed[:1], *lost, *newest[:1], *followed[1:3], *commands]
+        wanted = [*divergence, *stuck, *followed[:1], *lost, *commands[:1], *followed[1:3], *newest[:1], *commands]
         ranked = list(dict.fromkeys(wanted))
         lines = []
         for index in sorted(ranked[:INDEXES_MAX]):

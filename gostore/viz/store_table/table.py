@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.health import HEALTHY
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.store_table.key_lines import followed_keys
+from gostore.viz.store_table.request_lines import RequestLines
 from gostore.viz.store_table.rows import (
     Groups,
     Line,
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from gostore.testbed.index.history import Moment
     from gostore.testbed.index.records import KeyPlace, NodeSummary
     from gostore.testbed.index.replicas import ShardReplicas
+    from gostore.viz.store_table.key_requests import KeyRequests
 
 COLUMNS_MAX: Final = 12
 FIXED_SUBJECTS_MAX: Final = 7
@@ -59,7 +61,9 @@ def groups_of(picture: Picture) -> Groups:
     return {group["id"]: group for group in picture["consensus"]["rows"]}
 
 
-def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_row: str) -> Table:
+def live_table(
+    index: StoreIndex, picture: Picture, selection: Selection, open_row: str, requests: KeyRequests | None = None
+) -> Table:
     """Return the table of the present. ``is_calm`` tells that the headline has room for the open row's ``words``."""
     activity = index.activity
     groups = groups_of(picture)
@@ -76,6 +80,8 @@ def live_table(index: StoreIndex, picture: Picture, selection: Selection, open_r
         database["lines"].insert(1, heading("Values are hidden", "see gostore up --show-values"))
     elif selection.replicas and not is_stopped:
         database |= followed_keys(index, picture, groups, selection.replicas)
+        if requests is not None:
+            RequestLines(requests, selection.replicas, picture, activity.started_ms).add_to(database)
         if transaction and (transaction.id or transaction.outcome != "commit"):
             database["lines"].append(transaction_heading(transaction))
     wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]

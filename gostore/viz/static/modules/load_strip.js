@@ -2,11 +2,12 @@
 
 import { html, rebuild, svg } from "./dom.js";
 
-/** @typedef {{ name: string, latest: string, peak: string, bars: number[] }} LoadChart */
-/** @typedef {{ slots: number, error: string | null, faults: [number, string][], charts: LoadChart[] }} LoadStrip */
+/** @typedef {{ name: string, latest: string, peak: string, top: string, bars: number[] }} LoadChart */
+/** @typedef {{ slots: number, times: string[], faults: [number, string][] }} TimeAxis */
+/** @typedef {TimeAxis & { error: string | null, charts: LoadChart[] }} LoadStrip */
 
 /** @param {LoadChart} chart @param {LoadStrip} load */
-function chartElement({ name, latest, peak, bars }, { slots, faults }) {
+function chartElement({ name, latest, peak, top, bars }, { slots, times, faults }) {
   const description = [`${name}: highest ${peak}`, ...faults.map(([, text]) => text)].join("; ");
   const outline = bars.map((height) => `V${100 - height}h1`).join("");
   const marks = faults.map(([slot]) => `M${Math.min(slot, slots)} 0V100`).join("");
@@ -16,7 +17,9 @@ function chartElement({ name, latest, peak, bars }, { slots, faults }) {
     svg("path", { class: "gs-load-bars", d: `M0 100${outline}V100z` }),
     svg("path", { class: "gs-load-faults", d: marks }),
   );
-  return html("div", { title: description }, `${name} `, html("b", {}, latest), plot);
+  const axis = (/** @type {string[]} */ ends) => html("small", {}, ...ends.map((end) => html("span", {}, end)));
+  const axes = html("div", { class: "gs-load-axes" }, axis([top, "0"]), plot, axis(times));
+  return html("div", { title: description }, `${name} `, html("b", {}, latest), axes);
 }
 
 /** @param {HTMLElement} element @param {LoadStrip | null} load */

@@ -9,6 +9,8 @@ import { drawServices } from "./service_rows.js";
 const LINE_PX = { least: 13, paged: 15, scrolling: 18, most: 26 };
 const WORD_COLUMN_PX = 48; // a narrower column has symbols instead of words
 const LETTER_PX = 7;
+const REQUEST_PADDING_PX = 14;
+const REQUEST_TEXT_PX = 80; // the room that a long outcome leaves to its request
 /** @type {Record<string, string>} */
 const SYMBOLS = {
   unknown: "·", up: "✓", suspect: "?", down: "×", joining: "+", leaving: "−",
@@ -266,11 +268,12 @@ export class StoreTable {
       const note = notes[node] ?? "";
       const isMark = (kind === "chunk" || kind === "shard") && this.nodes.has(node);
       put(part, { style: this.colorOf(node), "data-state": state, "data-mark": isMark ? kind : "", "data-note": note });
-      const look = line.looks?.[node] ?? "";
+      const look = line.looks?.[node] ?? line.look ?? "";
       const words = [state, note, kind === "entry" && look].filter(Boolean);
-      put(part, { "aria-label": words.join(" "), title: line.looks ? words.join(" · ") : "" });
+      put(part, { "aria-label": words.join(" "), title: line.looks || line.look ? words.join(" · ") : "" });
       const from = line.arrow && state ? columns.indexOf(line.arrow[0]) : -1;
-      rebuild(part, [kind, state, note, from, line.arrow, this.columnPx, this.linePx, look], () => {
+      rebuild(part, [kind, state, note, from, line.arrow, this.columnPx, this.linePx, look, columns], () => {
+        if (kind === "request") return state ? [this.request(state, note, look, index, columns)] : [];
         if (line.looks) return state ? [this.card(kind, state, note, look)] : [];
         if (isMark && !state) return [this.fitWord(note)];
         if (isMark) return note && !this.isNarrow ? [html("small", {}, note)] : [];
@@ -307,6 +310,22 @@ export class StoreTable {
     const isBold = kind === "value" || look === "leader";
     const parts = [first, second].map((words) => html("span", {}, this.fitWord(words, isBold)));
     return html("div", { class: "gs-replica", "data-entry": look, style }, ...parts);
+  }
+
+  /**
+   * Return a request and its outcome. If they are wider than the column, they name the node and spread out.
+   * @param {string} text @param {string} outcome @param {string} look @param {number} index @param {string[]} columns
+   */
+  request(text, outcome, look, index, columns) {
+    const widthOf = (/** @type {string} */ words) => this.pen.measureText(words).width + REQUEST_PADDING_PX;
+    const roomPx = columns.length * this.columnPx;
+    const end = this.fit(outcome, roomPx - REQUEST_TEXT_PX, look === "stale");
+    const node = widthOf(`${text} ${end}`) > this.columnPx ? `${columns[index]}: ` : "";
+    const words = `${node}${this.fit(text, roomPx - widthOf(`${node} ${end}`), look === "stale")} ${end}`;
+    const width = Math.max(widthOf(words), this.columnPx);
+    const left = Math.max(0, Math.min((index + 0.5) * this.columnPx - width / 2, roomPx - width));
+    const style = `left: ${(left - index * this.columnPx) * this.zoom}px; width: ${width * this.zoom - 4}px`;
+    return html("div", { class: "gs-request-line", "data-look": look, style }, words);
   }
 
   /** Return the message from the previous step. @param {number} from @param {number} to @param {string} words */

@@ -113,7 +113,7 @@ export interface Picture {
 // What the kernel sends for the store (gostore.viz.store_table).
 
 export interface TableLine {
-  kind: "heading" | "chunk" | "shard" | "belief" | "text" | "step" | "value" | "role" | "entry";
+  kind: "heading" | "chunk" | "shard" | "belief" | "text" | "step" | "value" | "role" | "entry" | "request";
   label: string;
   id?: string;
   note?: string;
@@ -125,6 +125,8 @@ export interface TableLine {
   notes?: Record<string, string>;
   /** The state of each value, role or log entry, such as "stale" or "committed". */
   looks?: Record<string, string>;
+  /** The state of a request, whose cell has its text, and whose note has its outcome. */
+  look?: "answered" | "waiting" | "failed" | "stale";
   /** Without room for all log entries, those with the highest ranks are left out. */
   rank?: number;
   index?: number;

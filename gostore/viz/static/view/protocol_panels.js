@@ -46,7 +46,7 @@ class ProtocolPanels {
   buildTools() {
     const { view } = this;
     this.kinds = html("datalist", { id: `${view.stage.id}-requests` });
-    this.input = html("input", { type: "text", maxlength: 1024, list: this.kinds.id, "aria-label": "A request, such as: put x 1", spellcheck: "false", autocomplete: "off" });
+    this.input = html("input", { type: "text", maxlength: 1024, list: this.kinds.id, "aria-label": "A request", spellcheck: "false", autocomplete: "off" });
     this.send = html("button", { class: "gs-button gs-send", type: "submit", title: "Send this request to the selected node" });
     const debug = html("button", { class: "gs-button gs-debug", type: "button", title: "Open the debugger at this moment" }, "Debugger");
     debug.addEventListener("click", () => view.request("opening the debugger…", { type: "debug", time_s: view.bar.t }));
@@ -70,10 +70,11 @@ class ProtocolPanels {
 
   apply(picture) {
     this.tools.hidden = !picture.request_kinds;
-    if (!picture.motion) return;
     const kinds = picture.request_kinds ?? [];
     if (this.kinds.children.length !== kinds.length) this.kinds.replaceChildren(...kinds.map((kind) => html("option", { value: kind })));
     put(this.input, { placeholder: kinds.join(", ") || "request" });
+    this.drawSend();
+    if (!picture.motion) return;
     this.drawInvariants(picture.invariants);
     this.tables = picture.logs;
     this.logs.hidden = !picture.logs.length;
@@ -94,6 +95,7 @@ class ProtocolPanels {
 
   selectNode() {
     if (this.view.picture.motion) this.selectMessage(null);
+    else this.drawSend();
   }
 
   // Open a message in flight, and pause the simulation so that it stays in flight.
@@ -110,10 +112,14 @@ class ProtocolPanels {
     this.drawControls();
   }
 
-  drawControls() {
-    const { view } = this;
+  drawSend() {
     say(this.send, `Send to ${clip(this.receiver() ?? "", 12)}`);
     this.send.disabled = !this.isLive();
+  }
+
+  drawControls() {
+    const { view } = this;
+    this.drawSend();
     const flight = this.motion.flights.find((one) => one.id === view.stage.selectedFlight);
     if (!flight && this.message.contains(document.activeElement)) view.clock.step.focus({ preventScroll: true });
     this.message.hidden = !flight;

@@ -586,7 +586,7 @@ class View {
     this.drawActions();
     this.showDetail();
     this.protocol.selectNode();
-    if (this.layout === "lecture" && id !== null && !this.picture.motion) this.askWhy();
+    if (this.layout === "lecture" && id !== null && !this.picture.motion && !this.picture.request_kinds) this.askWhy();
   }
 
   // Return to the live state after a pause or a rewind.

@@ -1,0 +1,56 @@
+"""Sends the request that a user has typed into the store's view."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection
+from typing import Any, Final
+
+from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.values import check_value
+from gostore.viz.cluster.headline import names_of
+from gostore.viz.live.steering import parse_request
+
+EXAMPLES: Final = ["get", "set 8", "add 1", "delete"]
+_VALUE_COUNTS: Final = {"get": 0, "set": 1, "add": 1, "delete": 0}
+
+
+def send_request(
+    cluster: Any, places: Collection[tuple[str, str]], node: str, text: str, on_end: Callable[[], object]
+) -> None:
+    """Begin a request for one of the followed ``places`` (container and key) at a node. It may name the key first.
+
+    Nothing waits for the outcome, which the request's line shows. Raises :class:`BadRequest` if it cannot be sent.
+    """
+    advice = f"write {', '.join(EXAMPLES[:-1])} or {EXAMPLES[-1]}; for a list or a dictionary, write set([1, 2])"
+    try:
+        verb, arguments = parse_request(text)
+    except BadRequest:
+        verb, arguments = "", ()
+    if verb not in _VALUE_COUNTS or len(arguments) - _VALUE_COUNTS[verb] not in (0, 1):
+        raise BadRequest(f"cannot read the request {text!r:.60}; {advice}")
+    values = list(arguments)
+    if len(values) > _VALUE_COUNTS[verb]:
+        key = str(values.pop(0))
+        if not (places := [place for place in places if place[1] == key]):
+            raise BadRequest(f"the key {key!r:.40} is not followed; follow it first, or {advice}")
+    if not places:
+        raise BadRequest("no key is followed; type a key of an existing container, and press Follow")
+    if len(keys := sorted({key for _, key in places})) > 1:
+        raise BadRequest(f'several keys are followed; name one, as in "get {keys[0]:.40}" or "set {keys[0]:.40} 8"')
+    if len(places) > 1:
+        raise BadRequest("the key may be in several containers; choose one with view.follow(key, container=name)")
+    if node not in cluster.nodes:
+        raise BadRequest(f"node = {node!r:.40}: expected one of {names_of(list(cluster.nodes))}")
+    check_value(values)
+    (place,) = places
+
+    async def perform() -> None:
+        with contextlib.suppress(GoStoreError):
+            await getattr(cluster.db, verb)(*place, *values, via=node)
+        on_end()
+
+    async def begin() -> None:
+        cluster._connected().env.tasks.start(perform(), name="request of a view")
+
+    cluster.run(begin())

@@ -1,0 +1,105 @@
+"""Builds the lines of the followed keys' requests, each in the column of the node that was asked."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from gostore.core.keyvalue import OPERATIONS
+from gostore.core.value_text import Fields, describe_value, dotted, record_text
+from gostore.protocol.values import short
+from gostore.viz.cluster.recent_events import format_clock
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.store_table.rows import NAME_MAX, Line, Row, heading
+
+if TYPE_CHECKING:
+    from gostore.testbed.index.replicas import ShardReplicas
+    from gostore.viz.store_table.key_requests import KeyRequest, KeyRequests
+
+SHOWN_MAX: Final = 4
+"""A lost update has two reads and two writes."""
+HEADLINE_S: Final = 5.0
+"""For how long a stale read is the headline. It stays while it is the latest request, and its replica is stale."""
+
+
+class RequestLines:
+    """The ``requests`` at the moment of a picture. ``started_ms`` is the wall time of the cluster's start."""
+
+    def __init__(
+        self, requests: KeyRequests, replicas: Mapping[int, ShardReplicas], picture: Picture, started_ms: float
+    ) -> None:
+        self._requests = requests
+        self._picture = picture
+        self._started_ms = started_ms
+        self._versions: dict[tuple[str, str], Sequence[Fields]] = {
+            (place.container, key): versions
+            for shard in replicas.values()
+            for (key, place), versions in zip(shard.keys, shard.versions, strict=True)
+        }
+
+    def add_to(self, row: Row) -> None:
+        """Append the lines to the row Database. A stale read also becomes the row's ``news``, or its ``headline``."""
+        kept = [one for one in list(self._requests.latest) if one.place in self._versions]
+        stale = self._requests.stale
+        # Newer requests push out neither the latest stale read, nor the request that has waited longest.
+        pinned = [stale] if stale and stale.place in self._versions else []
+        pinned += [one for one in list(self._requests.waiting) if one.place in self._versions][:1]
+        shown = list(dict.fromkeys([*pinned, *reversed(kept)]))[:SHOWN_MAX]
+        if not shown:
+            return
+        counts = f"{self._requests.count:,} in all" + (f", {self._requests.stale_count:,} stale" if stale else "")
+        lines = [self._line(one) for one in sorted(shown, key=lambda one: one.number)]
+        row["lines"] += [heading("This program's requests", counts), *lines]
+        if stale and stale in shown and (stale in kept[-SHOWN_MAX:] or self._age_s(stale) < HEADLINE_S):
+            self._explain(stale, row, is_latest=stale in kept[-1:])
+
+    def _explain(self, read: KeyRequest, row: Row, *, is_latest: bool) -> None:
+        assert read.missed is not None
+        node = read.operation.nodes[-1]
+        words = f'A stale read: {node} answered {self._value(read)} after "{self._text(read.missed)}" was acknowledged.'
+        is_stale = any(line["kind"] == "value" and line["notes"].get(node) == "stale" for line in row["lines"])
+        if self._age_s(read) >= HEADLINE_S and not (is_latest and is_stale):
+            row["news"] = row["news"] or words
+            return
+        row["headline"] = words
+        facts = ["is cut off"] if self._picture["sides"].get(node) else []
+        if read.operation.arguments.get("consistency") == "stale":
+            facts.append("was allowed to answer from any replica")
+        elif is_stale and any(line.get("looks", {}).get(node) == "leader" for line in row["lines"]):
+            facts.append(f"still believes that it is the {self._picture['consensus']['roles']['leader']}")
+        elif is_stale:
+            facts.append("has missed that write")
+        cause = f"{node} {', and '.join(facts)}." if facts else self._picture["story"]["head"]
+        row["news"] = cause if is_latest else row["news"] or cause
+
+    def _age_s(self, request: KeyRequest) -> float:
+        return float(max(self._picture["time_s"] - (request.begun_ms - self._started_ms) / 1000, 0.0))
+
+    def _value(self, request: KeyRequest) -> str:
+        if request.packed is None:
+            return "absent"
+        return record_text(*describe_value(request.packed), () if request.path else self._versions[request.place])
+
+    def _text(self, request: KeyRequest) -> str:
+        key = [short(request.place[1], NAME_MAX)] if len(self._versions) > 1 else []
+        value = self._value(request) if request.verb != "get" and request.packed else ""
+        return " ".join(filter(None, [request.verb, dotted([*key, *request.path]), value]))
+
+    def _line(self, request: KeyRequest) -> Line:
+        if request.ended_after is None:
+            outcome, look = f"… waits {int(self._age_s(request))} s", "waiting"
+        elif request.error:
+            outcome, look = f"→ {request.error}{'' if request.is_definite else ', maybe done'}", "failed"
+        elif request.missed is not None:
+            outcome, look = f"→ {self._value(request)}, stale", "stale"
+        elif request.verb == "get":
+            outcome, look = f"→ {self._value(request)}", "answered"
+        else:
+            is_committed = request.transaction and request.verb in OPERATIONS
+            outcome, look = "→ committed" if is_committed else "→ ok", "answered"
+        text = f"T{request.transaction} {self._text(request)}" if request.transaction else self._text(request)
+        label = format_clock((request.begun_ms - self._started_ms) / 1000, digits=2)
+        if not (nodes := request.operation.nodes[-1:]):
+            return heading(label, f"not sent: {text} {outcome}", is_troubled=True)
+        cells, notes = dict.fromkeys(nodes, text), dict.fromkeys(nodes, outcome)
+        return {"kind": "request", "label": label, "cells": cells, "notes": notes, "look": look}
