@@ -283,7 +283,7 @@ def recover(at: Path, nodes: tuple[str, ...], lost: tuple[str, ...], unsafe: boo
 def remove(name: str, at: str, accept_lost_files: bool) -> None:
     """Remove a node permanently, so that its name can be reused.
 
-    A running node first hands its data over to the other nodes. If the node is down, the other nodes restore its
+    A running node first hands its data over to the other nodes. If the node is down, the other nodes first restore its
     replicas from the remaining copies.
     """
     from gostore.recovery.removed_marker import mark_left

@@ -52,7 +52,7 @@ async def guard_removal(
 
     Raises ``BadRequest`` if an offline node may be needed, and otherwise the errors of :func:`retire`.
     """
-    await _poll(name, _GuardedRemoval(connection, name, is_disk_spare).advance, RETIRE_TIMEOUT_S)
+    await _poll(connection, name, _GuardedRemoval(connection, name, is_disk_spare).advance, RETIRE_TIMEOUT_S)
 
 
 async def retire(connection: Connection, name: str, timeout_s: float = RETIRE_TIMEOUT_S) -> None:
@@ -67,10 +67,12 @@ async def retire(connection: Connection, name: str, timeout_s: float = RETIRE_TI
         has_left = (await connection.call("cls", "remove", name, repeatable=True, timeout_s=left_s)).value
         return "left" if has_left else "leaving", _HANDING_OVER
 
-    await _poll(name, advance, timeout_s)
+    await _poll(connection, name, advance, timeout_s)
 
 
-async def _poll(name: str, advance: Callable[[float], Awaitable[tuple[str, str]]], timeout_s: float) -> None:
+async def _poll(
+    connection: Connection, name: str, advance: Callable[[float], Awaitable[tuple[str, str]]], timeout_s: float
+) -> None:
     """Repeat a step of a removal until the node has left.
 
     The step is given the seconds that remain. It returns the node's state, and what the removal is waiting for.
@@ -84,6 +86,7 @@ async def _poll(name: str, advance: Callable[[float], Awaitable[tuple[str, str]]
         except _UNANSWERED as error:
             state, obstacle = "", error.message
         if state == "left":
+            connection.members.pop(name, None)  # Otherwise the next calls would wait for it.
             return
         await asyncio.sleep(LOOK_S)
     outlook = {"leaving": "is leaving", "offline": "is not leaving"}.get(state, "may be leaving")
@@ -150,7 +153,7 @@ class _GuardedRemoval:
             shards = await self._fetch_shards()
             # No copy on any offline node counts, so two concurrent removals cannot rely on each other's node.
             chunks = await self._check_chunks()
-            is_complete = not (chunks.get("lost") or chunks.get("unreachable"))
+            is_complete = not (chunks["lost"] or chunks.get("unreachable"))
             files = [] if is_complete else (await self._connection.call("fs", "lost", True, repeatable=True)).value
         except (Unavailable, Timeout) as error:
             if self._now_s() < self._patient_until_s:
@@ -159,7 +162,7 @@ class _GuardedRemoval:
         if files:
             return await self._consult_disks(files[0]["path"] + (f" and {len(files) - 1} more" * (len(files) > 1)))
         self._patient_until_s = self._now_s() + ELECTION_WAIT_S
-        if not is_complete or chunks.get("under_replicated") or self._name not in chunks.get("away", [self._name]):
+        if not is_complete or self._is_copying(chunks):
             return "the other nodes are still copying its chunks; `gostore status` shows what hinders them"
         if any(map(self._is_replacing, shards)) or not await self._can_shards_spare(shards):
             return "the other nodes are still taking over its shards; `gostore status` shows what hinders them"
@@ -174,11 +177,17 @@ class _GuardedRemoval:
                 raise Unavailable(f"shard {shard['shard']} has no quorum")
         return shards
 
-    async def _check_chunks(self) -> dict[str, Any]:
-        """Return the report of ``fs.check``. It is empty for a store without a file system, which a check would add."""
-        if "fs" not in (await self._connection.call("db", "containers", repeatable=True)).value:
-            return {}
-        return dict((await self._connection.call("fs", "check", repeatable=True)).value)
+    async def _check_chunks(self) -> Mapping[str, Any]:
+        """Return the report of ``fs.check``, if possible from a node that has no cut link to another."""
+        for first in (None, *self._connection.members):
+            chunks: dict[str, Any] = (await self._connection.call("fs", "check", repeatable=True, first=first)).value
+            if not chunks.get("cut_link"):
+                break
+        return chunks
+
+    def _is_copying(self, chunks: Mapping[str, Any]) -> bool:
+        """Return whether a report of ``fs.check`` shows missing copies, or has counted those of the offline node."""
+        return bool(chunks["under_replicated"]) or self._name not in chunks.get("away", [self._name])
 
     def _is_replacing(self, shard: Mapping[str, Any]) -> bool:
         """Return whether a shard reports that another node has yet to take the offline node's place."""

@@ -74,8 +74,8 @@ class AdminHandle(SyncTwins):
     async def remove(self, node: str, *, accept_lost_files: bool = False) -> None:
         """Remove a node from the cluster permanently, so that its name can be reused.
 
-        A running node hands its data over to the other nodes and exits. If the node is down, the other nodes replace
-        the replicas that it held. Raises the errors of :func:`gostore.client.decommission.guard_removal`.
+        A running node hands its data over to the other nodes and exits. If the node is down, the other nodes first
+        replace the replicas that it held. Raises the errors of :func:`gostore.client.decommission.guard_removal`.
 
         Args:
             node: The name of the node.

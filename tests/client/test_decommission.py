@@ -1,14 +1,17 @@
 """A removal destroys no data unless the user accepts that, and it ends."""
 
 import asyncio
+from contextlib import suppress
 from functools import partial
+from hashlib import sha256
 
 import pytest
 from click.testing import CliRunner
 
 import gostore as gs
 from gostore.cli import main
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable
+from gostore.services.db.service import DbService
 from gostore.services.membership.service import MembershipService
 
 FILES = {f"/{number}": bytes([number]) * 9000 for number in range(12)}
@@ -17,9 +20,11 @@ ONE_COPY = {"db": {"shards": 1}, "ring": {"replicas": 1}}
 
 @pytest.fixture(params=["current", "earlier"])
 def release(request, monkeypatch):
-    """Run the test also with nodes that lack ``cls.drain``."""
+    """Run the test also with nodes that lack ``cls.drain``, ``cls.latest`` and ``db.spares``."""
     if request.param == "earlier":
         monkeypatch.delattr(MembershipService, "drain")
+        monkeypatch.delattr(MembershipService, "latest")
+        monkeypatch.delattr(DbService, "spares")
 
 
 def node_with_only_chunks(cluster):
@@ -80,7 +85,7 @@ def test_only_one_of_two_offline_replicas_is_removed_even_by_concurrent_calls(st
 
     with start(5, db={"shards": 1}) as cluster:
         down = kill_a_quorum(cluster)
-        (refusal,) = filter(None, getattr(cluster, "run", asyncio.run)(remove_all(cluster, down)))
+        (refusal,) = filter(None, run(cluster, remove_all(cluster, down)))
         assert "shard 0 has no quorum" in str(refusal)
         (kept,) = set(down) & set(cluster.nodes)
         cluster.faults.restart_sync(kept)
@@ -140,6 +145,204 @@ def test_a_removal_ends_although_files_are_deleted_meanwhile():
         assert (await cluster.fs.check())["orphans"] == 0
 
     with gs.simulate(5, seed=1, db={"shards": 1}, hashed=False) as cluster:
+        cluster.run(scenario(cluster))
+
+
+def run(cluster, coroutine):
+    return getattr(cluster, "run", asyncio.run)(coroutine)
+
+
+def read_files(cluster):
+    return {path: cluster.fs.read_sync(path) for path in FILES}
+
+
+def test_no_group_shrinks_onto_a_node_whose_failure_is_not_detected_yet(start):
+    async def scenario(cluster):
+        await cluster.faults.lose_disk("n3")
+        removal = asyncio.ensure_future(cluster.remove_node("n2"))
+        await cluster.wait_state("n3", "offline")
+        assert not removal.done()
+        await cluster.faults.restart("n3")
+        await removal
+
+    with start(3, db={"shards": 2}) as cluster:
+        cluster.fs.write_many_sync(FILES.items())
+        cluster.wait_settled_sync()
+        run(cluster, scenario(cluster))
+        cluster.wait_settled_sync()
+        assert read_files(cluster) == FILES
+
+
+def test_an_isolated_node_does_not_say_that_a_reused_name_has_left(start):
+    with start(4, **ONE_COPY) as cluster:
+        cluster.remove_node_sync(cluster.add_node_sync("n5").name)
+        cluster.wait_settled_sync()
+        isolated = "n2" if cluster.db.shards_sync()[0]["primary"] == "n3" else "n3"
+        cluster.faults.isolate_sync(isolated)
+        cluster.add_node_sync("n5")
+        cluster.add_node_sync("n6")
+        cluster.wait_state_sync(isolated, "offline")
+        cluster.fs.write_many_sync(FILES.items())
+        for name in ("n5", "n6"):  # The isolated node knows one of them as left, and the other not at all.
+            with pytest.raises((Unavailable, Timeout)):
+                cluster.call_sync(isolated, "cls", "drain", name)
+        cluster.remove_node_sync("n5")
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        assert read_files(cluster) == FILES
+
+
+def test_a_crashed_node_is_replaced_in_every_group_and_chunk_before_its_disk_is_erased(start):
+    with start(4, db={"shards": 1}, ring={"replicas": 3}) as cluster:
+        cluster.fs.write_many_sync(FILES.items())
+        cluster.wait_settled_sync()
+        leader, crashed, second = cluster.db.shards_sync()[0]["replicas"]
+        (spare,) = set(cluster.nodes) - {leader, crashed, second}
+        cluster.faults.delay_sync(0.15, target=spare)
+        cluster.faults.kill_sync(crashed)
+        cluster.remove_node_sync(crashed)
+        cluster.faults.lose_disk_sync(second)
+        cluster.faults.heal_sync()
+        cluster.faults.restart_sync(second)
+        cluster.wait_settled_sync()
+        assert read_files(cluster) == FILES
+
+
+def test_a_crashed_node_keeps_its_disk_until_its_chunks_have_all_their_copies():
+    files = {f"/{number}": bytes([number]) * 100_000 for number in range(20)}
+    with gs.simulate(4, seed=1, hashed=False, db={"shards": 1}, ring={"replicas": 2}, bandwidth=100_000) as cluster:
+        for path, data in files.items():
+            cluster.fs.write_sync(path, data)
+        cluster.wait_settled_sync()
+        crashed, second = sorted(set(cluster.nodes) - set(cluster.db.shards_sync()[0]["replicas"]))
+        cluster.faults.kill_sync(crashed)
+        cluster.remove_node_sync(crashed)
+        assert cluster.can_spare(second)
+
+
+def masters_of(cluster):
+    changes = [event.data for event in cluster.events if event.kind == "raft_configuration"]
+    return [change for change in changes if change["group"] == "masters"][-1]
+
+
+@pytest.mark.parametrize("accept_lost_files", [False, True])
+def test_an_offline_node_leaves_only_after_the_masters_have_replaced_it(accept_lost_files):
+    with gs.simulate(4, seed=1, db={"shards": 1}, hashed=False) as cluster:
+        cluster.wait_settled_sync()
+        crashed = masters_of(cluster)["voters"][1]
+        cluster.faults.kill_sync(crashed)
+        at_departure = []
+        cluster.events.subscribe(
+            lambda event: event.data["state"] == "left" and at_departure.append(masters_of(cluster)), ["member"]
+        )
+        cluster.remove_node_sync(crashed, accept_lost_files=accept_lost_files)
+        assert crashed not in at_departure[0]["voters"] + at_departure[0]["outgoing"]
+
+
+def test_one_bare_request_still_expels_an_offline_master():
+    with gs.simulate(3, seed=1, db={"shards": 1}, hashed=False) as cluster:
+        cluster.faults.kill_sync("n3")
+        cluster.wait_state_sync("n3", "offline")
+        cluster.call_sync("n2", "cls", "remove", "n3")
+        assert cluster.call_sync("n1", "cls", "remove", "n3") is True
+
+
+@pytest.mark.usefixtures("release")
+@pytest.mark.parametrize("replication", ["raft", "primary_backup", "quorum"])
+@pytest.mark.parametrize(("nodes", "warnings"), [(3, 1), (4, 0)])
+def test_a_harmless_removal_of_a_crashed_node_works_and_logs_a_lack_of_copies(replication, nodes, warnings):
+    with gs.simulate(nodes, seed=1, db={"shards": 2, "replication": replication}, hashed=False) as cluster:
+        cluster.fs.write_sync("/a", FILES["/1"])
+        cluster.faults.kill_sync("n2")
+        cluster.remove_node_sync("n2")
+        logs = "".join(cluster.nodes[name].logs() for name in cluster.nodes)
+        assert logs.count("fewer copies than configured: 2 instead of ring.replicas = 3") == warnings
+        assert cluster.fs.read_sync("/a") == FILES["/1"]
+
+
+def test_a_removal_that_times_out_says_that_the_node_is_leaving_and_a_restart_keeps_it(monkeypatch):
+    monkeypatch.setattr("gostore.client.decommission.RETIRE_TIMEOUT_S", 5)
+    with gs.simulate(3, seed=1, db={"shards": 1}, hashed=False) as cluster:
+        cluster.wait_settled_sync()
+        cluster.faults.kill_sync("n3")
+        with pytest.raises(Timeout, match=r"start them .* Nothing was erased, and n2 is leaving.* restart n2 to keep"):
+            cluster.remove_node_sync("n2")
+        for name in ("n2", "n3"):
+            cluster.faults.restart_sync(name)
+        cluster.wait_settled_sync()
+        assert sorted(cluster.db.shards_sync()[0]["replicas"]) == ["n1", "n2", "n3"]
+
+
+@pytest.mark.parametrize("offline", ["n2", "n3"])
+def test_a_waiting_removal_ends_when_the_offline_node_is_removed_too(offline):
+    async def scenario(cluster):
+        await cluster.wait_settled()
+        await cluster.faults.kill(offline)
+        await cluster.wait_state(offline, "offline")
+        (leaving,) = {"n2", "n3"} - {offline}
+        waiting = asyncio.ensure_future(cluster.remove_node(leaving))
+        await cluster.wait_state(leaving, "leaving")
+        await cluster.remove_node(offline)
+        await waiting
+
+    with gs.simulate(3, seed=1, db={"shards": 4}, hashed=False) as cluster:
+        cluster.run(scenario(cluster))
+        assert list(cluster.nodes) == ["n1"]
+
+
+def test_a_node_that_was_declared_dead_while_leaving_can_be_removed_at_once():
+    async def scenario(cluster):
+        await cluster.fs.write_many(FILES.items())
+        await cluster.faults.slow_disk("n4", 0.3)
+        await cluster.call("n4", "cls", "drain", "n4")
+        await cluster.wait_state("n4", "leaving")
+        await cluster.faults.pause("n4")
+        await cluster.wait_state("n4", "offline")
+        await cluster.faults.slow_disk("n4", 0)
+        await cluster.faults.resume("n4")
+        await cluster.wait_state("n4", "online")
+        await asyncio.wait_for(cluster.remove_node("n4"), 10)
+
+    with gs.simulate(4, seed=1, db={"shards": 2}, hashed=False) as cluster:
+        cluster.run(scenario(cluster))
+
+
+def test_a_node_that_has_handed_over_its_data_acknowledges_no_chunk():
+    """A writer with an outdated view would count a copy that is about to be erased."""
+
+    async def scenario(cluster):
+        node = cluster.running()["n4"]
+        await cluster.faults.slow_disk("n1", 0.2)  # The master takes long to commit the departure.
+        await cluster.faults.slow_disk("n2", 0.2)
+        removal = asyncio.ensure_future(cluster.remove_node("n4"))
+        while not node.cls.has_drained:  # noqa: ASYNC110  # The node publishes no event for this.
+            await asyncio.sleep(0.01)
+        with pytest.raises(Unavailable, match="accepts no more chunks"):
+            await cluster._connected().call_node("n4", "chunks", "put", sha256(b"late").hexdigest(), data=b"late")
+        await removal
+
+    with gs.simulate(4, seed=1, hashed=False, **ONE_COPY) as cluster:
+        cluster.run(asyncio.wait_for(scenario(cluster), 20))
+
+
+@pytest.mark.parametrize("replication", ["raft", "quorum"])
+def test_a_mirror_deletes_nothing_during_a_removal_and_a_lost_disk(replication, tmp_path):
+    async def scenario(cluster):
+        await cluster.fs.write_many((f"/data{path}", b"small") for path in FILES)
+        await cluster.wait_settled()
+        await cluster.fs.sync_down("/data", tmp_path)
+        await cluster.faults.lose_disk("n3")
+        removal = asyncio.ensure_future(cluster.remove_node("n2"))
+        for _ in range(8):
+            with suppress(GoStoreError, TimeoutError):
+                await asyncio.wait_for(cluster.fs.sync_down("/data", tmp_path, delete=True), 1)
+            assert len(list(tmp_path.iterdir())) == len(FILES)
+            await asyncio.sleep(0.5)
+        await cluster.faults.restart("n3")
+        await removal
+        assert (await cluster.fs.sync_down("/data", tmp_path, delete=True))["same"] == len(FILES)
+
+    with gs.simulate(3, seed=1, db={"shards": 2, "replication": replication}, hashed=False) as cluster:
         cluster.run(scenario(cluster))
 
 

@@ -564,6 +564,28 @@ def test_replicas_move_and_forget(world: World) -> None:
     assert cluster.machines["n3"][0].values == list(range(300))
 
 
+def test_a_voter_is_dropped_only_if_the_remaining_majority_can_write(world: World) -> None:
+    cluster = Cluster(world)
+    cluster.wait_leader()
+    cluster.wait_equal()
+    world.crash("n3")
+    for _ in range(3):
+        with pytest.raises(Unavailable, match="no majority of n1, n3"):
+            cluster.change("n1", ("n1", "n3"))
+    assert cluster.group("n1").configuration.members == NAMES
+    assert cluster.group("n1").last.index == 2, "a silent voter is not asked again"
+    cluster.change("n1", ("n1", "n2"))
+
+
+def test_an_absent_voter_does_not_count_in_a_roll_call(world: World) -> None:
+    cluster = Cluster(world)
+    cluster.wait_leader()
+    world.run(cluster.group("n1").call_roll(NAMES, world.now + 5, absent=["n2"]), on="n1")
+    world.crash("n3")
+    with pytest.raises(Unavailable, match="no majority"):
+        world.run(cluster.group("n1").call_roll(NAMES, world.now + 5, absent=["n2"]), on="n1")
+
+
 def test_a_replica_that_forgot_its_log_grants_no_votes_until_it_has_it_again(world: World) -> None:
     """It must not help a replica that lags behind its removal to lead again."""
     cluster = Cluster(world, names=(*NAMES, "n4"))

@@ -196,6 +196,11 @@ class MembershipState:
         task = self._busy[what] = self.env.tasks.start(work, name=f"cls-{what}")
         return task
 
+    def cancel(self, what: str) -> None:
+        """Cancel the background task named ``what``, if it runs."""
+        if what in self._busy:
+            self._busy[what].cancel()
+
     async def end_background(self) -> None:
         for task in [task for task in self._busy.values() if not task.done()]:
             task.cancel()

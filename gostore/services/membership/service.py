@@ -164,6 +164,8 @@ class MembershipService:
         """
         await self._hand_over()
         await self._depart(NodeState.LEAVING)
+        if not self._is_leaving(self.view):
+            raise Unavailable(f"{self.name} was declared dead meanwhile, which ends a departure")
         await self._wait_group(lambda: not self._state.votes and self.group.leader != self.name)
         async with asyncio.timeout(timeout_s):
             for drain in self.drains:
@@ -171,13 +173,17 @@ class MembershipService:
         self.has_drained = True
         await self._depart(NodeState.LEFT)
 
+    def _is_leaving(self, view: View) -> bool:
+        me = view.members.get(self.name)
+        return me is not None and me.state in (NodeState.LEAVING, NodeState.LEFT)
+
     async def _retire(self) -> None:
         """Leave the cluster at the request of another node. A failure is only logged."""
         try:
             await self.leave()
         except (GoStoreError, TimeoutError) as error:
             # The requester retries, which resumes the departure.
-            self.env.log.warning("%s has not left the cluster yet: %s", self.name, error or "it still holds data")
+            self.env.log.warning("%s has not left the cluster yet: %s", self.name, str(error) or "it still holds data")
         else:
             self.on_left()
 
@@ -633,6 +639,9 @@ class MembershipService:
             self.env.fatal(mismatch)
         self.endpoint.founding = view.founding
         self._update_own_membership(view.members.get(self.name))
+        if self._is_leaving(old) and not self._is_leaving(view):  # It was declared dead, and will own data again.
+            self._state.cancel("leave")
+            self.has_drained = False
         for change in changes:
             self._track(change.new)
         # Report only the last state of each member in this epoch. No view ever contained the intermediate ones.
@@ -680,7 +689,6 @@ class MembershipService:
         )
         if self.is_member:
             self._expelled = False
-            self.has_drained &= me is not None and me.state is NodeState.LEAVING
         elif self._state.is_gone and ours:
             self.env.log.warning("%s was removed from the cluster; it is stopping", self.name)
             self._expelled = False
