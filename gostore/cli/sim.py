@@ -31,8 +31,9 @@ from gostore.core.verdict import EXIT_STATUS
     default="swarm",
     show_default=True,
     help="The fault profile: none, crash, network, promised (only faults that never make a live node seem failed), "
-    "swarm (random kinds of faults for each seed), disks (lost and copied disks), busy (nodes starved of CPU) "
-    "or full (swarm with power failures, failed syncs and flipped bits). "
+    "swarm (random kinds of faults for each seed), disks (lost and copied disks), busy (nodes starved of CPU), "
+    "full (swarm with power failures, failed syncs and flipped bits) "
+    "or admin (nodes are added, removed and replaced during faults). "
     "A list of kinds, such as kill,loss, works too.",
 )
 @click.option(

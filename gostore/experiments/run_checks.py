@@ -157,7 +157,7 @@ def find_false_offline_declarations(events: Iterable[Event], schedule: Sequence[
     The check is skipped if the schedule has a fault that could justify this: a partition, a pause, or lost or delayed
     messages. ``events`` must be in time order.
     """
-    if any(step.word in CUTTING for step in schedule):
+    if any(step.arguments.get("fault", step.word) in CUTTING for step in schedule):  # An episode names its fault.
         return []
     violations: dict[str, str] = {}
     ended_s: dict[str, float] = {}

@@ -15,12 +15,13 @@ from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.verdict import CheckCoverage
+from gostore.experiments.administration import Administrator, draw_episodes
 from gostore.experiments.consistency_workload import Workload
 from gostore.experiments.failover_workload import FailoverWorkload
 from gostore.experiments.lease_workload import LeaseWorkload
 from gostore.experiments.run_checks import converge, coverage, judge
 from gostore.faults import Nemesis, Step, draw
-from gostore.faults.generators import FaultKinds, kinds_of
+from gostore.faults.generators import ADMIN, FaultKinds, kinds_of
 from gostore.faults.nemesis import CRASH_STOP
 from gostore.sim import SimCluster, simulate
 from gostore.sim.errors import BreakpointReached, SimulationError
@@ -149,12 +150,14 @@ class SimulatedRun:
     ) -> None:
         if seconds <= 0:
             raise BadRequest(f"seconds must be above 0, got {seconds}")
-        if schedule is None and CRASH_STOP in kinds_of(profile):
+        if schedule is None and profile != ADMIN and CRASH_STOP in kinds_of(profile):
             raise BadRequest("faults: the checks of the store need all nodes back; list power_cut, not crash_stop")
         profile = profile if isinstance(profile, str) else ",".join(profile) or "none"  # as commands and tokens have it
         names = [f"n{number}" for number in range(1, nodes + 1)]
-        drawn = draw(random.Random(f"nemesis {seed}"), names, seconds, profile) if schedule is None else list(schedule)
-        self.run = Run(seed, nodes, float(seconds), profile, drawn, dict(settings))
+        if schedule is None:
+            rng = random.Random(f"nemesis {seed}")
+            schedule = draw_episodes(rng, names, seconds) if profile == ADMIN else draw(rng, names, seconds, profile)
+        self.run = Run(seed, nodes, float(seconds), profile, list(schedule), dict(settings))
         self.indices = array("Q")
         for name in EXTRA_WORKLOADS:
             settings.pop(name, None)
@@ -234,7 +237,8 @@ def run_seed(
 def _perform(cluster: SimCluster, run: Run, categories: Sequence[str]) -> None:
     rng = random.Random(f"workload {run.seed}")
     workload: Workload | None = None
-    nemesis = Nemesis(cluster, run.schedule)
+    is_admin = run.profile == ADMIN
+    nemesis = Administrator(cluster, run.schedule, run.violations) if is_admin else Nemesis(cluster, run.schedule)
     extras = [
         kind(cluster.db, random.Random(f"{name} {run.seed}"))
         for name, kind in EXTRA_WORKLOADS.items()

@@ -31,6 +31,9 @@ MACHINES: Final = ("slow_disk", "skew")
 DISKS: Final = ("lose_disk", "lose_disk", "copy_disks")
 """The faults of data directories. A kind that is listed twice is chosen twice as often."""
 
+ADMIN: Final = "admin"
+"""The profile that adds and removes nodes. It is only for the store; see :mod:`gostore.experiments.administration`."""
+
 PROFILES: Final[dict[str, tuple[str, ...]]] = {
     "none": (),
     "crash": ("kill", "power_cut"),
@@ -99,6 +102,8 @@ def kinds_of(faults: FaultKinds) -> tuple[str, ...]:
     for word in faults:
         if word == "full":
             raise BadRequest("faults: the profile 'full' has storage episodes of its own, and cannot be in a list")
+        if word == ADMIN:
+            raise BadRequest(f"faults: the profile {ADMIN!r} works only by itself, as `gostore sim --faults {ADMIN}`")
         if word not in (*KINDS, *PROFILES):
             raise BadRequest(
                 f"faults = {word!r:.60}: this profile does not exist; existing profiles: {', '.join(PROFILES)}; "
