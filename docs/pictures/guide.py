@@ -12,6 +12,7 @@ import gostore as gs
 from docs.pictures.sequence import SequenceDiagram
 from gostore.comm.calls import HELLO_IDLE_S
 from gostore.core.events import Event
+from gostore.services.db.coordinator import FORGET_INTERVAL_S
 
 WORK_S: Final = 0.1
 """The duration of ``Counter.add``, during which the link is cut."""
@@ -102,7 +103,7 @@ async def transaction(cluster: Any) -> SequenceDiagram:
     async with cluster.db.transaction(via=first["leader"]) as transfer:
         transfer.set("bank", first["key"], 70)
         transfer.set("bank", second["key"], 30)
-    await cluster.sleep(0.1)
+    await cluster.sleep(FORGET_INTERVAL_S + 0.1)
     at_coordinator = partial(run.local, role="coordinator", kind="transaction", shard=first["shard"])
     at_participant = partial(run.local, role="participant", kind="transaction", shard=second["shard"])
 
