@@ -81,10 +81,37 @@ class Holdings:
                 assert cell == "held" or replicas[name].replication.role == "primary", where
             else:
                 assert cell == ("missing" if name in owners else None), where
-                # A learner or a former member has a part of the log, but is not a voter for all replicas.
-                is_voter = all(name in replica.replication.status().members for replica in replicas.values())
-                is_ready = name in replicas and replicas[name].replication.role != "recovering"
-                assert not (is_ready and is_voter and replicas[name].machine.store.objects), where
+                assert not self.has_whole_replica(shard, name), where
+
+    def has_whole_replica(self, shard: int, name: str) -> bool:
+        """A learner or a former member has a part of the log, but is not a voter for all replicas."""
+        replicas = self.replicas(shard)
+        is_voter = all(name in replica.replication.status().members for replica in replicas.values())
+        is_ready = name in replicas and replicas[name].replication.role != "recovering"
+        return bool(is_ready and is_voter and replicas[name].machine.store.objects)
+
+    def check_replica_counts(self, name: str, counts: dict[str, int], shown: dict[int, dict[str, str]]) -> None:
+        """Check a node's summary of all shards. ``shown`` has the cells of those that the selection does not hide.
+
+        An owner's incomplete replica counts either as held or as missing, and only a shown cell says which.
+        """
+        total = missing_min = missing_max = 0
+        for shard in range(len(self.up[name].db.replicas)):
+            has_replica = name in self.replicas(shard)
+            if shard in shown:
+                must_miss = may_miss = shown[shard].get(name) == "missing"
+            else:
+                is_owner = name in self.view.ring().owners(b"shard:%d" % shard)
+                may_miss = is_owner and not self.has_whole_replica(shard, name)
+                must_miss = may_miss and not has_replica
+            total += has_replica or must_miss
+            missing_min += must_miss
+            missing_max += may_miss
+        assert counts["count"] + counts["missing"] == total, (name, counts)
+        assert missing_min <= counts["missing"] <= missing_max, (name, counts)
+
+    def has_leader(self, shard: int) -> bool:
+        return any(replica.replication.role == "primary" for replica in self.replicas(shard).values())
 
 
 def check_graphs(cluster: Any) -> None:
@@ -142,23 +169,23 @@ def check_table(cluster: Any, table: dict[str, Any], truth: Holdings | None = No
             if "cells" in line and line["kind"] not in ("value", "role", "entry"):  # See replica_oracle.py for these.
                 _check_line(cluster, truth, line)
     shards = [line for line in rows["database"]["lines"] if line["kind"] == "shard"]
-    has_all_shards = len(shards) == len(next(iter(truth.up.values())).db.replicas)
-    assert has_all_shards or table["selection"]
+    shown = {int(line["id"].split()[1]): line["cells"] for line in shards}
+    hidden = set(range(len(next(iter(truth.up.values())).db.replicas))) - shown.keys()
+    assert not hidden or table["selection"]
     assert sorted(line["id"] for line in rows["members"]["lines"] if line["kind"] == "belief") == sorted(truth.names)
     referenced = {chunk for _, chunks in files.values() for chunk in chunks}
-    knows_all_files = has_all_shards and not any(line["is_troubled"] for line in shards)
+    may_hide_trouble = hidden and ("alarm" in rows["database"]["ring"] or not all(map(truth.has_leader, hidden)))
+    knows_all_files = not may_hide_trouble and not any(line["is_troubled"] for line in shards)
     if knows_all_files:
         assert rows["files"]["ring"]["total"][0] == f"{len(referenced):,}"
-        assert len({line.get("follow") for line in rows["files"]["lines"]} & set(files)) >= min(len(files), 5)
+        listed = {line.get("follow") for line in rows["files"]["lines"]} & set(files)
+        assert hidden or len(listed) >= min(len(files), 5)
     for name in truth.names:
         chunks, replicas, epoch = (rows[row]["summary"][name] for row in ("files", "database", "members"))
         if name not in truth.up:
             assert "count" not in {**chunks, **replicas, **epoch}
             continue
-        cells = [line["cells"].get(name) for line in shards]
-        numbers = [int(line["id"].split()[1]) for line in shards if line["cells"].get(name) != "missing"]
-        held = sum(name in truth.replicas(number) for number in numbers)
-        assert not has_all_shards or replicas == {"count": held, "missing": cells.count("missing")}
+        truth.check_replica_counts(name, replicas, shown)
         assert epoch["count"] == truth.up[name].cls.view.epoch
         assert chunks["count"] == len(truth.disks[name])
         assert not knows_all_files or chunks["missing"] == sum(name in truth.lacking(chunk) for chunk in referenced)

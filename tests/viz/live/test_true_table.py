@@ -2,6 +2,7 @@
 
 import json
 import random
+from collections import Counter
 from contextlib import closing
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 import gostore as gs
 from gostore.testbed.index import cluster_index, queries
 from gostore.testbed.index.contents import FileTree
-from tests.support.index_oracle import check_graphs, check_table
+from tests.support.index_oracle import Holdings, check_graphs, check_table
 from tests.support.store_oracle import POLICIES, QUIET_S, filled_store
 
 
@@ -54,6 +55,17 @@ def test_the_oracle_catches_a_false_index(monkeypatch, owner, name, planted):
             checked_rows(oracle.cluster, view)
         with pytest.raises(AssertionError):
             check_graphs(oracle.cluster)
+
+
+@pytest.mark.parametrize("error", [{"count": 1}, {"count": -1, "missing": 1}])
+def test_the_oracle_checks_the_counts_of_replicas_that_a_selection_hides(error):
+    with filled_store(3, shards=2) as oracle:
+        truth = Holdings(oracle.cluster)
+        counts = Counter(count=2, missing=0)
+        truth.check_replica_counts("n1", counts, shown={})
+        counts.update(error)
+        with pytest.raises(AssertionError):
+            truth.check_replica_counts("n1", counts, shown={})
 
 
 def test_the_copies_on_a_dead_node_are_not_counted():
