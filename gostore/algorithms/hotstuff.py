@@ -462,6 +462,7 @@ class Equivocator(HotStuff):
     """
 
     SIDES = (("n2",), ("n3", "n4"))
+    handles_batches = False
 
     def __init__(self, me: gs.Me, **parameters: Any) -> None:
         super().__init__(me, **parameters)

@@ -697,6 +697,7 @@ class Equivocator(PBFT):
     """
 
     has_received = False
+    handles_batches = False
 
     def on_start(self) -> None:
         first, second = (self.write(value) for value in (1, 2))

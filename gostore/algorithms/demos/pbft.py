@@ -18,6 +18,7 @@ class LyingPrimary(PBFT):
     """A Byzantine primary, which assigns the sequence number 2 in two ways and then falls silent."""
 
     has_lied = False
+    handles_batches = False
 
     def broadcast(self, message: Any) -> None:
         if isinstance(message, PrePrepare) and message.number == 2:

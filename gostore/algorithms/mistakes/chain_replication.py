@@ -26,6 +26,7 @@ class RepliesAtHead(ChainReplication):
     """
 
     broken_rule = 3
+    handles_batches = False
 
     def store(self, command: Command) -> None:
         super().store(command)
@@ -42,6 +43,7 @@ class ReadsAtHead(ChainReplication):
     """
 
     broken_rule = 4
+    handles_batches = False
 
     def server_of(self, command: Command) -> str:
         return self.chain[0]
@@ -54,6 +56,7 @@ class NeverResends(ChainReplication):
     """
 
     broken_rule = 6
+    handles_batches = False
 
     def resend(self, successor: str, received: int) -> None:
         pass

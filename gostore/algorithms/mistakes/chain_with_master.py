@@ -26,6 +26,7 @@ class TailReadsAlone(ChainWithMaster):
     """
 
     broken_rule = 3
+    handles_batches = False
 
     def is_query(self, command: Command) -> bool:
         return Chain.is_query(self, command)

@@ -36,6 +36,7 @@ class AddsNoDependencies(EPaxos):
     """
 
     broken_rule = 2
+    handles_batches = False
 
     def dependencies(self, proposal: Value) -> dict[str, int]:
         return proposal.deps

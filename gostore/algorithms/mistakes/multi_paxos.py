@@ -30,6 +30,7 @@ class IgnoresPromises(MultiPaxos):
     """
 
     broken_rule = 3
+    handles_batches = False
 
     def recovered_command(self, slot: int) -> Command | None:
         self.me.explain("disregards what was accepted for slot {}", slot)
@@ -43,6 +44,7 @@ class ForgetsVotes(MultiPaxos):
     """
 
     broken_rule = 5
+    handles_batches = False
 
     def accept(self, proposal: Proposal) -> None:
         if proposal.slot >= len(self.log):

@@ -44,6 +44,7 @@ class SkipsCommitPhase(PBFT):
     """
 
     broken_rule = 5
+    handles_batches = False
 
     def is_committed(self, assignment: PrePrepare) -> bool:
         slot = self.slot_of(assignment)
@@ -57,6 +58,7 @@ class ForgetsPrepared(PBFT):
     """
 
     broken_rule = 8
+    handles_batches = False
 
     def choose(self, number: int, changes: Sequence[ViewChange]) -> PrePrepare | None:
         self.me.explain("disregards what was prepared for number {}", number)

@@ -28,6 +28,7 @@ class PrimaryReadsAlone(PrimaryBackup):
     """
 
     broken_rule = 3
+    handles_batches = False
 
     def on_command(self, command: Command) -> None:
         if self.is_query(command):

@@ -41,6 +41,7 @@ class FinalizesAtOnce(Streamlet):
     """
 
     broken_rule = 6
+    handles_batches = False
 
     def notarize(self, block: Block) -> None:
         for added in self.add(block):

@@ -60,6 +60,7 @@ class ForgetsLog(ViewstampedReplication):
     """
 
     broken_rule = 8
+    handles_batches = False
 
     def append(self, entry: Command | None) -> None:
         self.log.append(entry)
