@@ -14,6 +14,9 @@ TESTS = tests
 STORE_TUTORIALS := $(foreach number,01 02 03 07 08 09 10 26 38 39,notebooks/$(number)_*.ipynb)
 # With STRICT=1, as in CI, a test that is left out or unexpectedly skipped fails the run.
 COMPLETE = $(if $(STRICT),-p tests.support.complete_run)
+# `make slow` leaves out the tests that have passed with this source; with KEEP=1, also those that have with another.
+SLOW_RESULTS := build/reports/slow.jsonl
+RESUME = -p tests.support.resumable_run --resume=$(SLOW_RESULTS) $(if $(KEEP),--keep-results)
 KERNEL_SOCKETS := -p tests.support.kernel_sockets
 PARALLEL := -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(KERNEL_SOCKETS)
 # The plugin for notebooks takes seconds to load, so only NBVAL has it.
@@ -21,7 +24,7 @@ PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -p no:nbval
 NBVAL = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest $(PARALLEL) $(COMPLETE) --nbval --nbval-current-env --nbval-cell-timeout 500
 
 SETUPS := setup-core setup-test setup-dev setup-docs setup-mutation
-.PHONY: help demo lab test check lint types front-end test-rest slow notebooks sweeps proofs commands contributor pythons \
+.PHONY: help demo lab test check lint types front-end test-rest slow slow-report notebooks sweeps proofs commands contributor pythons \
   windows windows-smoke macos spawn docs try-site tab try-tab pictures bench kills soak mutation lock clean setup-npm $(SETUPS)
 
 help:
@@ -36,7 +39,7 @@ help:
 	@echo '  make front-end      ESLint, the type check and the unit tests of the JavaScript modules (needs npm)'
 	@echo '  make test-rest      all other tests that are not slow, and the tutorials of the store; a skip fails'
 	@echo 'Every night:'
-	@echo '  make slow           the slow tests (TESTS=tests/sim; all take hours)'
+	@echo '  make slow           the slow tests; resumes where it stopped (TESTS=tests/sim; all take hours)'
 	@echo '  make notebooks      all tutorials and lab notebooks (TESTS=notebooks: only the tutorials)'
 	@echo '  make sweeps         the long sweeps over seeds (TESTS=tests/sim; all take hours)'
 	@echo '  make proofs         grade the solutions and planted bugs of every lab (LABS="07 13")'
@@ -49,6 +52,7 @@ help:
 	@echo '  make try-site       build the website, and test its links and its search'
 	@echo '  make try-tab        that, and test the course in a browser with three labs (ALL=1: with all)'
 	@echo 'On demand:'
+	@echo '  make slow-report    the failures and the most expensive tests that make slow has recorded'
 	@echo '  make docs           the documentation as a website, in build/site'
 	@echo '  make tab            the course as static files that run in a browser, in build/tab'
 	@echo '  make pictures       draw the pictures of the manual and the labs again (needs Chromium and an idle machine; ONLY=PATH)'
@@ -83,7 +87,10 @@ check: lint
 	$(NBVAL) -q -m 'not slow' $(ARGS) $(TESTS)
 
 slow: setup-dev setup-npm
-	$(PYTEST) $(PARALLEL) $(COMPLETE) -m slow $(ARGS) $(TESTS)
+	$(PYTEST) $(PARALLEL) $(COMPLETE) $(RESUME) -m slow $(ARGS) $(TESTS)
+
+slow-report: setup-dev
+	$(BIN)/python -m tests.support.resumable_run $(SLOW_RESULTS)
 
 notebooks: TESTS = notebooks/*.ipynb labs/*/*.ipynb
 notebooks: setup-dev
