@@ -12,10 +12,14 @@ import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from types import FrameType
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
-T = TypeVar("T")
+if TYPE_CHECKING:
+    from gostore.explore.result import Exploration
+
+INTERRUPTED: Final = "the search was interrupted"
 
 _DELICATE_MODULES: Final = ("gostore.sim.", "gostore.system.process.forks")
 
@@ -29,22 +33,27 @@ class Interrupts:
         self._is_allowed = False
         self._previous: Any = None
 
-    def run(self, work: Callable[[], T]) -> T:
-        """Return ``work()``. If a first interrupt ends it, it is called again, and must then return at once."""
+    def run(self, work: Callable[[], Exploration]) -> Exploration:
+        """Return ``work()``, whose ``stopped`` reports any interrupt, even one after the search's last check.
+
+        If a first interrupt ends ``work``, it is called again, and must then return at once.
+        """
         self._previous = signal.getsignal(signal.SIGINT)
         is_handled = callable(self._previous) and threading.current_thread() is threading.main_thread()
         try:
             if is_handled:
                 signal.signal(signal.SIGINT, self._handle)
-            return work()
+            result = work()
         except KeyboardInterrupt:
             if self._signals > 1:
                 raise
             self.has_occurred = True
-            return work()
+            result = work()
         finally:
             if is_handled:
                 signal.signal(signal.SIGINT, self._previous)
+        # The handler records no further interrupt, so none can come after this check and be lost.
+        return replace(result, stopped=INTERRUPTED) if self.has_occurred else result
 
     @contextmanager
     def allowed(self) -> Iterator[None]:

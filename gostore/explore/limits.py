@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from gostore.explore.goal_time import GoalTime
-from gostore.explore.interrupts import Interrupts
+from gostore.explore.interrupts import INTERRUPTED, Interrupts
 from gostore.explore.memory_limit import MemoryLimit
 from gostore.explore.model.transitions import CallbackLimitReached
 from gostore.explore.model.work_meter import WorkMeter
@@ -18,8 +18,6 @@ from gostore.explore.progress import SearchProgress
 from gostore.explore.search.selection import AnySearch
 from gostore.explore.symmetry.renaming import OutOfTime
 from gostore.sim import determinism_guard
-
-INTERRUPTED: Final = "the search was interrupted"
 
 CALLBACKS_EACH: Final = 10
 """The number of callback executions allowed per state of ``max_states``. Typical searches need one or two.

@@ -30,7 +30,8 @@ from gostore.check.predicates import (
 from gostore.check.witnesses import describe_witness
 from gostore.explore.confirmation import confirm, confirm_witness
 from gostore.explore.findings import Counterexample, FailureKind, Findings, Violation
-from gostore.explore.limits import INTERRUPTED, SearchLimits
+from gostore.explore.interrupts import INTERRUPTED
+from gostore.explore.limits import SearchLimits
 from gostore.explore.liveness.fair_model import FairModel
 from gostore.explore.liveness.stop_states import LivenessSearch
 from gostore.explore.liveness.timed_model import TimedFairModel

@@ -20,7 +20,7 @@ from gostore.core.plural import plural
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, displayed_verdict, verdict_line
 from gostore.explore.diagnosis.untried import Tried, describe_untried, untried_line
 from gostore.explore.findings import FailureKind, Findings, Violation
-from gostore.explore.limits import INTERRUPTED
+from gostore.explore.interrupts import INTERRUPTED
 from gostore.explore.model.approximations import Approximations, Cause, Remedy, derive_outcome
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.network import DOUBLES, Network

@@ -74,7 +74,7 @@ class Exploration(Verdict):
     never: str
     """Names a request that no execution answers; otherwise ""."""
     stopped: str
-    """Why the search was cut off, or ""."""
+    """Why the search was cut off, or "". It also reports an interrupt that came too late to change the outcome."""
     vacuous: str
     """The part of ``reason`` that says why a property was not evaluated even once, or ""."""
     unidentified: str

@@ -18,8 +18,8 @@ from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import check_positive_number, from_numpy_scalar, is_exact_int
 from gostore.explore.caveats import with_caveats
 from gostore.explore.findings import Findings
-from gostore.explore.interrupts import Interrupts
-from gostore.explore.limits import INTERRUPTED, SearchLimits
+from gostore.explore.interrupts import INTERRUPTED, Interrupts
+from gostore.explore.limits import SearchLimits
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.global_state import Budget

@@ -19,7 +19,8 @@ from gostore.explore.counterexample_token import budget_of
 from gostore.explore.diagnosis.shortening import shrink_counterexample
 from gostore.explore.end_checks import EndChecks
 from gostore.explore.findings import Counterexample, Findings
-from gostore.explore.limits import INTERRUPTED, SearchLimits
+from gostore.explore.interrupts import INTERRUPTED
+from gostore.explore.limits import SearchLimits
 from gostore.explore.merging.schedule import MergingSchedule, TransitionsReplaced
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.call_numbers import can_renumber

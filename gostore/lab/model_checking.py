@@ -32,7 +32,7 @@ from gostore.explore.bugs import find_bugs
 from gostore.explore.diagnosis.step_listing import rows_of, table_of
 from gostore.explore.diagnosis.turning_point import NOT_THE_FAULT, TurningPoint
 from gostore.explore.findings import FailureKind
-from gostore.explore.limits import INTERRUPTED
+from gostore.explore.interrupts import INTERRUPTED
 from gostore.explore.memory_limit import MachineIsFull
 from gostore.explore.model.approximations import Approximation, Approximations, Cause
 from gostore.explore.model.copying import frame_state

@@ -14,7 +14,7 @@ from typing import Any
 
 import gostore as gs
 from gostore.core.errors import GoStoreError
-from gostore.explore.limits import INTERRUPTED
+from gostore.explore.interrupts import INTERRUPTED
 from gostore.explore.model.approximations import Cause
 
 

@@ -9,8 +9,9 @@ import sys
 import pytest
 
 import gostore as gs
-from gostore.explore.interrupts import Interrupts, is_changing_process
-from gostore.explore.limits import INTERRUPTED
+from gostore.explore import caveats, run
+from gostore.explore.caveats import with_caveats
+from gostore.explore.interrupts import INTERRUPTED, Interrupts, is_changing_process
 
 pytestmark = pytest.mark.filterwarnings(
     "ignore::pytest.PytestUnraisableExceptionWarning", "ignore:coroutine .* was never awaited"
@@ -110,14 +111,16 @@ def check_moments(name, interrupt, count):
     _, calls, report = explore_with_interrupt(interrupt, 0, options)
     stops = 0
     for moment in [*range(1, report, report // count), *range(report - 12, calls, 1 + 400 // count)]:
-        result, _, reported = explore_with_interrupt(interrupt, moment, options)
-        stops += result.stopped == INTERRUPTED
-        if interrupt is send_signal and not (reported and reported <= moment):
+        result, reached, _ = explore_with_interrupt(interrupt, moment, options)
+        if interrupt is send_signal and moment <= reached:
             assert result.stopped == INTERRUPTED, moment
-        if result.stopped == INTERRUPTED and not result.violation:
-            assert (result.outcome, "interrupted" in result.reason) == ("inconclusive", True), moment
-        else:  # the violation had been found, or the exception was not raised or was discarded in a finalizer
+        if "interrupted" in result.reason:
+            assert (result.outcome, result.stopped) == ("inconclusive", INTERRUPTED), moment
+            stops += 1
+        else:  # the search had ended, or the exception was not raised or was discarded in a finalizer
             assert result.outcome == finished.outcome, moment
+            assert result.violation or result.states == finished.states, moment
+            stops += bool(result.violation and result.stopped == INTERRUPTED)
         assert process_state() == before, moment
     assert stops > (count * 0.8 if interrupt is send_signal else 0)
     assert gs.explore(Tally, 2, **options).summary == finished.summary
@@ -139,6 +142,21 @@ def test_an_exception_at_any_moment_returns_a_result(name):
 @pytest.mark.parametrize("name", SEARCHES)
 def test_a_signal_at_many_moments_returns_a_result(name):
     check_moments(name, send_signal, 100)
+
+
+@pytest.mark.parametrize(
+    ("search", "module"), [(gs.explore, run), (gs.find_bugs, caveats)], ids=["explore", "find_bugs"]
+)
+def test_an_interrupt_after_the_last_step_of_a_search_is_reported(monkeypatch, search, module):
+    def with_late_signal(perform):
+        result = with_caveats(perform)
+        send_signal()
+        return result
+
+    spec = gs.Specification(Tally, 2, **SEARCHES["violated"])
+    monkeypatch.setattr(module, "with_caveats", with_late_signal)
+    result = search(spec)
+    assert (result.outcome, result.stopped) == ("violated", INTERRUPTED)
 
 
 def test_an_interrupt_that_the_users_code_swallows_still_ends_the_search():

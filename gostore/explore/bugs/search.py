@@ -26,8 +26,7 @@ from gostore.explore.bugs.parallel import ForkedBatches
 from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
 from gostore.explore.findings import Findings, Violation
 from gostore.explore.goal_time import GoalTime
-from gostore.explore.interrupts import Interrupts
-from gostore.explore.limits import INTERRUPTED
+from gostore.explore.interrupts import INTERRUPTED, Interrupts
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.step import StepKind
 from gostore.explore.progress import SHOWN_LIMIT_S_MAX

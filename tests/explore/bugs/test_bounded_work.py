@@ -12,8 +12,7 @@ import gostore as gs
 from gostore.algorithms.mistakes import nakamoto, streamlet
 from gostore.explore import limits
 from gostore.explore.bugs import search
-from gostore.explore.interrupts import Interrupts
-from gostore.explore.limits import INTERRUPTED
+from gostore.explore.interrupts import INTERRUPTED, Interrupts
 from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.sampling import shrinking
 from tests.explore.sampling.test_random_mode import STALE_READ
