@@ -18,8 +18,11 @@ from gostore.core.errors import Corrupt
 
 Vector = Mapping[str, int]
 
-BATCH_SIZE_BYTES_MAX: Final = 256 * 1024
-"""The maximum total size of the entries sent in one message. A single larger entry is sent alone."""
+BATCH_SIZE_BYTES_MAX: Final = 32 * 1024
+"""The maximum total size of the entries sent in one message. A single larger entry is sent alone.
+
+A message has a fixed timeout. If it were too large to cross a slow link in that time, a replica would never catch up.
+"""
 BATCH_ENTRIES_MAX: Final = 1024
 
 
