@@ -82,7 +82,7 @@ async def _poll(
     state, obstacle = "", _HANDING_OVER
     while loop.time() < deadline_s:
         try:
-            state, obstacle = await advance(max(LOOK_S, deadline_s - loop.time()))
+            state, obstacle = await advance(max(ANSWER_S, deadline_s - loop.time()))
         except _UNANSWERED as error:
             state, obstacle = "", error.message
         if state == "left":

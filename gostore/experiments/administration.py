@@ -2,8 +2,9 @@
 
 A schedule is a series of *episodes*, each one :class:`~gostore.faults.Step`. An episode begins on a settled cluster,
 makes the public calls of one operation, and injects one fault shortly before or during them. The store tolerates that
-fault, so the run's usual checks must hold. A call may fail while the fault lasts, but must succeed when it is repeated
-afterwards, and a removal that returns must have happened.
+fault, so the run's usual checks must hold. If the fault came first, every shard must also accept a write before it is
+healed. A call may fail while the fault lasts, but must succeed when it is repeated afterwards, and a removal that
+returns must have happened.
 """
 
 from __future__ import annotations
@@ -17,7 +18,8 @@ from dataclasses import asdict, dataclass
 from typing import Final
 
 from gostore.cluster import NodeState
-from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.errors import BadRequest, GoStoreError, Unavailable
+from gostore.experiments.consistency_workload import write_to_every_shard
 from gostore.faults import Nemesis, Step
 from gostore.faults.generators import ADMIN
 from gostore.sim import SimCluster
@@ -87,7 +89,7 @@ def draw_episodes(rng: random.Random, nodes: Sequence[str], seconds: float) -> l
         # The first free name is often that of a removed node, which an outdated view still shows as left.
         free = next(name for number in itertools.count(1) if (name := f"n{number}") not in members)
         old = rng.choice(members)
-        operations = [("", old, False), ("", old, True)]
+        operations = [("", old, False), ("", old, False), ("", old, True)]  # (add, remove, crashed)
         if len(members) < size_max:
             operations += [(free, "", False), (free, old, False), (free, free, False)]
         add, remove, crashed = rng.choice(operations)
@@ -147,12 +149,23 @@ class Administrator(Nemesis):
                 await self._strike(episode)
             await asyncio.sleep(lasting_s)
             await self._set_syncs(0.0)
+            if episode.fault and episode.delay_s <= 0 and not episode.crashed:
+                await self._require_writes(episode)
             await self.heal()
         await self.heal()  # A node may have stopped late, because its disk was full.
         await cluster.wait_settled(SETTLE_S)
         if not request.result():
             await self._administer(episode)
             await cluster.wait_settled(SETTLE_S)
+
+    async def _require_writes(self, episode: Episode) -> None:
+        """Write to every shard. Raises ``Unavailable`` if one has stopped."""
+        node = next(iter(self._cluster.running().values()))
+        try:
+            await write_to_every_shard(self._cluster.db, node.config.db.shards)
+        except* GoStoreError as errors:
+            stall = f"a shard stalls during an operation and one fault: {episode}: {errors.exceptions[0]}"
+            raise Unavailable(stall) from None
 
     async def _set_syncs(self, sync_s: float) -> None:
         for name in list(self._cluster.nodes):

@@ -31,7 +31,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.check import Access, History, Outcome, Transaction
-from gostore.client.objects import TransactionHandle
+from gostore.client.objects import DbHandle, TransactionHandle
 from gostore.core.env_interfaces import Rng
 from gostore.core.errors import Conflict, GoStoreError, NotEmpty, NotFound
 from gostore.core.keyvalue import prefix_end
@@ -364,17 +364,8 @@ class Workload:
 
     async def progress(self) -> None:
         """Write one key in every shard, and return when all writes are acknowledged. Write errors propagate."""
-        db = self._testbed.db
         status = await self._testbed.call(next(iter(self._testbed.nodes)), "admin", "status")
-        shards = status["shard_count"]
-        keys: dict[int, str] = {}
-        number = 0
-        while len(keys) < shards:
-            keys.setdefault(token_of(f"{number}".encode()) * shards >> 64, f"{number}")
-            number += 1
-        async with asyncio.TaskGroup() as group:
-            for key in keys.values():
-                group.create_task(db.set("pulse", key, 1))
+        await write_to_every_shard(self._testbed.db, status["shard_count"])
 
     async def read_all(self) -> None:
         """Read every object and file on the idle cluster, as the last operations of each history. Errors propagate."""
@@ -402,6 +393,18 @@ class Workload:
                 if attempt == LAST_ATTEMPTS_MAX:
                     raise
             await asyncio.sleep(LAST_PAUSE_S)
+
+
+async def write_to_every_shard(db: DbHandle, shards: int) -> None:
+    """Write one key of a prepared :class:`Workload` in each shard. Write errors propagate, as an exception group."""
+    keys: dict[int, str] = {}
+    number = 0
+    while len(keys) < shards:
+        keys.setdefault(token_of(f"{number}".encode()) * shards >> 64, f"{number}")
+        number += 1
+    async with asyncio.TaskGroup() as group:
+        for key in keys.values():
+            group.create_task(db.set("pulse", key, 1))
 
 
 def describe(workload: Workload) -> dict[str, Any]:
