@@ -34,6 +34,9 @@ RETIRE_TIMEOUT_S: Final = 120.0
 ANSWER_S: Final = 2.0
 """Seconds within which a node must answer a step of a removal, before the removal's state is looked up again."""
 
+PROOF_S: Final = 10.0
+"""Seconds within which a leader's shards must store an entry. Slow disks need them; a dead leader wastes them."""
+
 ELECTION_WAIT_S: Final = 10.0
 """Seconds for which the guard waits for shards to elect leaders, before it refuses a removal."""
 
@@ -158,11 +161,12 @@ class _GuardedRemoval:
         except (Unavailable, Timeout) as error:
             if self._now_s() < self._patient_until_s:
                 return error.message
-            return await self._consult_disks(f"data that cannot be checked now ({error.message})")
+            await self._consult_disks(f"data that cannot be checked now ({error.message})")
+            return ""  # Without a quorum, nothing can replace the node.
         if files:
-            return await self._consult_disks(files[0]["path"] + (f" and {len(files) - 1} more" * (len(files) > 1)))
+            await self._consult_disks(files[0]["path"] + (f" and {len(files) - 1} more" if len(files) > 1 else ""))
         self._patient_until_s = self._now_s() + ELECTION_WAIT_S
-        if not is_complete or self._is_copying(chunks):
+        if not (is_complete or files) or self._is_copying(chunks):
             return "the other nodes are still copying its chunks; `gostore status` shows what hinders them"
         if any(map(self._is_replacing, shards)) or not await self._can_shards_spare(shards):
             return "the other nodes are still taking over its shards; `gostore status` shows what hinders them"
@@ -187,7 +191,8 @@ class _GuardedRemoval:
 
     def _is_copying(self, chunks: Mapping[str, Any]) -> bool:
         """Return whether a report of ``fs.check`` shows missing copies, or has counted those of the offline node."""
-        return bool(chunks["under_replicated"]) or self._name not in chunks.get("away", [self._name])
+        corrupt = max(0, chunks.get("unreachable", 0) - chunks["lost"])  # Without an intact copy, none can be made.
+        return chunks["under_replicated"] > corrupt or self._name not in chunks.get("away", [self._name])
 
     def _is_replacing(self, shard: Mapping[str, Any]) -> bool:
         """Return whether a shard reports that another node has yet to take the offline node's place."""
@@ -204,9 +209,7 @@ class _GuardedRemoval:
 
         async def ask(leader: str, numbers: list[int]) -> bool:
             try:
-                reply = await self._connection.call_node(
-                    leader, "db", "spares", self._name, numbers, timeout_s=ANSWER_S
-                )
+                reply = await self._connection.call_node(leader, "db", "spares", self._name, numbers, timeout_s=PROOF_S)
             except UnknownFunction:  # A leader of an earlier release has no better proof than its report.
                 return True
             except _UNANSWERED:
@@ -215,10 +218,10 @@ class _GuardedRemoval:
 
         return all(await asyncio.gather(*(ask(*item) for item in numbers_by_leader.items())))
 
-    async def _consult_disks(self, at_risk: str) -> str:
-        """Return "" if the other disks, running or not, make up for the offline node's. Otherwise refuse."""
+    async def _consult_disks(self, at_risk: str) -> None:
+        """Refuse the removal, unless the other disks, running or not, make up for the offline node's."""
         if self._is_disk_spare is not None and await self._is_disk_spare():
-            return ""
+            return
         raise BadRequest(
             f"{self._name} is offline and may have the last copies of {at_risk}: start it again, and wait until "
             "`gostore status` exits with 0; or accept the loss with --accept-lost-files (in Python, "

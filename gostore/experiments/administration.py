@@ -24,10 +24,10 @@ from gostore.faults import Nemesis, Step
 from gostore.faults.generators import ADMIN
 from gostore.sim import SimCluster
 
-NODES_MIN: Final = 3
+CLUSTER_SIZE_MIN: Final = 3
 """The smallest cluster that tolerates a fault. A removal from it is followed by an addition."""
 
-NODES_MAX: Final = 5
+CLUSTER_SIZE_MAX: Final = 5
 """The size up to which a cluster grows, unless it starts larger."""
 
 FAULTS: Final = ("kill", "power_cut", "pause", "isolate", "full_disk", "lose_disk", "lose_disk")
@@ -77,11 +77,11 @@ class Episode:
 
 def draw_episodes(rng: random.Random, nodes: Sequence[str], seconds: float) -> list[Step]:
     """Generate the schedule of a run that starts with ``nodes``. Raises :class:`BadRequest` if they are too few."""
-    if len(nodes) < NODES_MIN:
-        raise BadRequest(f"nodes = {len(nodes)}: the profile {ADMIN!r} needs at least {NODES_MIN}, to tolerate a fault")
-    size_max = max(len(nodes), NODES_MAX)
+    if len(nodes) < CLUSTER_SIZE_MIN:
+        raise BadRequest(f"nodes = {len(nodes)}: the profile {ADMIN!r} needs at least {CLUSTER_SIZE_MIN}")
+    size_max = max(len(nodes), CLUSTER_SIZE_MAX)
     # Some nodes leave at once, so that short runs meet small clusters too.
-    surplus = rng.sample(nodes, rng.randint(0, min(len(nodes), NODES_MAX) - NODES_MIN))
+    surplus = rng.sample(nodes, rng.randint(0, min(len(nodes), CLUSTER_SIZE_MAX) - CLUSTER_SIZE_MIN))
     steps = [Episode(remove=name).to_step(0.0, 0.0) for name in surplus]
     members = [name for name in nodes if name not in surplus]
     at_s = rng.uniform(*LASTING_S) / 2
@@ -99,7 +99,7 @@ def draw_episodes(rng: random.Random, nodes: Sequence[str], seconds: float) -> l
         until_s = at_s + rng.uniform(*LASTING_S)
         steps.append(episode.to_step(at_s, until_s))
         members = [name for name in (*members, add) if name not in ("", remove)]
-        if len(members) < NODES_MIN:
+        if len(members) < CLUSTER_SIZE_MIN:
             steps.append(Episode(add=remove).to_step(until_s, until_s))
             members.append(remove)
         at_s = until_s + abs(episode.delay_s)
@@ -130,7 +130,7 @@ class Administrator(Nemesis):
         nodes = list(self._cluster.nodes)
         if episode.add in nodes or episode.remove not in ("", episode.add, *nodes):
             return False
-        return len(nodes) >= NODES_MIN or not (episode.fault or episode.remove)
+        return len(nodes) >= CLUSTER_SIZE_MIN or not (episode.fault or episode.remove)
 
     async def _perform(self, episode: Episode, lasting_s: float) -> None:
         cluster = self._cluster
@@ -144,7 +144,7 @@ class Administrator(Nemesis):
         async with asyncio.TaskGroup() as group:
             request = group.create_task(self._attempt(episode))
             # Two nodes do not survive a lost disk, and the user has asked for two.
-            if episode.delay_s > 0 and (remaining >= NODES_MIN or episode.fault != "lose_disk"):
+            if episode.delay_s > 0 and (remaining >= CLUSTER_SIZE_MIN or episode.fault != "lose_disk"):
                 await asyncio.wait([request], timeout=episode.delay_s)
                 await self._strike(episode)
             await asyncio.sleep(lasting_s)

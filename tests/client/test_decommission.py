@@ -220,6 +220,22 @@ def test_a_crashed_node_keeps_its_disk_until_its_chunks_have_all_their_copies():
         assert cluster.can_spare(second)
 
 
+def test_a_file_that_is_lost_already_does_not_hasten_a_removal():
+    with gs.simulate(4, seed=1, db={"shards": 1}, hashed=False) as cluster:
+        cluster.fs.write_sync("/lost", FILES["/1"])
+        cluster.wait_settled_sync()
+        for name in cluster.locate_file_sync("/lost")["chunks"][0]["held"]:
+            cluster.faults.corrupt_sync(name, "blobs/*/*")
+        with pytest.raises(GoStoreError):
+            cluster.fs.read_sync("/lost")
+        leader, crashed, second = cluster.db.shards_sync()[0]["replicas"]
+        (spare,) = set(cluster.nodes) - {leader, crashed, second}
+        cluster.faults.slow_disk_sync(spare, 0.5)
+        cluster.faults.kill_sync(crashed)
+        cluster.remove_node_sync(crashed)
+        assert crashed not in cluster.db.shards_sync()[0]["replicas"]
+
+
 def masters_of(cluster):
     changes = [event.data for event in cluster.events if event.kind == "raft_configuration"]
     return [change for change in changes if change["group"] == "masters"][-1]
