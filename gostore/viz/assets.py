@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.glossary import MEANINGS
-from gostore.viz.palette import TYPE_COLORS
+from gostore.viz.palette import INK, MARKER, MUTED, TYPE_COLORS
 
 HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
@@ -36,7 +36,13 @@ _UNSUPPORTED: Final = re.compile(r"^(?:import|export)\b.*", re.MULTILINE)
 def script() -> str:
     """Return the live view's JavaScript module, whose default export is anywidget's ``{initialize, render}``."""
     glossary = f"const GLOSSARY = {json.dumps(MEANINGS)};\n"
-    return glossary + _PALETTE + link_modules(_joined([HOME / f"{name}.js" for name in SCRIPTS]), HOME)
+    themed = {INK: "var(--gs-ink)", MUTED: "var(--gs-muted)", MARKER: "var(--gs-marker)"}
+    return (
+        f"const THEMED = {json.dumps(themed)};\n"
+        + glossary
+        + _PALETTE
+        + link_modules(_joined([HOME / f"{name}.js" for name in SCRIPTS]), HOME)
+    )
 
 
 @cache

@@ -25,8 +25,11 @@ GONE: Final = "#9aa5b1"
 DROP: Final = "#D55E00"
 """Vermilion, which is reserved for faults such as dropped messages, partitions and suspicions."""
 
+MARKER: Final = "#ffe466"
+"""Yellow, which underlays what has changed in a live graph."""
+
 IDENTITIES: Final = OKABE_ITO[:5]
-_NODE_COLORS: Final = (*IDENTITIES, "#8A5CD6", "#8C9A1E", "#A06A48", "#1FBFB8", "#C23B86", "#9C9CF0", "#62BE55")
+NODE_COLORS: Final = (*IDENTITIES, "#8A5CD6", "#8C9A1E", "#A06A48", "#1FBFB8", "#C23B86", "#9C9CF0", "#62BE55")
 TEXTURES: Final = 8
 """Number of node textures: none, plus seven patterns that the front end and the static image draw over a colour."""
 
@@ -53,7 +56,7 @@ debugger and the live view share them.
 def identities(count: int) -> list[tuple[str, int]]:
     """Return (colour, texture) for ``count`` nodes in launch order. The pairs repeat after 40 nodes."""
     slots = (number % (len(IDENTITIES) * TEXTURES) for number in range(count))
-    return [(_NODE_COLORS[slot % len(_NODE_COLORS)], slot // len(IDENTITIES)) for slot in slots]
+    return [(NODE_COLORS[slot % len(NODE_COLORS)], slot // len(IDENTITIES)) for slot in slots]
 
 
 def node_identities(names: Sequence[str], *, by_name: bool = False) -> list[tuple[str, int]]:
@@ -81,6 +84,11 @@ def colors(count: int) -> list[str]:
     if count <= len(OKABE_ITO):
         return list(OKABE_ITO[:count])
     return [_hue(i / count) for i in range(count)]
+
+
+def nth_color(number: int) -> str:
+    """Return one of an endless series of colours, in which each differs well from the previous ones."""
+    return OKABE_ITO[number] if number < len(OKABE_ITO) else _hue(number * 137.508 / 360 % 1)
 
 
 def _hue(hue: float) -> str:

@@ -1,9 +1,10 @@
 // Steps through the frames of the player in this page, and returns what a reader could not read in each of them.
 // arguments[0] has the indexes of the frames to measure, or is null for the present picture of a live view.
+// arguments[1] is the view, if the page has several.
 
 const TEXT_PX_MIN = 10.95;
 const TOLERANCE_PX = 1.5;
-const view = document.querySelector(".gs-view");
+const view = arguments[1] ?? document.querySelector(".gs-view");
 
 const isVisible = (element) => element.checkVisibility({ visibilityProperty: true, opacityProperty: true });
 const common = (a, b, from, to) => Math.min(a[to], b[to]) - Math.max(a[from], b[from]);

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from types import ModuleType
 from typing import Any
 
@@ -63,59 +64,107 @@ def test_a_changed_graph_changes_the_picture(tools: ModuleType, lab: Any, chromi
     assert tools.foreign(tools.requests_of(chromium)) == []
 
 
-LABELS = """
-const view = [...document.querySelectorAll('.gs-view')].find((one) => one.querySelector('h2').textContent === arguments[0]);
-if (!view) return null;
-const stage = view.querySelector('.gs-stage').getBoundingClientRect();
-const texts = [...view.querySelectorAll('.gs-name, .gs-state')].filter((one) => getComputedStyle(one).visibility === 'visible');
-const boxes = texts.map((one) => [one, one.getBoundingClientRect()]);
-const meet = (a, b) => a.left < b.right - 1 && b.left < a.right - 1 && a.top < b.bottom - 2 && b.top < a.bottom - 2;
-const cut = (a) => a.left < stage.left || a.right > stage.right || a.top < stage.top - 1 || a.bottom > stage.bottom + 1;
-const bad = boxes.filter(([one, a]) => cut(a) || boxes.some(([other, b]) => one.parentNode !== other.parentNode && meet(a, b)));
-return {shown: texts.map((one) => one.textContent), bad: bad.map(([one]) => one.textContent),
-        vertices: view.querySelectorAll('.gs-node').length, layout: view.dataset.layout,
-        legend: view.querySelector('.gs-legend').innerText};
-"""  # noqa: E501
+LEGIBILITY = Path(__file__).with_name("legibility.js").read_text(encoding="utf-8")
+VIEW = (
+    "return [...document.querySelectorAll('.gs-view')].find((v) => v.querySelector('h2').textContent === arguments[0])"
+)
+START = """import gostore as gs, networkx as nx
+cluster = await gs.launch({nodes}, timeout_s=120)
+for name in ("data", "essay", "film", "notes/hello.txt", "song"):
+    await cluster.fs.write("/" + name, name * 5000)
+await cluster.wait_settled()
+
+def sharing(cluster):
+    replicas = cluster.graph("replicas")
+    graph = nx.empty_graph(cluster.nodes)
+    graph.name = "sharing"
+    for chunk in [part for part in replicas["/film"] if part.startswith("chunk")]:
+        holders = [node for node, copy in replicas[chunk].items() if copy["state"] == "held"]
+        graph.add_edges_from(nx.complete_graph(holders).edges)
+    return graph"""
+KILL = """victim = max((await cluster.locate_file("/film"))["chunks"][0]["held"])
+await cluster.faults.kill(victim)
+await cluster.wait_settled()"""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("nodes", [3, 5, 12])
-def test_live_graphs_are_labelled_inline_and_docked(tools, lab, chromium, tmp_path, nodes):
-    kinds = ("ring", "replicas", "gossip")
-    start = f"""import gostore as gs
-cluster = await gs.launch({nodes}, timeout_s=120)
-for name in ("data", "essay", "map", "notes/hello.txt", "photo", "song"):
-    await cluster.fs.write("/" + name, name * 5000)"""
-    cells = [start, *(f"{kind} = cluster.view('{kind}'); {kind}" for kind in kinds), "await cluster.faults.kill('n2')"]
-    cells += [*(f"{kind}.dock()" for kind in kinds), "cluster.view(lambda cluster: {}['<b>'])", "await cluster.stop()"]
+def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, tmp_path, nodes):
+    kinds = {"ring": "'ring'", "replicas": "'replicas'", "gossip": "'gossip'", "sharing": "sharing"}
+    cells = [START.format(nodes=nodes), *(f"view = cluster.view({graph}); view" for graph in kinds.values())]
+    cells[1] = "view = cluster.view('ring'); view.follow('/film'); view"
+    cells += [KILL, "await cluster.add_node()\nawait cluster.wait_settled()"]
+    cells += ["cluster.view(lambda cluster: {}['<b>'])", "await cluster.stop()"]
     lab.write(f"live{nodes}.ipynb", cells)
     metrics = {"width": 1366, "height": 768, "deviceScaleFactor": 1, "mobile": False}
     chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
     page = tools.Page(chromium, lab, f"live{nodes}.ipynb")
     page.run_to_end(0, 180)
     tools.errors_of(chromium)
+    faults = {}
 
-    def check(kind, layout, condition):
-        def is_drawn():
-            found = page.script(LABELS, kind)
-            return found and found["layout"] == layout and found["legend"] and not found["bad"] and condition(found)
+    def view_of(kind):
+        return tools.wait_for(kind, lambda: page.script(VIEW, kind))
 
-        tools.wait_for(f"{kind} in the layout {layout}", is_drawn, 60)
-        chromium.save_screenshot(str(tmp_path / f"{kind}-{layout}.png"))
+    def text_of(view, selector):
+        return page.script("return arguments[0].querySelector(arguments[1]).textContent", view, selector)
 
-    for index, kind in enumerate(kinds, 1):
+    def press(view, selector):
+        page.script("arguments[0].querySelector(arguments[1]).click()", view, selector)
+
+    def set_theme(name):
+        page.script("jupyterapp.commands.execute('apputils:change-theme', {theme: arguments[0]})", f"JupyterLab {name}")
+        is_set = (
+            "return document.body.dataset.jpThemeName == arguments[0] && !document.querySelector('#jupyterlab-splash')"
+        )
+        tools.wait_for("the theme", lambda: page.script(is_set, f"JupyterLab {name}"))
+
+    def photograph(view, name):
+        faults[name] = page.script(LEGIBILITY, None, view)
+        chromium.save_screenshot(str(tmp_path / f"{name}.png"))
+
+    def look(scene, headline, layouts):
+        for index, kind in enumerate(kinds, 1):
+            page.script("arguments[0].scrollIntoView({block: 'end'})", page.cell(index))
+            view = view_of(kind)
+            tools.wait_for(f"{headline} in {kind}", lambda view=view: headline in text_of(view, ".gs-story b"), 90)
+            for layout in layouts:
+                if layout != "inline":
+                    press(view, f".gs-to-{layout}")
+                photograph(view, f"{scene}-{kind}-{layout}")
+                if kind == "gossip" and layout == "beside":
+                    press(view, ".gs-walk-back")
+                    assert text_of(view, ".gs-status") == "replay"
+                    photograph(view, f"{scene}-{kind}-replay")
+                    press(view, ".gs-walk-next")
+                if layout != "inline":
+                    press(view, f".gs-to-{layout}")
+
+    set_theme("Light")
+    for index in range(1, 5):
         page.run_to_end(index)
-        page.script("arguments[0].scrollIntoView()", page.cell(index))
-        check(kind, "page", lambda found: len(found["shown"]) >= min(found["vertices"], 35))
-    page.run_to_end(4)
-    for index, kind in enumerate(kinds, 5):
-        page.run_to_end(index)
-        check(kind, "beside", lambda found: "offline" in found["shown"] or "n2" not in found["shown"])
-    page.run_to_end(8)
-    page.click(page.find("[data-layout=beside] [data-node=n1]")[0])
-    check("Graph", "page", lambda found: "KeyError in line 1: '<b>'" in found["legend"])
-    page.click(page.find("[data-layout=beside] .gs-close-view")[0])
+    page.run_to_end(5)
+    look("kill", "is down", ["inline", "beside"])
+    page.run_to_end(6)
+    look("join-light", f"n{nodes + 1} has joined", ["inline", "beside", "lecture"])
+    set_theme("Dark")
+    look("join-dark", f"n{nodes + 1} has joined", ["inline", "beside", "lecture"])
+
+    ring = view_of("ring")
+    press(ring, ".gs-to-beside")
+    assert f"join n{nodes + 1}" in text_of(ring, ".gs-labels")
+    page.script(
+        "Object.assign(arguments[0].querySelector('.gs-range'), {value: 0}).dispatchEvent(new Event('input'))", ring
+    )
+    assert "all healthy" in text_of(ring, ".gs-story b")
+    assert not ring.find_elements("css selector", ".gs-marker")
+    photograph(ring, "rewound")
+    page.run_to_end(7)
+    tools.wait_for("the error", lambda: "KeyError in line 1: '<b>'" in text_of(view_of("Graph"), ".gs-legend"))
+    press(ring, ".gs-close-view")
     tools.wait_for("an empty dock", lambda: not page.find("[data-layout=beside]"))
-    page.run_to_end(9)
+    page.run_to_end(8)
+    set_theme("Light")
+    assert {name: found for name, found in faults.items() if found} == {}
     assert not page.errors()
     assert not tools.errors_of(chromium)

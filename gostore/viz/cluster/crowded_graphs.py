@@ -24,7 +24,6 @@ def thin_out(picture: dict[str, Any]) -> None:
     labelled: list[dict[str, Any]] = []
     for node in picture["nodes"]:
         node["facts"].insert(0, ["name", node["id"]])
-        node["state"] = ""
         node["label"] = shorten(node["label"])
         if _covers_disc(node, discs) or any(_overlap(node, other) for other in reversed(labelled)):
             node["label"] = ""

@@ -1,18 +1,20 @@
 """Adds what a ``GraphView`` shows beyond a plot of a store's graph: a legend, and labels that the page places.
 
 A vertex may get a radius ``r`` in pixels, and a ``tag`` as ``static/modules/graph_labels.js`` describes it. A user's
-function may have changed the graph, so no attribute is taken for granted.
+function may have changed the graph. Its attributes win, and the legend has only the entries that are still true.
 """
 
 from __future__ import annotations
 
 import math
-from collections import defaultdict
+from collections import Counter
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.health import HEALTHY
 from gostore.viz.cluster.crowded_graphs import shorten
 from gostore.viz.cluster.state import LOOKS
-from gostore.viz.palette import DROP, GONE, INK, MUTED, OKABE_ITO
+from gostore.viz.palette import DROP, GONE, INK, MUTED, NODE_COLORS, OKABE_ITO
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -20,75 +22,144 @@ if TYPE_CHECKING:
     from gostore.viz.cluster.view_model import Picture
 
 NEWS: Final = OKABE_ITO[0]
+BELIEF_COLORS: Final = {"online": GONE, "suspect": DROP}
+ARC_WIDTH: Final = 3.0
+"""The width of the ring's edges in the graph. The view draws such an edge wider."""
 DOTTED_TOKENS_MAX: Final = 40
+LABELLED_SHARE: Final = 0.018
+"""A still names the arcs of the ring that are at least this long, in turns."""
 COLUMN_HALF_PX: Final = 165
 OUTER_X: Final = 0.8
 """Beyond this distance from the middle, a column has its labels on the outer side."""
+
+Drawn = list[tuple[dict[str, Any], dict[str, Any]]]
+"""Vertices or edges of a picture, each with its attributes in the graph."""
+Legend = list[list[str]]
 
 
 def annotate_store_graph(picture: Picture, graph: nx.Graph) -> None:
     """Change the picture of one of a store's graphs. A legend of the graph's own stays."""
     annotate = {"ring": _ring, "replicas": _replicas, "gossip": _gossip}.get(graph.graph.get("store_graph", ""))
     if annotate is not None:
-        vertices = {node["id"]: data for node, data in zip(picture["nodes"], graph.nodes.values(), strict=True)}
-        picture.setdefault("legend", annotate(picture, vertices, graph.graph))
+        vertices = list(zip(picture["nodes"], graph.nodes.values(), strict=True))
+        edges = list(zip(picture["links"], (data for _, _, data in graph.edges(data=True)), strict=False))
+        picture.setdefault("legend", annotate(picture, vertices, edges))
+        if news := graph.graph.get("news"):
+            picture["facts"] = [f"latest news: {news}"]
 
 
-def _state_of(node: dict[str, Any], data: dict[str, Any]) -> str:
+def _entry(words: str, color: str, shape: str, cases: Iterable[tuple[bool, bool]]) -> Legend:
+    """Return a legend's entry if it is true. Each case tells whether an element has its meaning, and its style."""
+    found = set(cases) - {(False, False)}
+    return [[words, color, shape]] if found == {(True, True)} else []
+
+
+def _state_of(node: dict[str, Any]) -> str:
     """Return a member's state. One that is paused or has just been killed is still online in the membership."""
-    state = str(data.get("state", ""))
+    state: str = node["state"]
     return next(word for word, look in LOOKS.items() if look == node["look"]) if state == "online" else state
 
 
-def _ring(picture: Picture, vertices: dict[str, Any], about: dict[str, Any]) -> list[list[str]]:
-    shares: defaultdict[tuple[str, str], float] = defaultdict(float)
-    is_round = all(abs(math.hypot(node["x"], node["y"]) - 1) < 0.001 for node in picture["nodes"])
-    for node in picture["nodes"]:
-        data = vertices[node["id"]]
+def _ring(picture: Picture, vertices: Drawn, edges: Drawn) -> Legend:
+    is_round = all(abs(math.hypot(node["x"], node["y"]) - 1) < 0.001 for node, _ in vertices)
+    for node, data in vertices:
         share = float(data.get("share", 0))
-        shares[str(data.get("node")), node["color"]] += share
-        node["tag"] = {"text": str(data.get("label", node["id"])), "rank": share}
+        node["tag"] = {"text": f"{data.get('label', node['id'])} {node['state']}".strip(), "rank": share}
+        node["state"] = ""
         if is_round:
             middle = math.atan2(node["x"], -node["y"]) - math.pi * share  # of the arc that ends at this token
             node["tag"] |= {"side": [round(math.sin(middle), 4), round(-math.cos(middle), 4)], "on_ring": True}
+            node["label"] = node["tag"]["text"] if share >= LABELLED_SHARE else ""
             node["r"] = 6 if len(vertices) <= DOTTED_TOKENS_MAX else 0.1
-    if is_round:
-        picture["links"] = [link | {"width": 8, "on_ring": True} for link in picture["links"]]
+    tokens = {node["id"]: (node, data) for node, data in vertices}
+    colors: set[tuple[str, str]] = set()
+    for link, own in edges:
+        (_, start), (node, end) = tokens[link["a"]], tokens[link["b"]]
+        if str(own.get("color")) in NODE_COLORS and str(end.get("color")) not in NODE_COLORS:
+            link["color"] = node["color"]  # The user has coloured the token, which is too small to show that.
+        colors |= {(str(end.get("node")), link["color"]), (str(end.get("node")), node["color"])}
+        if is_round and _is_arc(start, end):
+            link |= {"width": 8 if own.get("width") == ARC_WIDTH else link["width"], "on_ring": True}
+    if picture["links"] and all("on_ring" in link for link in picture["links"]):
         picture["facts"].append("clockwise, each owns the arc before it")
-    owners = sorted(shares, key=lambda owner: (len(owner[0]), owner))
-    return [[f"{name} owns {shares[name, color]:.0%}", color, "dot"] for name, color in owners]
+    return _owners_legend(vertices, colors)
 
 
-def _replicas(picture: Picture, vertices: dict[str, Any], about: dict[str, Any]) -> list[list[str]]:
-    members = sum(data.get("kind") == "node" for data in vertices.values())
-    for node in picture["nodes"]:
-        data = vertices[node["id"]]
+def _is_arc(start: dict[str, Any], end: dict[str, Any]) -> bool:
+    """Return whether one token follows another on the ring. Any other edge is drawn straight."""
+    distance = end.get("turn", math.nan) - start.get("turn", math.nan)
+    return abs(math.remainder(distance - end.get("share", 0), 1)) < 1e-9
+
+
+def _owners_legend(vertices: Drawn, colors: set[tuple[str, str]]) -> Legend:
+    """Return the nodes' shares, if the graph is a whole ring and its ``colors``, as (node, colour), identify them."""
+    shares: Counter[str] = Counter()
+    for _, data in vertices:
+        shares[str(data.get("node"))] += data.get("share", 0)
+    is_distinct = len({color for _, color in colors}) >= min(len(shares), len(NODE_COLORS) // 2)
+    if not (math.isclose(shares.total(), 1) and len(colors) == len(shares) and is_distinct):
+        return []
+    owners = sorted(colors, key=lambda owner: (len(owner[0]), owner))
+    return [[f"{name} owns {shares[name]:.0%}", color, "dot"] for name, color in owners]
+
+
+def _replicas(picture: Picture, vertices: Drawn, edges: Drawn) -> Legend:
+    members = sum(data.get("kind") == "node" for _, data in vertices)
+    for node, data in vertices:
         is_member = data.get("kind") == "node"
         side = [math.copysign(1, node["x"]), 0] if is_member or abs(node["x"]) > OUTER_X else [0, -1]
         rank = 2 if is_member else int(node["color"] == DROP)
         node["tag"] = {"text": shorten(str(data.get("label", node["id"]))), "side": side, "rank": rank}
-        node["r"] = max(4, min(16, COLUMN_HALF_PX // members)) if is_member else 4
-        node["state"] = "" if node["look"] == "ok" else _state_of(node, data)
+        node["r"] = 4
+        node["state"] = "" if _state_of(node) == "online" else _state_of(node)
+        if is_member:
+            node |= {"r": max(4, min(16, COLUMN_HALF_PX // members)), "room": 0.84 / members}
+            node["label"] = node["tag"]["text"]
     picture["stretch"] = True
-    copies = [["copy", MUTED, "thin"], ["leader", MUTED, "line"], ["holder down or silent", GONE, "dashed"]]
-    return [*copies, ["missing", DROP, "dashed"], ["not healthy", DROP, "dot"]]
+    copies = [(link, data) for link, data in edges if "state" in data]
+
+    def dashed(color: str, *states: str) -> list[tuple[bool, bool]]:
+        return [(data["state"] in states, link["dashed"] and link["color"] == color) for link, data in copies]
+
+    health = [(data["health"] != HEALTHY, node["color"] == DROP) for node, data in vertices if "health" in data]
+    return [
+        *_entry("copy", MUTED, "thin", [(data["state"] == "held", not link["dashed"]) for link, data in copies]),
+        *_entry("leader", MUTED, "line", [(bool(data.get("leader")), link["width"] > 1) for link, data in copies]),
+        *_entry("holder down or silent", GONE, "dashed", dashed(GONE, "down", "unknown")),
+        *_entry("missing", DROP, "dashed", dashed(DROP, "missing")),
+        *_entry("not healthy", DROP, "dot", health),
+    ]
 
 
-def _gossip(picture: Picture, vertices: dict[str, Any], about: dict[str, Any]) -> list[list[str]]:
-    for node in picture["nodes"]:
-        node["state"] = _state_of(node, vertices[node["id"]])
+def _gossip(picture: Picture, vertices: Drawn, edges: Drawn) -> Legend:
+    for node, _ in vertices:
+        node["state"] = _state_of(node)
     if "legend" in picture:  # The colours have a user's meaning.
         return []
-    for link in picture["links"]:
-        link["directed"] &= bool(link["label"])
-        link["dashed"] |= link["label"] == "suspect"
-        if link["label"] in ("suspect", "offline"):  # Rarer beliefs keep their words.
+    sources = {node["id"]: data.get("heard_from") for node, data in vertices}
+    worded: set[tuple[str, str]] = set()
+    for link, data in edges:
+        belief = str(data.get("belief"))
+        if link["color"] != BELIEF_COLORS.get(belief, INK) or link["label"] not in ("", belief):
+            continue  # The user has styled this edge.
+        link["belief"] = belief
+        link["directed"] &= belief != "online"
+        link["dashed"] |= belief == "suspect"
+        if belief in ("suspect", "offline") or (link["b"], belief) in worded:  # A rarer belief keeps its word once.
             link["label"] = ""
-        elif link["label"] and link["color"] == INK:
+        worded.add((link["b"], belief))
+        if belief == "online" and sources[link["b"]] == link["a"] and link["width"] < 1:
+            link |= {"directed": True, "color": NEWS, "width": 3, "is_news": True}
+        elif belief not in ("online", "suspect", "offline"):
             link["color"] = MUTED
-        elif vertices[link["b"]].get("heard_from") == link["a"]:
-            link |= {"directed": True, "color": NEWS, "width": 3}
-    if about.get("news"):
-        picture["facts"] = [f"latest news: {about['news']}"]
-    beliefs = [["believes up", GONE, "thin"], ["suspects", DROP, "dashed"], ["believes down", INK, "line"]]
-    return [*beliefs, ["told the news", NEWS, "line"]]
+
+    def believing(belief: str, color: str) -> list[tuple[bool, bool]]:
+        plain = [(link, data) for link, data in edges if "is_news" not in link]
+        return [(data.get("belief") == belief, link["color"] == color) for link, data in plain]
+
+    return [
+        *_entry("believes up", GONE, "thin", believing("online", GONE)),
+        *_entry("suspects", DROP, "dashed", believing("suspect", DROP)),
+        *_entry("believes down", INK, "line", believing("offline", INK)),
+        *_entry("told the news", NEWS, "line", [("is_news" in link, link["color"] == NEWS) for link, _ in edges]),
+    ]

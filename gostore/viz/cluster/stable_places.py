@@ -13,6 +13,9 @@ K = TypeVar("K", bound=Hashable)
 
 NEW_MAX: Final = 100
 """With more new vertices at once, all are laid out afresh, because each new one is compared with every other."""
+CROWDED: Final = 0.8
+ROOMY: Final = 0.08
+"""A line is spread anew if a gap would be below ``CROWDED`` times the even one, unless it is still ``ROOMY``."""
 CANDIDATES: Final = 40
 ATTRACTION: Final = 0.1
 """The room that a new vertex gives up for each unit by which it comes closer to its neighbours."""
@@ -23,17 +26,19 @@ def can_extend(known: Mapping[K, object], names: Iterable[K]) -> bool:
     return not all(are_new) and sum(are_new) <= NEW_MAX
 
 
-def spread_on_line(names: list[K], known: Mapping[K, float], *, is_circle: bool = False) -> dict[K, float]:
-    """Return a fraction of a line or a circle for each name. A new one gets the middle of the widest gap."""
+def spread_on_line(names: list[K], known: Mapping[K, float]) -> dict[K, float]:
+    """Return a fraction of a line for each name. A new one gets the middle of the widest gap, if that has room."""
+    even = {name: (row + 0.5) / len(names) for row, name in enumerate(names)}
     if not can_extend(known, names):
-        return {name: (row + (0 if is_circle else 0.5)) / len(names) for row, name in enumerate(names)}
+        return even
     places = {name: known[name] for name in names if name in known}
     for name in [name for name in names if name not in known]:
         taken = sorted(places.values())
         # Mirroring the outermost places makes each end of a line the middle of a gap.
-        ends = [*taken, taken[0] + 1] if is_circle else [-taken[0], *taken, 2 - taken[-1]]
-        middle = sum(max(pairwise(ends), key=lambda gap: gap[1] - gap[0])) / 2
-        places[name] = middle % 1 if is_circle else min(middle, 1.0)
+        low, high = max(pairwise([-taken[0], *taken, 2 - taken[-1]]), key=lambda gap: gap[1] - gap[0])
+        if (high - low) / 2 < min(CROWDED / len(names), ROOMY):
+            return even
+        places[name] = min((low + high) / 2, 1.0)
     return places
 
 

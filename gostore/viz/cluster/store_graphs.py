@@ -14,6 +14,7 @@ from gostore.core.health import HEALTHY
 from gostore.core.value_flattening import plain_fields
 from gostore.testbed import Testbed
 from gostore.testbed.index import StoreIndex, cluster_index
+from gostore.viz.cluster.graph_annotations import ARC_WIDTH, BELIEF_COLORS
 from gostore.viz.cluster.networkx_graph import TOKENS, ClusterGraph, turn_of, width_of
 from gostore.viz.cluster.stable_places import spread_on_line
 from gostore.viz.figures import plot
@@ -30,11 +31,10 @@ Members = dict[str, dict[str, Any]]
 
 
 class LiveReader:
-    """A live view that reads graphs. It shares polls up to the age ``age_s_max``, and its vertices stay in place."""
+    """A live view that reads graphs. It has just polled the store, and its vertices stay in place."""
 
-    def __init__(self, age_s_max: float) -> None:
-        self.age_s_max = age_s_max
-        self.lines: dict[object, dict[str, float]] = {}  # the places in each column or circle
+    def __init__(self) -> None:
+        self.lines: dict[int, dict[str, float]] = {}  # the places in each column
 
 
 LIVE_READER: Final[ContextVar[LiveReader | None]] = ContextVar("live reader", default=None)
@@ -46,7 +46,7 @@ def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGra
         raise BadRequest(f"kind must be one of {', '.join(KINDS)}, got {kind!r:.100}; or leave it out")
     index = cluster_index(cluster)
     reader = LIVE_READER.get()
-    snapshot: Mapping[str, Any] | None = None if reader is None else index.poll(reader.age_s_max)
+    snapshot: Mapping[str, Any] | None = None if reader is None else index.poll(math.inf)
     if snapshot is None or (kind == "replicas" and index.has_more):
         snapshot = index.read_all() if kind == "replicas" else cluster.snapshot_sync()
     if not snapshot["running"]:
@@ -95,7 +95,7 @@ def _add_ring(graph: nx.DiGraph, arcs: list[Any], members: Members) -> None:
         graph.add_node(token, kind="token", node=owners[0], owners=owners, turn=turn, share=share)
         graph.add_node(token, label=owners[0], color=color, pos=_on_circle(turn))
     for number, token in enumerate(order):
-        graph.add_edge(order[number - 1], token, color=graph.nodes[token]["color"], width=3.0)
+        graph.add_edge(order[number - 1], token, color=graph.nodes[token]["color"], width=ARC_WIDTH)
 
 
 def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> None:
@@ -137,26 +137,23 @@ def _arrange_in_columns(graph: nx.DiGraph) -> None:
     for name, data in graph.nodes(data=True):
         is_unused = data["kind"] == "shard" and not graph.pred[name]
         columns.setdefault(3 if is_unused else data["layer"], []).append(name)
-    layers = sorted(columns) if LIVE_READER.get() is None else [0, 1, 2, 3]  # A live view leaves room for files.
+    reader = LIVE_READER.get()
+    layers = sorted(columns) if reader is None else [0, 1, 2, 3]  # A live view leaves room for files.
+    lines = {} if reader is None else reader.lines
     for place, layer in enumerate(layers):
         x = COLUMN_X * (2 * place / max(len(layers) - 1, 1) - 1)
-        for name, fraction in _spread(layer, columns.get(layer, [])).items():
+        # The nodes stay evenly spaced and in their order, because their circles need the room.
+        lines[layer] = spread_on_line(columns.get(layer, []), {} if layer == 2 else lines.get(layer, {}))
+        for name, fraction in lines[layer].items():
             graph.nodes[name]["pos"] = (x, 1 - 2 * fraction)
-
-
-def _spread(line: object, names: list[str], *, is_circle: bool = False) -> dict[str, float]:
-    lines = reader.lines if (reader := LIVE_READER.get()) else {}
-    lines[line] = spread_on_line(names, lines.get(line, {}), is_circle=is_circle)
-    return lines[line]
 
 
 def _add_gossip(graph: nx.DiGraph, index: StoreIndex, members: Members, snapshot: Mapping[str, Any]) -> None:
     beliefs = snapshot["beliefs"]
-    turns = _spread("gossip", [node["name"] for node in snapshot["nodes"]], is_circle=True)
-    for node in snapshot["nodes"]:
+    for number, node in enumerate(snapshot["nodes"]):
         name = node["name"]
         epoch = node["epoch"] if name in beliefs else None
-        position = _on_circle(turns[name])
+        position = _on_circle(number / len(members))
         graph.add_node(name, **members[name], epoch=epoch, heard_from=None, heard_after_s=None, pos=position)
     rumour = index.activity.rumour()
     graph.graph["news"] = None if rumour is None else rumour.news
@@ -166,7 +163,7 @@ def _add_gossip(graph: nx.DiGraph, index: StoreIndex, members: Members, snapshot
     for observer, subjects in beliefs.items():
         for subject, belief in subjects.items():
             if subject != observer and members.keys() >= {subject, observer}:
-                color = {"online": GONE, "suspect": DROP}.get(belief, INK)
+                color = BELIEF_COLORS.get(belief, INK)
                 style = {"width": 0.7} if belief == "online" else {"width": 1.5, "label": belief}
                 graph.add_edge(observer, subject, belief=belief, color=color, **style)
 

@@ -22,7 +22,7 @@ from gostore.viz.cluster.ring_svg import NAMES_PX, RingAnnotations, rank_badge
 from gostore.viz.cluster.svg_text import text_at
 from gostore.viz.cluster.table_svg import TABLE_PX, draw_ring_data, draw_table
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
+from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS
 from gostore.viz.state_figures.shapes import draw_figures
 from gostore.viz.svg_colors import printable
 
@@ -114,8 +114,9 @@ def draw_legend(picture: Picture, top: int) -> tuple[list[str], int]:
             height += 16
         y = top + height - 14
         dashes = ' stroke-dasharray="4 2"' if shape == "dashed" else ""
-        stroke_px = {"thin": 1, "dot": 8}.get(shape, 2)
+        stroke_px = {"thin": 1, "dot": 8, "marker": 8}.get(shape, 2)
         parts.append(f'<path d="M{x:g} {y}L{x + 14:g} {y}" stroke="{color}" stroke-width="{stroke_px}"{dashes}/>')
+        parts += [_cross(x + 7, y, 3)] if shape == "gone" else []
         parts.append(text_at(x + 18, y + 4, words, size=11))
         x += width
     return parts, height
@@ -138,6 +139,12 @@ def _moment(
         parts = [*draw_walkthrough(walkthrough, places), *_nodes(picture, places, stable=stable, has_ring=False)]
     else:
         parts = _ring_stage(picture, ring, stable, pulses, walkthrough)
+    if not stable and picture["mode"] == "graph" and "story" in picture:
+        head, more = (picture["caption"], "") if picture["caption"] else picture["story"].values()
+        parts.append(text_at(MARGIN_PX, 20, short(head, 56), size=14, weight=600))
+        lines = textwrap.wrap(more or caption, 76, max_lines=2, placeholder=" …")
+        parts += [text_at(MARGIN_PX, 36 + 13 * row, line, size=11, color=MUTED) for row, line in enumerate(lines)]
+        return "".join(parts)
     if stable or picture["mode"] != "cluster":
         return "".join([text_at(MARGIN_PX, 30, caption, size=15, weight=600), *parts])
     parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 22, caption, color=MUTED, size=11))
@@ -256,7 +263,7 @@ def node_places(
     """Return the position and size of the circle for each node in the image, as (x, y, radius) in pixels."""
     reach, disc = _reach_and_disc(picture, radius, ringed=ringed or picture["mode"] == "cluster")
     return {
-        node["id"]: (middle[0] + node["x"] * reach, middle[1] + node["y"] * reach, round(disc, 1))
+        node["id"]: (middle[0] + node["x"] * reach, middle[1] + node["y"] * reach, node.get("r", round(disc, 1)))
         for node in picture["nodes"]
     }
 
@@ -351,10 +358,10 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
         for (x1, y1, _), (x2, y2, _) in combinations(places.values(), 2):
             out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{LINE}"/>')
     for link in picture["links"]:
-        if link["look"] == "blocked" and picture.get("walls"):
+        if link.get("usual") or (link["look"] == "blocked" and picture.get("walls")):
             continue  # the partition's boundary already shows this
-        x1, y1, _ = places[link["a"]]
-        x2, y2, r2 = places[link["b"]]
+        x1, y1, _ = start = places[link["a"]]
+        x2, y2, _ = end = places[link["b"]]
         if link["look"] in ("blocked", "slow"):
             out.append(
                 f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{DROP}" stroke-width="1.5" '
@@ -363,19 +370,39 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
             )
             if link["look"] == "blocked":
                 out.append(_cross(x1 + (x2 - x1) * 0.6, y1 + (y2 - y1) * 0.6))
+        elif link.get("on_ring"):
+            if "change" in link:
+                out.insert(0, _arc(start, end, 24, MARKER))
+            out += [_arc(start, end, link["width"], link["color"])] if link.get("change") != "gone" else []
+        elif link.get("change") == "gone":
+            out.append(_edge(link | {"color": GONE, "width": 1.5, "dashed": True, "label": ""}, start, end))
+            out.append(_cross((x1 + x2) / 2, (y1 + y2) / 2, 4))
         else:
-            out.append(_edge(link, (x1, y1), (x2, y2), r2))
+            if "change" in link:  # Colours, widths and dashes have their meanings already.
+                marker = {"color": MARKER, "width": link["width"] + 5, "dashed": False, "directed": False, "label": ""}
+                out.insert(0, _edge(link | marker, start, end))
+            out.append(_edge(link | {"color": LINE} if link.get("faint") else link, start, end))
     return out
 
 
-def _curve(start: tuple[float, float], end: tuple[float, float], radius: float, aside: float) -> list[float]:
+def _arc(start: Sequence[float], end: Sequence[float], width: float, color: str) -> str:
+    """Return the clockwise arc between two vertices on a circle around the middle."""
+    first, last = (math.atan2(x - MIDDLE[0], MIDDLE[1] - y) / math.tau for x, y, _ in (start, end))
+    radius = math.dist(start[:2], MIDDLE)
+    turns = 1.0 if start is end else (last - first) % 1
+    return (
+        f'<path d="{arc_path(MIDDLE, radius - width / 2, radius + width / 2, first, turns)}" fill="{color or GONE}"/>'
+    )
+
+
+def _curve(start: Sequence[float], end: Sequence[float], aside: float) -> list[float]:
     """Return the three control points of the quadratic curve that draws an edge between two nodes' circles.
 
     The JavaScript front end computes the same points. ``aside`` is how far the curve bends or, for a self-loop, the
     index of the loop.
     """
-    x1, y1 = start
-    x2, y2 = end
+    x1, y1, radius = start
+    x2, y2, end_radius = end
     if start == end:
         near = 0.6 * radius
         far = radius * (4.5 + 2.5 * aside)
@@ -386,12 +413,12 @@ def _curve(start: tuple[float, float], end: tuple[float, float], radius: float, 
     last = math.hypot(x2 - kx, y2 - ky) or 1.0
     return [
         x1 + (kx - x1) * radius / first, y1 + (ky - y1) * radius / first, kx, ky,
-        x2 - (x2 - kx) * radius / last, y2 - (y2 - ky) * radius / last,
+        x2 - (x2 - kx) * end_radius / last, y2 - (y2 - ky) * end_radius / last,
     ]  # fmt: skip
 
 
-def _edge(link: Mapping[str, Any], start: tuple[float, float], end: tuple[float, float], radius: float) -> str:
-    x1, y1, kx, ky, x2, y2 = _curve(start, end, radius, link.get("aside", 0.0))
+def _edge(link: Mapping[str, Any], start: Sequence[float], end: Sequence[float]) -> str:
+    x1, y1, kx, ky, x2, y2 = _curve(start, end, link.get("aside", 0.0))
     color = link["color"] or "#b4bec8"
     dash = ' stroke-dasharray="5 4"' if link["dashed"] else ""
     out = (
@@ -422,8 +449,15 @@ def _nodes(
     on_ring = has_ring and picture["mode"] == "cluster" and len(places) >= ON_RING_MIN
     for node in picture["nodes"]:
         x, y, radius = places[node["id"]]
-        look = node["look"]
+        look = "gone" if node.get("change") == "gone" else node["look"]
         color = node["color"]
+        if radius < 1:  # a token of a dense ring
+            out += _label(node, x, y, radius, on_ring=False) if look != "gone" else []
+            continue
+        if node.get("change") == "gone":
+            out.append(_cross(x + radius, y - radius, 4))
+        elif "change" in node:
+            out.insert(0, f'<circle cx="{x:.1f}" cy="{y:.1f}" r="{radius + 6:g}" fill="{MARKER}"/>')
         wide = _stroke_px(look, radius, woven=bool(node.get("texture")))
         dash = {"suspect": "5 4", "paused": "5 4", "arriving": "1 3", "departing": "1 3"}.get(look)
         out.append(
@@ -513,6 +547,17 @@ def _label(node: Mapping[str, Any], x: float, y: float, radius: float, *, on_rin
         x = x + node["x"] * (radius + 5)
         y = y + node["y"] * (radius + 10) + 4
         return [text_at(x, y, node["label"], size=11, color=ink, anchor=side)]
+    if (tag := node.get("tag", {})).get("on_ring"):
+        reach = math.dist((x, y), MIDDLE) + 24
+        x, y = (middle + reach * side for middle, side in zip(MIDDLE, tag["side"], strict=True))
+        return [text_at(x, y + 4, node["label"], size=11, color=ink, anchor="middle")] if node["label"] else []
+    if tag and node["state"]:
+        below = text_at(x, y + radius + 11, node["state"], size=11, color=MUTED, anchor="middle", halo=True)
+        return [*_label({**node, "state": ""}, x, y, radius, on_ring=False), below]
+    across = tag.get("side", [0])[0]
+    if across and radius < 8 and len(node["label"]) * 6.5 < MIDDLE[0] - across * (x - MIDDLE[0]) - radius:
+        anchor = "start" if across > 0 else "end"
+        return [text_at(x + across * (radius + 4), y + 4, node["label"], size=11, color=ink, anchor=anchor, halo=True)]
     if len(node["label"]) * 7 > 2 * radius - 4:
         # The label is too long for the disc, so draw it above.
         return [text_at(x, y - radius - 4, node["label"], size=11, color=ink, anchor="middle", halo=True)]

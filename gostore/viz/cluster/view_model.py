@@ -15,7 +15,7 @@ import math
 import numbers
 import re
 from collections import Counter
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.plural import plural
@@ -33,10 +33,11 @@ from gostore.viz.cluster.raft_panel import (
 )
 from gostore.viz.cluster.recent_events import RecentEvents, format_clock
 from gostore.viz.cluster.ring_annotations import named_tokens
+from gostore.viz.cluster.stable_places import find_room
 from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
 from gostore.viz.cluster.stress_layout import stress_layout
 from gostore.viz.cluster.tree_layout import row_positions, rows_by_hop
-from gostore.viz.palette import OKABE_ITO, colors
+from gostore.viz.cluster.value_colors import ValueColors
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -44,14 +45,15 @@ if TYPE_CHECKING:
     from gostore.viz.cluster.networkx_graph import ClusterGraph
 
 LAYOUTS: Final = ("auto", "ring", "spring", "tree")
+CIRCLE_NODES_MAX: Final = 8
 NODE_EDGES_MAX: Final = 4000
 """Maximum number of edges drawn for a user's graph. A drawing with more would be unreadable."""
 ASIDE: Final = 0.18
 """The spacing between two parallel edges, as a fraction of their length."""
 
-_COLOR = re.compile(r"#[0-9a-fA-F]{3,8}|[a-zA-Z]{1,32}")
 _DRAWN = ("color", "pos", "look", "label", "x", "y", "counters", "share")
 Picture = dict[str, Any]
+GraphLayout = str | Callable[[Any], Mapping[Any, Any]] | Mapping[Any, Any]
 
 
 def ring_of(graph: nx.DiGraph | ClusterGraph) -> dict[str, Any]:
@@ -113,13 +115,14 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
 def graph_picture(
     graph: nx.Graph,
     *,
-    layout: str = "auto",
+    layout: GraphLayout = "auto",
     title: str = "",
     places: Mapping[Hashable, tuple[float, float]] | None = None,
+    colors: ValueColors | None = None,
 ) -> Picture:
     """Build the view model of any networkx graph.
 
-    These node attributes are drawn: ``label``, ``color`` (a CSS colour, or a number, where equal numbers get the same
+    These node attributes are drawn: ``label``, ``color`` (a colour, or any other value; equal values get the same
     colour), ``state`` (text under the label), ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`) and ``pos``
     (x, y). All others are listed when the node is selected. The edge attributes are ``color``, ``width`` (pixels),
     ``label`` and ``dashed``. The graph's attribute ``legend`` maps words to the nodes' colours.
@@ -127,20 +130,25 @@ def graph_picture(
     The layout ``ring`` puts the nodes on a circle in their order, and in ``spring`` their distances follow the
     hops between them. ``tree`` has a row for each hop from the nodes without an incoming edge, or else from the first
     node. ``auto`` uses the nodes' ``pos`` if all have one, otherwise ``ring`` for up to eight nodes, otherwise
-    ``spring``. Raises ``ValueError`` for any other layout. ``places`` replaces the layout.
+    ``spring``. A layout may also be a layout function of networkx, or its result. Raises ``ValueError`` for any other
+    layout. ``places`` replaces the layout, and ``colors`` has the colours of the values in earlier pictures.
     """
     names = list(graph)
     ids = node_ids(names)
     positions, force_layout = ([places[name] for name in names], False) if places else _positions(graph, names, layout)
     legend = graph.graph["legend"] if isinstance(graph.graph.get("legend"), Mapping) else {}
-    tints = _tints([*legend.values(), *(_color_of(graph.nodes[name]) for name in names)])
+    colors = colors or ValueColors()
+    given = [*legend.values(), *(_color_of(graph.nodes[name]) for name in names)]
+    tints = colors.convert(given, colors_missing=True)
     keys = [[str(words), tints.pop(0), "dot"] for words in legend]
     nodes = [
         _plain_node(ids[name], graph.nodes[name], position, tint)
         for name, position, tint in zip(names, positions, tints, strict=True)
     ]
     edges = list(graph.edges(data=True))
+    drawn = edges[:NODE_EDGES_MAX]
     tint_of = dict(zip(names, tints, strict=True))
+    edge_colors = colors.convert([data.get("color") for _, _, data in drawn])
     picture: Picture = {
         "mode": "graph",
         "title": title or str(graph.graph.get("name", "")) or "Graph",
@@ -152,8 +160,8 @@ def graph_picture(
         "nodes": nodes,
         "stretch": force_layout,
         "links": [
-            _edge(ids[a], ids[b], data, directed=graph.is_directed(), tint=tint_of[a]) | {"aside": aside}
-            for (a, b, data), aside in zip(edges[:NODE_EDGES_MAX], _edge_bends(edges[:NODE_EDGES_MAX]), strict=True)
+            _edge(ids[a], ids[b], data, color, directed=graph.is_directed(), tint=tint_of[a]) | {"aside": aside}
+            for (a, b, data), color, aside in zip(drawn, edge_colors, _edge_bends(drawn), strict=True)
         ],
         "summary": [],
         "consensus": None,
@@ -345,10 +353,22 @@ def node_ids(names: Sequence[Hashable]) -> dict[Hashable, str]:
     return {name: str(name) if texts[str(name)] == 1 else repr(name) for name in names}
 
 
-def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple[list[tuple[float, float]], bool]:
+def check_layout(layout: object) -> None:
+    """Raise ``ValueError`` unless this is a layout of :func:`graph_picture`."""
+    if not (callable(layout) or isinstance(layout, Mapping) or (isinstance(layout, str) and layout in LAYOUTS)):
+        raise ValueError(
+            f"layout must be one of {', '.join(LAYOUTS)}, a layout function of networkx, or its result; "
+            f"got {layout!r:.60}"
+        )
+
+
+def _positions(
+    graph: nx.Graph, names: Sequence[Hashable], layout: GraphLayout
+) -> tuple[list[tuple[float, float]], bool]:
     """Return the (x, y) at which to draw each node of a graph, and whether the layout may be stretched to fit."""
-    if layout not in LAYOUTS:
-        raise ValueError(f"layout must be one of {', '.join(LAYOUTS)}, got {layout!r}")
+    check_layout(layout)
+    if names and not isinstance(layout, str):
+        return _given_positions(names, layout(graph) if callable(layout) else layout), False
     positions = [position for name in names if (position := given_position(graph.nodes[name])) is not None]
     if layout == "auto" and names and len(positions) == len(names):
         # Flip the y axis, which points down on screen. A cluster's graph already uses screen coordinates.
@@ -356,12 +376,24 @@ def _positions(graph: nx.Graph, names: Sequence[Hashable], layout: str) -> tuple
         return _fit([(x, up * y) for x, y in positions]), False
     if layout == "tree":
         return _tree_positions(graph, names), True
-    if layout == "ring" or (layout == "auto" and len(names) <= 8) or len(names) < 2:
+    if layout == "ring" or (layout == "auto" and len(names) <= CIRCLE_NODES_MAX) or len(names) < 2:
         return circle(len(names)), False
     ids = node_ids(names)
     spring = stress_layout(list(ids.values()), [(ids[a], ids[b]) for a, b, *_ in graph.edges])
     xs, ys = ([spring[ids[name]][axis] for name in names] for axis in (0, 1))
     return list(zip(_spread(xs), _spread(ys), strict=True)), True
+
+
+def _given_positions(names: Sequence[Hashable], given: Mapping[Any, Any]) -> list[tuple[float, float]]:
+    """Return the positions from a networkx layout, whose y axis points up. Nodes without one get a free place."""
+    known = {name: place for name in names if (place := given_position({"pos": given.get(name)}))}
+    if not known:
+        raise ValueError(f"layout has no position for any node; write it as {{{names[0]!r:.40}: (x, y), ...}}")
+    places = dict(zip(known, _fit([(x, -y) for x, y in known.values()]), strict=True))
+    for name in names:
+        if name not in places:
+            places[name] = find_room(places, (), on_circle=False)
+    return [places[name] for name in names]
 
 
 def _tree_positions(graph: nx.Graph, names: Sequence[Hashable]) -> list[tuple[float, float]]:
@@ -438,41 +470,6 @@ def _color_of(data: Mapping[str, Any]) -> Any:
     return viz.get("color") if "color" not in data and isinstance(viz, Mapping) else data.get("color")
 
 
-_LETTERS: Final = {
-    "b": "blue", "g": "green", "r": "red", "c": "cyan", "m": "magenta", "y": "yellow", "k": "black", "w": "white",
-}  # fmt: skip
-"""Maps matplotlib's one-letter colour names, which networkx accepts, to CSS names."""
-_TAB10: Final = ("#1f77b4", "#ff7f0e", "#2ca02c", "#d62728", "#9467bd", "#8c564b", "#e377c2", "#7f7f7f", "#bcbd22",
-                 "#17becf")  # fmt: skip
-_TAB_NAMES: Final = ("blue", "orange", "green", "red", "purple", "brown", "pink", "gray", "olive", "cyan")
-
-
-def _css(value: Any) -> str:
-    """Convert a networkx colour (a name, or RGB values from 0 to 1) or a GEXF colour to CSS; "" if it is neither."""
-    if isinstance(value, str):
-        if value.startswith("tab:") and value[4:] in _TAB_NAMES:
-            return _TAB10[_TAB_NAMES.index(value[4:])]
-        if re.fullmatch(r"C\d+", value):
-            return _TAB10[int(value[1:]) % len(_TAB10)]
-        return _LETTERS.get(value, value) if _COLOR.fullmatch(value) else ""
-    if isinstance(value, Mapping):
-        return "#" + "".join(f"{int(value[name]):02x}" for name in "rgb") if {*"rgb"} <= value.keys() else ""
-    try:
-        parts = [float(part) for part in value]
-    except (TypeError, ValueError):
-        return ""
-    if len(parts) not in (3, 4) or not all(0 <= part <= 1 for part in parts):
-        return ""
-    return "#" + "".join(f"{round(part * 255):02x}" for part in parts)
-
-
-def _tints(given: Sequence[Any]) -> list[str]:
-    """Convert ``color`` attributes to CSS colours. Numbers select from the palette, and missing colours become blue."""
-    values = sorted({float(value) for value in given if _is_number(value)})
-    by_number = dict(zip(values, colors(len(values)), strict=True))
-    return [by_number[float(value)] if _is_number(value) else _css(value) or OKABE_ITO[0] for value in given]
-
-
 def _is_number(value: Any) -> bool:
     """Return whether a value is a real number, including NumPy and pandas types, but not NaN or a bool."""
     return type(value) is not bool and isinstance(value, numbers.Real) and not math.isnan(value)
@@ -493,8 +490,7 @@ def _plain_node(node_id: str, data: Mapping[str, Any], position: tuple[float, fl
     }
 
 
-def _edge(a: str, b: str, data: Mapping[str, Any], *, directed: bool, tint: str) -> dict[str, Any]:
-    color = data.get("color")
+def _edge(a: str, b: str, data: Mapping[str, Any], color: str, *, directed: bool, tint: str) -> dict[str, Any]:
     width = data.get("width")
     if width is None and "share" in data:
         # In a cluster's graph an edge means replication: use the first owner's colour, and a width that grows with the
@@ -505,7 +501,7 @@ def _edge(a: str, b: str, data: Mapping[str, Any], *, directed: bool, tint: str)
         "a": a,
         "b": b,
         "look": "edge",
-        "color": _css(color),
+        "color": color,
         "width": round(min(max(float(width), 0.5), 12.0), 2) if width is not None and _is_number(width) else 1.5,
         "dashed": bool(data.get("dashed")),
         "label": str(data.get("label", "")),

@@ -135,7 +135,8 @@ class Film:
         # Nodes have different clocks, so a late frame gets the time of the latest one.
         time_s = max(frame.position.time_s, self.frames[-1].position.time_s)
         self.frames.append(replace(frame, position=Position(time_s, frame.position.order)))
-        frames_max = frames_max_for(len(frame.picture["nodes"]))
+        edges = frame.picture["links"] if frame.picture["mode"] == "graph" else ()
+        frames_max = frames_max_for(len(frame.picture["nodes"]) + len(edges))
         if len(self.frames) > frames_max:
             self.frames = thin_out(self.frames, frames_max // 2, [frame.is_key for frame in self.frames])
             self.thinned_until_s = time_s
@@ -188,8 +189,9 @@ def frame_signature(picture: Picture) -> list[Any]:
 def _content(picture: Picture) -> list[Any]:
     """Return the parts of a picture that stay the same while a cluster is idle, unlike its clock and counters."""
     protocol_state = [picture["nodes"], picture["motion"]["flights"]] if "motion" in picture else []
+    graph = [picture["nodes"], picture.get("error")] if picture["mode"] == "graph" else []
     parts = [picture["story"], picture["links"], picture["ticker"][:1], picture.get("chunks"), picture.get("table")]
-    return [frame_signature(picture), *parts, *protocol_state]
+    return [frame_signature(picture), *parts, *protocol_state, *graph]
 
 
 def _shared(old: Picture, new: Picture) -> Picture:

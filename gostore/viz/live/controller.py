@@ -21,6 +21,7 @@ a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes' states
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import math
 import threading
 import time
@@ -28,12 +29,14 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from gostore.core.errors import NotFound, NotSupported
+from gostore.core.errors import ConfigError, NotFound, NotSupported
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.view_arguments import Show
 from gostore.sim.base import SimulatedCluster
+from gostore.sim.outside_reader import OutsideReader
 from gostore.sim.rerun import Rerun
+from gostore.testbed.base import check_number
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
@@ -99,6 +102,9 @@ SLOW: Final = 0.1
 CELL_GAP_S: Final = 0.2
 """Seconds after the start or end of a cell for which a simulation's clock waits. It then rests during "Run all"."""
 
+_running: Final[list[LiveViewController]] = []
+"""The views that have not ended, oldest first."""
+
 
 class LiveViewController(StoreFollowing, Filming):
     """Keeps the state of a live view up to date and handles messages from its front end.
@@ -129,6 +135,7 @@ class LiveViewController(StoreFollowing, Filming):
 
         Errors from the snapshot propagate. Raises :class:`BadRequest` if an encoding does not fit the cluster.
         """
+        update_s = checked_interval_s(update_s)
         self._source = source
         # Two locks, so that the client thread never waits for rendering. Never acquire the second while holding the
         # first.
@@ -184,10 +191,14 @@ class LiveViewController(StoreFollowing, Filming):
             elif self._snapshot.get("kind", "store") == "store":
                 self._open_index()
                 self._snapshot = self._with_inventory(self._snapshot)
+        self._create_parts()
+
+    def _create_parts(self) -> None:
+        """Create the parts of the controller that need the first snapshot."""
         self._sampler.ticker.started_ms = self._snapshot.get("started_ms")
         self._gauges.add(self._snapshot)
         self._cells = CellTracker(self._on_cell)
-        self._director = DemoRunner(source, self._draw)
+        self._director = DemoRunner(self._source, self._draw)
         self._create_clock()
 
     def _one_moment(self) -> contextlib.AbstractContextManager[Any]:
@@ -204,6 +215,20 @@ class LiveViewController(StoreFollowing, Filming):
             self._clock = SimulationClock(self._sleep, self._is_cell_active, self._advance_in_slow_motion)
             if len(self._snapshot["nodes"]) <= AUTO_NODES_MAX or not self._protocol.motion()["timers"]:
                 self._clock.set_speed(AUTO)
+        self._share_clock()
+
+    def _siblings(self) -> list[LiveViewController]:
+        """Return the other views that show the same cluster, oldest first."""
+        return [view for view in list(_running) if view is not self and view._source is self._source]
+
+    def _share_clock(self) -> None:
+        """Adopt the clock of the other views of the shown simulation. The first view keeps its own settings."""
+        if self._clock is not None and isinstance(self._source, SimulatedCluster):
+            # The end of a rerun switches the view under the clock's lock, so that must not be the rerun's own.
+            is_own_run = self._navigator is not None and self._navigator.original is not self._source
+            lock = threading.RLock() if is_own_run else OutsideReader(self._source).lock
+            own = dataclasses.replace(self._clock.state, lock=lock)
+            self._clock.state = next((clock.state for view in self._siblings() if (clock := view._clock)), own)
 
     def _start(self) -> None:
         """Subscribe to the cluster's events and start the threads that send updates to the live view's front end."""
@@ -212,12 +237,16 @@ class LiveViewController(StoreFollowing, Filming):
         self._draw()
         self._kept = frame_signature(self.picture)
         self._kept_s = self.picture["time_s"]
-        if self._store is not None and isinstance(self._source, SimulatedCluster):
-            self._moments = SimulatedMoments(self._source, self._draw_moment, lambda: self._selection.places)
+        self._watch_moments()
+        _running.append(self)
         self._ticks.start()
         self._snapshots.start()
         if self._navigator is not None:
             OPEN_VIEWS.add(self)
+
+    def _watch_moments(self) -> None:
+        if self._store is not None and isinstance(self._source, SimulatedCluster):
+            self._moments = SimulatedMoments(self._source, self._draw_moment, lambda: self._selection.places)
 
     def _attach(self, cluster: UserCodeCluster, rerun: Rerun | None, is_same_run: bool) -> None:
         """Show another cluster from now on."""
@@ -237,6 +266,7 @@ class LiveViewController(StoreFollowing, Filming):
                 self._protocol = watch
                 self._sampler = sampler
                 self._recent_events.clear()
+            self._share_clock()
             started_ms = watch.snapshot()["started_ms"]
             self._sampler.ticker.digits = 3
             self._sampler.ticker.started_ms = started_ms
@@ -248,11 +278,15 @@ class LiveViewController(StoreFollowing, Filming):
             self._snapshot = self._take_snapshot()
         # new events wait for this lock; the ticker merges an event that is both replayed and delivered
         with self._counting:
-            self._unsubscribe: Callable[[], None] = self._source.journal.subscribe(self._on_event)
+            self._unsubscribe: Callable[[], None] = self._listen()
             for event in self._source.journal.recent(LINES_MAX, kinds=SHOWN, wait=False):
                 self._sampler.ticker.add(event)
             self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS, wait=False))
             self._event_count += 1
+
+    def _listen(self) -> Callable[[], None]:
+        """Pass the cluster's events to :meth:`_on_event`, and return a function that cancels this."""
+        return self._source.journal.subscribe(self._on_event)
 
     def _keep(self) -> None:
         """Hook that stores a static image of the live view in the notebook's output. It does nothing for a web page."""
@@ -387,6 +421,12 @@ class LiveViewController(StoreFollowing, Filming):
         self._send_tick(at_once=True)
         self._refresh()
         self._snapshots.nudge()  # in case the thread is about to draw an older snapshot
+        self._nudge_siblings()
+
+    def _nudge_siblings(self) -> None:
+        """Let the other views of a simulation show what this one's clock has done."""
+        for view in self._siblings() if self._clock is not None else ():
+            view._snapshots.nudge()
 
     def close(self) -> None:
         """Stop the live view's threads, and release the cluster. Calling it again has no effect."""
@@ -426,7 +466,7 @@ class LiveViewController(StoreFollowing, Filming):
         if self._clock is not None and self.picture["clock"] not in (None, self._clock.shown()):
             self._snapshots.nudge()
         if self._is_table_outdated() or self._snapshot.get("load", {}).get("running"):
-            self._snapshots.interval_s = SNAPSHOT_S
+            self._poll_soon()
         motion = None
         if self._protocol is not None and self._protocol.control is not None and advanced:
             if self._protocol.read():
@@ -438,8 +478,8 @@ class LiveViewController(StoreFollowing, Filming):
 
     def _motion(self, protocol: ProtocolWatch) -> dict[str, Any]:
         clock = self._clock
-        is_timed = clock is not None and clock.playing and not clock.is_auto
-        return protocol.motion(FLIGHT_VISIBLE_S * clock.speed if clock is not None and is_timed else 0.0)
+        is_timed = clock is not None and clock.playing and not clock.state.is_auto
+        return protocol.motion(FLIGHT_VISIBLE_S * clock.state.speed if clock is not None and is_timed else 0.0)
 
     def _send_tick(self, *, at_once: bool = False, motion: dict[str, Any] | None = None) -> None:
         with self._counting:
@@ -447,7 +487,7 @@ class LiveViewController(StoreFollowing, Filming):
             if self._sampler.quiet and self._quiet_s < QUIET_UPDATE_S and not at_once:
                 return
             if at_once or not self._sampler.quiet:
-                self._snapshots.interval_s = SNAPSHOT_S
+                self._poll_soon()
             self._quiet_s = 0.0
             quiet = self._sampler.quiet
             time_s = self._sampler.time_s
@@ -471,6 +511,9 @@ class LiveViewController(StoreFollowing, Filming):
             self._unseen_since_s = time_s
         else:
             self._was_seen = False
+
+    def _poll_soon(self) -> None:
+        self._snapshots.interval_s = SNAPSHOT_S
 
     def _draw_states(self, events: list[Event]) -> None:
         """Draw the changes of a protocol's cluster, or of a user's source, before the next snapshot confirms them."""
@@ -554,7 +597,7 @@ class LiveViewController(StoreFollowing, Filming):
         if summary == self._kept:
             return
         if self._clock is None and time.monotonic() < self._next_keep_s:
-            self._snapshots.interval_s = SNAPSHOT_S
+            self._poll_soon()
             return
         self._next_keep_s = time.monotonic() + KEEP_REST_S
         self._kept = summary
@@ -570,6 +613,8 @@ class LiveViewController(StoreFollowing, Filming):
             self._ended = True
             self._stop_observing()
             self._keep()
+        if self in _running:
+            _running.remove(self)
         self._cells.close()
         self._unsubscribe()
         if self._moments is not None:
@@ -587,12 +632,7 @@ class LiveViewController(StoreFollowing, Filming):
             self._index.update(self._snapshot)
         self._former_tokens |= first_tokens(self._snapshot)
         graph = ClusterGraph({**self._snapshot, "below": self._gauges.below, "former_tokens": self._former_tokens})
-        if self._past_event_count != self._event_count:
-            with self._counting:
-                events = list(self._recent_events)
-                self._past_event_count = self._event_count
-            self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
-        picture = cluster_picture(graph, self._past)
+        picture = cluster_picture(graph, self._recent_past())
         changes = []
         ring = self._with_joined_keys(ring_of(graph))
         picture["mark"] = shown_mark(self._mark, picture, ring)
@@ -620,17 +660,28 @@ class LiveViewController(StoreFollowing, Filming):
         )
         picture["scenes"] = DemoRunner.titles(self._source) if picture["can"] else []
         picture["scene"] = self._director.shown
-        running = picture["status"] == "live"
-        picture["follows"] = running and hasattr(self._source, "follow_write_sync")
-        picture["clock"] = clock = self._clock.shown() if running and self._clock is not None else None
-        if clock is not None:
-            picture["status"] = "live" if clock["playing"] else "paused"
-            is_slow = clock["speed"] == AUTO or clock["speed"] < SLOW
-            picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
+        picture["follows"] = picture["status"] == "live" and hasattr(self._source, "follow_write_sync")
+        self._add_clock(picture)
         if self._index is not None:
             self._add_table(self._index, picture, ring)
         self._write_caption(picture)
         return picture, ring
+
+    def _recent_past(self) -> RecentEvents:
+        if self._past_event_count != self._event_count:
+            with self._counting:
+                events = list(self._recent_events)
+                self._past_event_count = self._event_count
+            self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
+        return self._past
+
+    def _add_clock(self, picture: Picture) -> None:
+        is_running = picture["status"] == "live"
+        picture["clock"] = clock = self._clock.shown() if is_running and self._clock is not None else None
+        if clock is not None:
+            picture["status"] = "live" if clock["playing"] else "paused"
+            is_slow = clock["speed"] == AUTO or clock["speed"] < SLOW
+            picture["uptime"] = format_clock(picture["time_s"] + 1e-9, digits=3 if is_slow else 2)
 
     def _with_joined_keys(self, ring: dict[str, Any]) -> dict[str, Any]:
         """Add the keys that have moved to a new node. They stay marked until the ring changes again."""
@@ -834,6 +885,14 @@ class LiveViewController(StoreFollowing, Filming):
         with self._drawing:
             self._mark = mark
         self._draw()
+
+
+def checked_interval_s(update_s: Any) -> float:
+    """Return a view's ``update_s``. Raises :class:`ConfigError` unless a thread can wait for that long."""
+    check_number("update_s", update_s)
+    if update_s > threading.TIMEOUT_MAX:
+        raise ConfigError(f"update_s = {update_s!r:.40}: expected at most {threading.TIMEOUT_MAX:,.0f} seconds")
+    return float(update_s)
 
 
 def _data_placement(snapshot: Mapping[str, Any]) -> list[Any]:

@@ -163,6 +163,7 @@ class Ticker:
         return when | {
             "mark": mark_of(line.event),
             "tag": category,
+            "is_cause": category == "fault" or _is_join(line.event),
             "topic": "Raft" if line.event.kind.startswith("raft_") else _TOPICS.get(category, category),
             "text": describe(line),
             "nodes": list(dict.fromkeys(line.subjects + line.nodes)),
@@ -192,6 +193,8 @@ def mark_of(event: Event) -> str:
             return f"{data['member']} suspected"
         case "member" if str(data["state"]).lower() in ("offline", "left"):
             return f"{data['member']} {_MEMBER.get(str(data['state']).lower(), data['state'])}"
+        case "member" if _is_join(event):
+            return f"join {data['member']}"
         case "master":
             return f"{data['member']} is master"
         case "raft_leader" if data["group"] == "masters":
@@ -201,6 +204,10 @@ def mark_of(event: Event) -> str:
         case "node_failed":
             return f"{event.node} failed"
     return ""
+
+
+def _is_join(event: Event) -> bool:
+    return event.kind == "member" and event.data["state"] == "joining"
 
 
 _FREQUENT: Final = {

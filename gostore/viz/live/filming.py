@@ -187,7 +187,8 @@ class Filming(Steering):
             frames = self._film.frames[-REWIND_FRAMES_MAX:]
         since_s = max(since_s, self.picture["time_s"] - REWIND_S)
         frames = [frame for frame in frames if frame.position.time_s >= since_s]
-        if len(frames) > 1 and len(self.picture["nodes"]) <= REWIND_NODES_MAX:
+        is_small = len(self.picture["nodes"]) <= REWIND_NODES_MAX or self.picture["mode"] == "graph"  # few frames
+        if len(frames) > 1 and is_small:
             self.send({"type": "film", "frames": rewind_data(frames)})
 
     # the finished film

@@ -62,7 +62,7 @@ class Following:
             NotSupported: The cluster does not run the store.
         """
         rumour: Rumour = self._store_method("follow_rumour")(node, state, epoch=epoch)
-        self._show_rumour(rumour, next(_ids))
+        self._show_rumour(rumour)
         return rumour
 
     def _show_replay(self, replay: Walkthrough) -> None:
@@ -83,11 +83,12 @@ class Following:
                 if self._rumour is shown:
                     self._show_rumour(rumour, number)
 
-    def _show_rumour(self, rumour: Rumour, number: int) -> None:
+    def _show_rumour(self, rumour: Rumour, number: int | None = None) -> None:
+        """Play a rumour from its start or, with the ``number`` of the walkthrough that shows it, extend that."""
         self._rumour = rumour
         changes = self._source.journal.recent(EVENTS_MAX, kinds=["member"])
         nodes = [node["id"] for node in self.picture["nodes"]]
-        self._show_walkthrough(rumour_walkthrough(rumour, number, changes, nodes))
+        self._show_walkthrough(rumour_walkthrough(rumour, number or next(_ids), changes, nodes))
 
     def _show_walkthrough(self, walkthrough: Walkthrough) -> None:
         self.walkthrough = walkthrough

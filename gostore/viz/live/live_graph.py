@@ -1,36 +1,59 @@
-"""The view of a graph that follows a cluster: ``cluster.view("ring")``, or ``cluster.view(function)``."""
+"""The view of a graph that follows a cluster: ``cluster.view("ring")``, or ``cluster.view(function)``.
+
+Theory of operation. The live view's controller (:mod:`gostore.viz.live.controller`) chooses the moments, and supplies
+the clock, the status and the film. At each moment, this view calls its function, and marks what has changed
+(:mod:`gostore.viz.cluster.graph_changes`). The time bar shows stored pictures, so the function is never called for the
+past. It is called outside the poll of real processes, so that a slow one delays no other view.
+"""
 
 from __future__ import annotations
 
 import inspect
+import math
 import threading
 import time
 import traceback
-from collections.abc import Callable, Hashable
-from contextlib import nullcontext
+from collections.abc import Callable, Hashable, Mapping
+from contextlib import AbstractContextManager, nullcontext, suppress
 from operator import methodcaller
-from typing import Any, Final, cast
+from typing import Any, Final, NoReturn, cast
 
 import networkx as nx
+import traitlets
 
-from gostore.core.errors import BadRequest, TooLarge
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported, TooLarge
+from gostore.core.events import CALLBACK_TRIGGERS, Event
+from gostore.core.view_arguments import UPDATE_S
 from gostore.sim.base import SimulatedCluster
 from gostore.sim.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
-from gostore.testbed.base import check_number
 from gostore.testbed.index import cluster_index
+from gostore.trace.rumour import Rumour
+from gostore.viz.cluster import recent_events
+from gostore.viz.cluster.graph_annotations import annotate_store_graph
+from gostore.viz.cluster.graph_changes import GraphChanges
+from gostore.viz.cluster.graph_emphasis import add_keys, fold_shards, thin_out_beliefs
+from gostore.viz.cluster.headline import story_of
 from gostore.viz.cluster.stable_places import Place, can_extend, find_room
+from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
 from gostore.viz.cluster.store_graphs import KINDS, LIVE_READER, LiveReader
-from gostore.viz.cluster.view_model import LAYOUTS, Picture, given_position, graph_picture
-from gostore.viz.live.cell_tracker import CellTracker
-from gostore.viz.live.controller import SIGHT_S, VIEWS_MAX
+from gostore.viz.cluster.svg import picture_alt_text
+from gostore.viz.cluster.view_model import CIRCLE_NODES_MAX, Picture, check_layout, given_position, graph_picture
+from gostore.viz.live.controller import SIGHT_S, SNAPSHOT_REST_S, LiveViewController, checked_interval_s
+from gostore.viz.live.key_markers import Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.periodic import pump_of_view
-from gostore.viz.live.widget import GraphView
+from gostore.viz.live.simulated_moments import SimulatedMoments
+from gostore.viz.live.walkthrough import Walkthrough
+from gostore.viz.live.widget import NOT_LIVE, GraphView, _graph_ring, _with_python_nulls
+from gostore.viz.static_image import image, live
+from gostore.viz.store_table.table import Selection
 
 POLL_S: Final = 1.0
 REST_FACTOR: Final = 4
-"""After an update, the view rests for at least this multiple of its CPU time."""
+"""After an update, the view rests for this multiple of its CPU time, or of the time for which a simulation waited."""
+REST_OWED_S_MAX: Final = 10.0
+"""The moments of a simulation come in bursts, so they may put off this much rest. Further moments are left out."""
 STILL_S: Final = 5.0
 """The least time between two updates of the saved picture, unless a cell ends."""
 VERTICES_MAX: Final = 5_000
@@ -40,134 +63,357 @@ ABSENT_MAX: Final = 16
 _cpu_time: Final = time.monotonic if IN_TAB else time.thread_time
 
 
-class LiveGraphView(GraphView):
-    """Calls a function of the cluster in a thread of its own while a page shows it, and draws the resulting graph."""
+class LiveGraphView(GraphView, LiveViewController):
+    """Calls a function of the cluster at each moment of the controller while a page shows it, and draws its graph."""
 
-    _cluster: Any = None  # None once the view has ended
+    walkthrough = traitlets.Dict().tag(sync=True)
+    _shows_values = False
+    _is_shown_as_seen = True
+    _is_stretched = False
+    _moment: DisplayState | None = None
+    _read_at: object = None
+    """The progress of a simulation at the latest update."""
+    _rested_s = -math.inf
+    _saved: Picture | None = None
+    _played: Rumour | None = None
+    """The latest rumour that the view has begun to play by itself."""
 
     def __init__(self, cluster: Any, graph: Any, *, layout: Any, dock: bool, update_s: float | None) -> None:
         self._function = _function_of(cluster, graph)
-        if layout not in (None, *LAYOUTS):
-            raise BadRequest(f"layout = {layout!r:.60}: expected one of {', '.join(LAYOUTS)}; or set the vertices' pos")
-        self._update_s = POLL_S if update_s is None else update_s
-        check_number("update_s", self._update_s)
-        self._reader = LiveReader(self._update_s)
+        self._kind = graph if isinstance(graph, str) else ""
+        layout = "auto" if layout is None else layout
+        try:
+            check_layout(layout)
+        except ValueError as error:
+            raise BadRequest(f"{error}; or set the vertices' pos") from None
+        self._poll_s = checked_interval_s(POLL_S if update_s is None else update_s)
+        self._reader = LiveReader()
+        self._changes = GraphChanges(self._kind)
         self._places: dict[Hashable, Place] = {}
+        self._problem: Picture = {}
+        self._marks: list[Mark] = []
+        self._is_simulated = isinstance(cluster, SimulatedCluster)
         # With the simulation's own lock, there are no two locks that threads could take in different orders.
-        self._updating = OutsideReader(cluster).lock if isinstance(cluster, SimulatedCluster) else threading.RLock()
-        self._read_at: object = None  # the progress of a simulation at the latest update
-        self._pages: dict[str, float] = {}  # when each page that shows the view has last said so
-        self._has_report = False
-        self._cell_s = self._still_due_s = time.monotonic()
-        super().__init__(nx.Graph(), layout=layout or "auto", dock=dock)
-        self._pump = pump_of_view(self._tick, interval_s=self._update_s, name="gostore-view-graph")
-        self._cells = CellTracker(self._on_cell)
-        self._cluster = cluster
-        self.refresh()
-        self._kept = self.picture
-        self._pump.start()
+        self._updating = OutsideReader(cluster).lock if self._is_simulated else threading.RLock()
+        super().__init__(nx.Graph(), layout=layout, dock=dock)
+        self._prepare(cluster, UPDATE_S)
+        self._snapshots = pump_of_view(
+            self._refresh, interval_s=self._poll_s, rest_s=min(self._poll_s, SNAPSHOT_REST_S), name="gostore-view-graph"
+        )
+        self._start()
 
     def __repr__(self) -> str:
         return "<GraphView of a cluster>"
 
-    def refresh(self) -> None:
-        self._update(0.0)
+    def still(self) -> str:
+        return live(self.place, image(self.svg(), picture_alt_text(self.picture)) + NOT_LIVE)
 
-    def _update(self, age_s_max: float) -> None:
-        if (cluster := self._cluster) is None or cluster._stopped:
+    def refresh(self) -> None:
+        self._draw_snapshot()
+
+    def dock(self) -> None:
+        self._visibility.clear()  # The page cannot report that it shows the view before the cell has ended.
+        self._on_visibility_change()
+        super().dock()
+
+    def close(self) -> None:
+        LiveViewController.close(self)
+        super().close()
+
+    @property
+    def seen(self) -> bool:
+        """Whether a page may show the view. One that has reported it out of sight counts, even while a cell runs."""
+        reports = [seen for seen, _ in list(self._visibility.values())]
+        return (any(reports) or not reports) and (self._cells.executing or super().seen)
+
+    # -- the moments
+
+    def _open_source(self, source: Any, arguments: Mapping[str, Any]) -> None:
+        self._index = self._store = cluster_index(source) if isinstance(source, Testbed) else None
+        self._snapshot = self._take_snapshot()
+        self._create_parts()
+
+    def _begin_film(self, snapshot: dict[str, Any]) -> None:
+        """Begin without a past, because the function cannot be called for it."""
+
+    def _listen(self) -> Callable[[], None]:
+        cluster: Any = self._source
+        return cast(
+            "Callable[[], None]", cluster.events.subscribe(self._on_event, {*recent_events.KINDS, "chunk_copied"})
+        )
+
+    def _on_event(self, event: Event) -> None:
+        if event.kind == "chunk_copied":
+            self._changes.copied.add(event.data["chunk"])
+        else:
+            super()._on_event(event)
+
+    def _watch_moments(self) -> None:
+        """Let a simulation pause for this view only while it is in sight. Any callback of a protocol is a change."""
+        if not self._is_simulated or self.seen == (self._moments is not None):
             return
-        reading = OutsideReader(cluster).reading() if isinstance(cluster, SimulatedCluster) else nullcontext()
+        with self._updating:
+            if self._moments is not None:
+                self._moments.close()
+            changes = CALLBACK_TRIGGERS if self._store is None else ("fs_write", "fs_delete", "fs_move")
+            cluster: Any = self._source
+            is_wanted = self.seen and not self._ended
+            self._moments = SimulatedMoments(cluster, self._draw_moment, tuple, changes) if is_wanted else None
+
+    def _one_moment(self) -> AbstractContextManager[Any]:
+        return self._updating
+
+    def _reading(self) -> AbstractContextManager[Any]:
+        """Keep a snapshot or the function from becoming a step of a simulated run."""
+        return OutsideReader(cast("Any", self._source)).reading() if self._is_simulated else nullcontext()
+
+    def _take_snapshot(self, age_s_max: float = 0.0) -> dict[str, Any]:
+        with self._reading():
+            return super()._take_snapshot(age_s_max)
+
+    def _tick(self) -> None:
+        self._watch_moments()
+        self._ticks.interval_s = UPDATE_S if self.seen else SIGHT_S
+        if (clock := self._clock) is not None:
+            # Only the view of a protocol can advance it at the speed "auto".
+            yields = clock.state.is_auto and any(view._protocol and view.seen for view in self._siblings())
+            clock.advance(visible=self.seen and not yields)
+        is_outdated = clock is not None and self.seen and self.picture["clock"] not in (None, clock.shown())
+        if is_outdated or self.seen != self._is_shown_as_seen:
+            self._draw()
+        self._send_tick()
+
+    def _poll_soon(self) -> None:
+        """Keep the interval ``update_s``, because no event tells when the result of a function changes."""
+
+    def _extend_rumour(self) -> None:
+        if self.seen:
+            super()._extend_rumour()
+
+    def _draw_states(self, events: list[Event]) -> None:
+        """Wait for the function, which alone knows what the events mean for its graph."""
+
+    def _draw_moment(self) -> None:
+        if time.monotonic() >= self._rested_s - REST_OWED_S_MAX:
+            self._draw_snapshot(math.inf)
+
+    def _show_now(self) -> None:
+        self.refresh()
+        self._nudge_siblings()
+
+    def _refresh(self) -> None:
+        cluster: Any = self._source
+        is_due = self._read_at != self._progress()
+        rest_s = self._rested_s - time.monotonic()
+        self._snapshots.interval_s = min(rest_s, self._poll_s) if is_due and rest_s > 0 else self._poll_s
+        if cluster._stopped:
+            self._snapshot = self._snapshot | {"running": False}
+            self._publish_picture()
+            self._end()
+            self._ticks.stop()
+            self._snapshots.stop()
+        elif self.seen and is_due and rest_s <= 0:
+            self._draw_snapshot(0.0 if self._read_at is None else min(self._poll_s, POLL_S))
+        if self._saved is not self.picture and time.monotonic() >= self._next_keep_s and not self._ended:
+            self._saved, self._next_keep_s = self.picture, time.monotonic() + STILL_S
+            self._keep()
+
+    def _progress(self) -> object:
+        """Return a value that changes whenever the picture may. That of real processes may change at any time."""
+        cluster: Any = self._source
+        followed = [(view._selection.text, view._selection.container, view._mark) for view in self._siblings()]
+        return (cluster.sim.callbacks, cluster.sim.now, followed) if self._is_simulated else object()
+
+    def _on_cell(self) -> None:
+        if not self._cells.running:
+            self._read_at = None  # The cell may have changed a variable that the function reads.
+            self._next_keep_s = -math.inf
+            self._snapshots.nudge()
+        self._cell_s = self._cell_event_s = time.monotonic()
+        self._on_visibility_change()
+
+    def _on_visibility_change(self) -> None:
+        self._watch_moments()
+        super()._on_visibility_change()
+        self._ticks.nudge()
+
+    def _receive(self, content: Any) -> None:
+        match _with_python_nulls(content):
+            case {"type": "sight" | "follow"} | {"type": "clock", "do": "play" | "pause" | "step" | "speed"} as message:
+                if not self._is_closed:
+                    self.receive(message)
+        super()._receive(content)
+
+    # -- the picture
+
+    def _draw_snapshot(self, age_s_max: float = 0.0) -> None:
+        cluster: Any = self._source
         # An observer of the store's view runs within a poll, for which another thread's update may be waiting.
-        if not self._updating.acquire(blocking=not _is_within_poll(cluster)):
+        if self._ended or cluster._stopped or not self._updating.acquire(blocking=not _is_within_poll(cluster)):
             return
-        self._reader.age_s_max = age_s_max
-        token = LIVE_READER.set(self._reader)
         try:
-            with reading:
-                self._read_at = _progress_of(cluster)
-                graph = _checked(self._function(cluster))
-            self.error = None
+            begun_s = _cpu_time()
+            waited_s = self._read_graph(cluster, age_s_max)
+            spent_s = max(_cpu_time() - begun_s, waited_s if self._is_simulated else 0.0)
+            now_s = time.monotonic()
+            self._rested_s = min(max(self._rested_s, now_s), now_s + REST_OWED_S_MAX) + REST_FACTOR * spent_s
+        finally:
+            self._updating.release()
+
+    def _read_graph(self, cluster: Any, age_s_max: float) -> float:
+        """Call the function and draw its graph. Return the time that the function has taken."""
+        token = LIVE_READER.set(self._reader)
+        begun_s = ended_s = time.monotonic()
+        try:
+            self._asked_s = begun_s
+            self._read_at = self._progress()
+            self._snapshot = self._take_snapshot(age_s_max)
+            self._moment = moment_of(self._snapshot, self._recent_past())
+            self._marks = self._followed_marks()
+            begun_s = time.monotonic()
+            try:
+                with self._reading():
+                    graph = _checked(self._function(cluster))
+            finally:
+                ended_s = time.monotonic()
+            self.error, self._problem = None, {}
             self.graph = graph
+            self._play_rumour()
         except Exception as error:  # The user's function may raise anything, and the view shows it.
             if not cluster._stopped:
-                self.error = error
-                self.picture = self.picture | {"error": _describe(error, self._function)}
+                self.error, self._problem = error, {"error": _describe(error, self._function)}
+                self._publish_picture()
         finally:
+            self._asked_s = None
             LIVE_READER.reset(token)
-            self._updating.release()
+        return ended_s - begun_s
+
+    def _draw(self) -> None:
+        if self._moment is None:
+            self._draw_snapshot(POLL_S)
+        self._publish_picture()
+
+    def _show_graph(self, graph: nx.Graph) -> None:
+        picture = self._picture_of(graph)
+        annotate_store_graph(picture, graph)
+        if self._moment is not None:
+            picture = self._changes.mark(picture, self._moment, is_directed=graph.is_directed())
+        if self._kind == "replicas" and graph.graph.get("store_graph") == "replicas":
+            picture = fold_shards(picture, graph)
+        elif self._kind == "gossip" and graph.graph.get("store_graph") == "gossip":
+            picture = self._with_news(thin_out_beliefs(picture, has_news=self._news() is not None))
+        elif self._marks and graph.graph.get("store_graph") == "ring":
+            picture = add_keys(picture, graph, self._marks)
+        self._marked = picture, _graph_ring(graph)
+        if self._moment is not None:
+            self._publish_picture()
+
+    def _drawn(self) -> tuple[Picture, dict[str, Any]]:
+        picture, ring = self._marked
+        is_running = self._snapshot.get("running", True)
+        story = picture["story"] if is_running and "story" in picture else story_of(moment_of(self._snapshot))
+        with self._counting:
+            lines = [line for line in self._sampler.ticker.lines() if line["mark"]]
+        picture = picture | self._problem | {
+            "story": story,
+            "news": story["head"],
+            "status": "live" if is_running else "stopped",
+            "time_s": self._snapshot.get("time_s", 0.0),
+            "ticker": lines[::-1],
+        }  # fmt: skip
+        self._add_clock(picture)
+        self._is_shown_as_seen = self.seen
+        if is_running and not self._is_shown_as_seen:
+            picture["status"] = "paused while out of sight"
+        self._write_caption(picture)
+        # The time of real processes is not shown, and alone it is no reason to send a large picture again.
+        is_same = self._clock is None and picture | {"time_s": 0} == self.picture | {"time_s": 0}
+        return self.picture if is_same else picture, ring
 
     def _picture_of(self, graph: nx.Graph) -> Picture:
         is_placed = self._layout == "auto" and all(map(given_position, graph.nodes.values()))
-        if is_placed or self._layout == "tree" or not can_extend(self._places, graph):
+        # A layout function may be random, so it is called only for other vertices.
+        is_due = not isinstance(self._layout, str) and self._places.keys() != set(graph)
+        if is_placed or is_due or self._layout == "tree" or not can_extend(self._places, graph):
             picture = super()._picture_of(graph)
             self._places = {name: (node["x"], node["y"]) for name, node in zip(graph, picture["nodes"], strict=True)}
+            self._is_stretched = picture["stretch"]
             return picture
         for name in [name for name in self._places if name not in graph][:-ABSENT_MAX]:
             del self._places[name]
+        on_circle = self._layout == "ring" or (not self._is_stretched and len(graph) <= CIRCLE_NODES_MAX)
         for name in graph:
             if name not in self._places:
                 neighbours = nx.all_neighbors(graph, name)
-                self._places[name] = find_room(self._places, neighbours, on_circle=self._layout == "ring")
-        return graph_picture(graph, places=self._places) | {"stretch": self.picture["stretch"]}
+                self._places[name] = find_room(self._places, neighbours, on_circle=on_circle)
+        return graph_picture(graph, places=self._places, colors=self._colors) | {"stretch": self._is_stretched}
 
-    def _on_drawn(self) -> None:
-        """Leave the saved picture to :meth:`_tick`, because rewriting a cell's output is expensive."""
+    # -- the rumour of the gossip, and the key or file on the ring
 
-    def _is_seen(self) -> bool:
-        if self._has_report and not self._pages:
-            return False
-        # A page cannot repeat its report while a cell runs.
-        return self._cells.executing or time.monotonic() - max([self._cell_s, *self._pages.values()]) < SIGHT_S
+    def _news(self) -> Rumour | None:
+        """Return the latest rumour, unless a later fault has made it old news."""
+        rumour = None if self._store is None else self._store.activity.rumour()
+        fault = self._past.last("fault")
+        return None if rumour is None or (fault and fault.stamp > rumour.arrivals[0].event.stamp) else rumour
 
-    def _tick(self) -> None:
-        if (cluster := self._cluster) is None:
-            return
-        if cluster._stopped:
-            self._end()
-            self._show_status("the cluster has stopped")
-        elif not self._is_seen():
-            self._show_status("paused while out of sight")
-        else:
-            begun_s = _cpu_time()
-            if self._read_at is None or self._read_at != _progress_of(cluster):
-                self._update(self._update_s)
-            self._show_status("live")
-            self._pump.interval_s = max(self._update_s, REST_FACTOR * (_cpu_time() - begun_s))
-        if self._kept != self.picture and (self._cluster is None or time.monotonic() >= self._still_due_s):
-            self._kept = self.picture
-            self._still_due_s = time.monotonic() + STILL_S
-            self._keep()
+    def _with_news(self, picture: Picture) -> Picture:
+        if (rumour := self._news()) is None:
+            return picture
+        more = f"{rumour.caption(rumour.arrivals[0])} {rumour.summary}"
+        return picture | {"story": picture["story"] | {"more": more}}
 
-    def _show_status(self, status: str) -> None:
-        with self._updating:
-            if self.picture["status"] != status:
-                self.picture = self.picture | {"status": status}
+    def _play_rumour(self) -> None:
+        rumour = self._news() if self._kind == "gossip" else None
+        if rumour is None and self._played is not None:
+            self._close_walkthrough()
+        elif rumour is not None and (self._played is None or self._played.epoch != rumour.epoch):
+            self._show_rumour(rumour)
+        elif rumour is not None and rumour != self._played and self._rumour and self._rumour.epoch == rumour.epoch:
+            self._show_rumour(rumour, self.walkthrough["id"])
+        self._played = rumour
 
-    def _on_cell(self) -> None:
-        self._cell_s = time.monotonic()
-        if not self._cells.running:
-            self._still_due_s = self._cell_s
-            self._read_at = None  # The cell may have changed a variable that the function reads.
-            self._pump.nudge()
+    def _show_walkthrough(self, walkthrough: Walkthrough) -> None:
+        """Play a rumour between the vertices where they stand, instead of moving them into a tree."""
+        if not self._source.nodes.keys() & self.graph:  # type: ignore[attr-defined]
+            self._rumour = None
+            raise NotSupported('this graph has no vertices for the nodes; use cluster.view("gossip")')
+        super()._show_walkthrough({key: part for key, part in walkthrough.items() if key not in ("places", "rows")})
 
-    def _receive(self, content: Any) -> None:
-        match content:
-            case {"type": "sight", "view": str(page), "seen": seen}:
-                self._has_report = True
-                pages = [entry for entry in self._pages.items() if entry[0] != page][-VIEWS_MAX:]
-                self._pages = dict(pages) | ({page: time.monotonic()} if seen is True else {})
-                self._pump.nudge()
-        super()._receive(content)
+    def _refuse_replay(self, *arguments: object, **options: object) -> NoReturn:
+        raise NotSupported("a graph replays only rumours; use cluster.view() for writes, transactions and repairs")
 
-    def _end(self) -> None:
-        self._cluster = None
-        self._cells.close()
-        self._pump.stop()
+    follow_write = follow_transaction = follow_repair = _refuse_replay
 
-    def close(self) -> None:
-        if self._cluster is not None:
-            self._end()
-        super().close()
+    def _select(self, selection: Selection) -> None:
+        self._selection = selection
+        self._draw_snapshot(POLL_S)
+
+    def _set_mark(self, mark: Mark | None) -> None:
+        self._mark = mark
+        if mark is not None:
+            self._draw_snapshot(POLL_S)
+
+    def _followed_marks(self) -> list[Mark]:
+        """Return the markers of what this view follows, or else the newest other view of the cluster."""
+        if self._store is None or self._kind not in ("ring", ""):
+            return []
+        marks: list[Mark | None] = []
+        for view in [self, *reversed(self._siblings())]:
+            selection, locate = view._selection, view._locator
+            with suppress(GoStoreError):  # The file does not exist yet, or no node answers.
+                if locate is not None:
+                    marks = [locate()]
+                elif selection.row == "files" and selection.text:
+                    marks = [file_mark(selection.text, self._store.locate_file(selection.text))]
+                else:
+                    places = [(key, place) for key, found in selection.places.items() for place in found[:1]]
+                    locate_shard = self._store.locate_shard
+                    marks = [key_mark(key, {"container": at.container, **locate_shard(at.shard)}) for key, at in places]
+            if marks:
+                break
+        states = self._moment.states if self._moment else {}
+        members = {"nodes": [{"id": name, "look": LOOKS[state]} for name, state in states.items()]}
+        return [shown for mark in marks if (shown := shown_mark(mark, members))]
 
 
 def _function_of(cluster: Any, graph: Any) -> Callable[[Any], object]:
@@ -191,10 +437,6 @@ def _is_within_poll(cluster: object) -> bool:
     except RuntimeError:
         return False
     return True
-
-
-def _progress_of(cluster: Any) -> object:
-    return (cluster.sim.callbacks, cluster.sim.now) if isinstance(cluster, SimulatedCluster) else None
 
 
 def _checked(graph: object) -> nx.Graph:

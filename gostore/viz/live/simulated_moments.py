@@ -31,8 +31,13 @@ class SimulatedMoments:
     """Calls ``draw`` between two callbacks: at a fault or a write to a ``followed`` key, and soon after a change."""
 
     def __init__(
-        self, cluster: SimulatedCluster, draw: Callable[[], object], followed: Callable[[], Collection[str]]
+        self,
+        cluster: SimulatedCluster,
+        draw: Callable[[], object],
+        followed: Callable[[], Collection[str]],
+        more_changes: Collection[str] = (),
     ) -> None:
+        self._changes = _CHANGES.union(more_changes)
         self._cluster = cluster
         self._reader = OutsideReader(cluster)
         self._draw = draw
@@ -40,7 +45,7 @@ class SimulatedMoments:
         self._tokens = TOKENS_MAX
         self._earned = 0.0
         self._reserve = RESERVES["look"]
-        self._unsubscribe = cluster.events.subscribe(self._on_event, _CHANGES | _WRITES)
+        self._unsubscribe = cluster.events.subscribe(self._on_event, self._changes | _WRITES)
 
     def close(self) -> None:
         self._unsubscribe()
@@ -54,7 +59,7 @@ class SimulatedMoments:
     def _on_event(self, event: Event) -> None:
         if event.kind in ("fault", "node_started"):
             self.request("fault", 0.0)
-        elif event.kind in _CHANGES:
+        elif event.kind in self._changes:
             self.request("change", GAP_S)
         elif any(key in self._followed() for key in event.data.get("keys") or [event.data.get("key")]):
             self.request("write", 0.0 if self._tokens >= RESERVES["write"] else GAP_S)

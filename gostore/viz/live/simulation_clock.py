@@ -3,6 +3,9 @@
 A simulation advances only while the program waits for something in it. While the clock plays, the view does that: at
 each update it sleeps in the simulation for the real time that has passed, multiplied by the speed. The clock yields to
 a running cell, so that virtual time never passes between two statements of the user's code.
+
+The clocks of all views of one simulation share a :class:`ClockState`. Each visible view makes up for the real time
+since any of them last did, so the speed does not depend on their number.
 """
 
 from __future__ import annotations
@@ -11,6 +14,7 @@ import math
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from gostore.core.errors import BadRequest
@@ -29,6 +33,18 @@ SLICE_S_MAX: Final = 0.25
 """Real seconds that one update makes up for at most. On a slow machine the clock falls behind and stays responsive."""
 
 
+@dataclass(slots=True)
+class ClockState:
+    """The settings of a simulation's clock. ``lock`` is held while any view advances the simulation."""
+
+    lock: threading.RLock = field(default_factory=threading.RLock)
+    playing: bool = False
+    speed: float = 1.0
+    is_auto: bool = False
+    advanced_s: float = 0.0
+    error: str = ""
+
+
 class SimulationClock:
     """Advances a simulation by calling ``sleep`` with virtual seconds. ``is_held()`` tells whether a cell is running.
 
@@ -43,46 +59,46 @@ class SimulationClock:
         slow_motion: Callable[[float], None] | None = None,
     ) -> None:
         self.lock = threading.RLock()
-        self.playing = False
-        self.speed = 1.0
-        self.is_auto = False
+        self.state = ClockState()
         self._sleep = sleep
         self._slow_motion = slow_motion
         self._is_held = is_held
-        self._advanced_s = 0.0
-        self._error = ""
+
+    @property
+    def playing(self) -> bool:
+        return self.state.playing
 
     def play(self, speed: float | str | None = None) -> None:
         """Let virtual time pass from the next update on. Raises :class:`BadRequest` for an invalid speed."""
         if speed is not None:
             self.set_speed(speed)
-        self._advanced_s = time.monotonic()
-        self._error = ""
-        self.playing = True
+        self.state.advanced_s = time.monotonic()
+        self.state.error = ""
+        self.state.playing = True
 
     def pause(self) -> None:
         """Stop the clock. No virtual time passes after this method has returned."""
-        self.playing = False
-        with self.lock:
+        self.state.playing = False
+        with self.lock, self.state.lock:
             pass
 
     def set_speed(self, speed: Any) -> None:
-        if isinstance(speed, str) and speed == AUTO and self._slow_motion is not None:
-            self.speed = 1.0
-            self.is_auto = True
+        if isinstance(speed, str) and speed == AUTO and (self._slow_motion is not None or self.state.is_auto):
+            self.state.speed = 1.0
+            self.state.is_auto = True
             return
         if not is_number(speed) or not 0 < speed <= SPEED_MAX:
             raise BadRequest(f"speed = {speed!r:.40}: expected a number above 0 and up to {SPEED_MAX:g}")
-        self.speed = float(speed)
-        self.is_auto = False
+        self.state.speed = float(speed)
+        self.state.is_auto = False
 
     def step(self, seconds: Any = None) -> None:
         """Pause, and advance by ``seconds`` or by one step. Errors of the simulation propagate."""
-        seconds = STEP_S * self.speed if seconds is None else seconds
+        seconds = STEP_S * self.state.speed if seconds is None else seconds
         if not is_number(seconds) or not 0 < seconds < math.inf:
             raise BadRequest(f"seconds = {seconds!r:.40}: expected a number above 0")
         self.pause()
-        with self.lock:
+        with self.lock, self.state.lock:
             self._sleep(seconds)
 
     def advance(self, *, visible: bool) -> bool:
@@ -90,34 +106,36 @@ class SimulationClock:
 
         The clock waits while no page is ``visible``. An error, such as a violated invariant, pauses it.
         """
-        if not self.playing or self._is_held():  # A running cell may have the lock for long.
-            self._advanced_s = time.monotonic()
+        if not self.state.playing or self._is_held():  # A running cell may have the lock for long.
+            self.state.advanced_s = time.monotonic()
             return False
-        with self.lock:
+        if not visible:  # The time is left to another view.
+            return False
+        with self.lock, self.state.lock:
             now_s = time.monotonic()
-            elapsed_s = min(now_s - self._advanced_s, SLICE_S_MAX)
-            self._advanced_s = now_s
-            if not (self.playing and visible) or self._is_held():
+            elapsed_s = min(now_s - self.state.advanced_s, SLICE_S_MAX)
+            self.state.advanced_s = now_s
+            if not self.state.playing or self._is_held():
                 return False
             try:
-                if self.is_auto and self._slow_motion is not None:
+                if self.state.is_auto and self._slow_motion is not None:
                     self._slow_motion(elapsed_s)
                 else:
-                    self._sleep(elapsed_s * self.speed)
+                    self._sleep(elapsed_s * self.state.speed)
             except Exception as error:  # no caller could handle it, so the view shows it
-                self._error = str(error)
-                self.playing = False
+                self.state.error = str(error)
+                self.state.playing = False
             return True
 
     def shown(self) -> dict[str, Any]:
         """Return the clock's state for the front end."""
-        automatic = [AUTO] if self._slow_motion is not None else []
+        automatic = [AUTO] if self._slow_motion is not None or self.state.is_auto else []
         return {
-            "playing": self.playing,
+            "playing": self.state.playing,
             "held": self._is_held(),
-            "speed": AUTO if self.is_auto else self.speed,
-            "speeds": [*automatic, *sorted({*SPEEDS, self.speed})],
+            "speed": AUTO if self.state.is_auto else self.state.speed,
+            "speeds": [*automatic, *sorted({*SPEEDS, self.state.speed})],
             "steps_by_event": self._slow_motion is not None,
-            "step_s": round(STEP_S * self.speed, 9),
-            "error": self._error,
+            "step_s": round(STEP_S * self.state.speed, 9),
+            "error": self.state.error,
         }

@@ -28,7 +28,8 @@ from gostore.viz.cluster.graph_annotations import annotate_store_graph
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.svg import picture_alt_text
-from gostore.viz.cluster.view_model import Picture, graph_picture, node_ids, ring_of
+from gostore.viz.cluster.value_colors import ValueColors
+from gostore.viz.cluster.view_model import GraphLayout, Picture, graph_picture, node_ids, ring_of
 from gostore.viz.film.captions import Position
 from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.frames import Film, Frame
@@ -336,7 +337,7 @@ class GraphView(PictureView):
     Args:
         graph: The networkx graph. :func:`gostore.viz.cluster.view_model.graph_picture` lists the attributes that are
             drawn.
-        layout: ``"auto"``, ``"ring"``, ``"spring"`` or ``"tree"``.
+        layout: ``"auto"``, ``"ring"``, ``"spring"``, ``"tree"``, a layout function of networkx, or its result.
         title: The title of the picture.
         dock: If true, the view appears beside the notebook instead of below the cell.
 
@@ -356,8 +357,9 @@ class GraphView(PictureView):
     error: Exception | None = None
     """The exception that has prevented the latest update from a cluster, if any."""
 
-    def __init__(self, graph: nx.Graph, *, layout: str = "auto", title: str = "", dock: bool = False) -> None:
+    def __init__(self, graph: nx.Graph, *, layout: GraphLayout = "auto", title: str = "", dock: bool = False) -> None:
         self._layout = layout
+        self._colors = ValueColors()
         self._title = title
         self.graph = graph
         super().__init__(docking={"wanted": bool(dock), "since_s": time.time()})
@@ -367,21 +369,20 @@ class GraphView(PictureView):
         return f"<GraphView of {plural(len(self.graph), 'node')}>"
 
     @traitlets.validate("graph")
-    def _draw(self, proposal: Any) -> nx.Graph:
+    def _validate_graph(self, proposal: Any) -> nx.Graph:
         """Draw an assigned graph. Unlike an observer, a validator also sees one that was changed in place."""
-        graph = proposal["value"]
+        self._show_graph(proposal["value"])
+        return proposal["value"]
+
+    def _show_graph(self, graph: nx.Graph) -> None:
         picture = self._picture_of(graph)
         annotate_store_graph(picture, graph)
         self.ring = _graph_ring(graph)
         self.picture = picture
-        self._on_drawn()
-        return graph
+        self._keep()
 
     def _picture_of(self, graph: nx.Graph) -> Picture:
-        return graph_picture(graph, layout=self._layout, title=self._title)
-
-    def _on_drawn(self) -> None:
-        self._keep()
+        return graph_picture(graph, layout=self._layout, title=self._title, colors=self._colors)
 
     def _receive(self, content: Any) -> None:
         if content == {"type": "close"}:

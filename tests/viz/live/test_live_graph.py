@@ -3,15 +3,17 @@
 import math
 import threading
 from contextlib import ExitStack, closing
-from itertools import combinations
+from itertools import combinations, pairwise
+from types import SimpleNamespace
 
 import networkx as nx
 import pytest
 import traitlets
 
 import gostore as gs
-from gostore.core.errors import BadRequest, NotSupported
+from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.viz.cluster.store_graphs import KINDS
+from gostore.viz.live import live_graph, simulation_clock
 from tests.support.view_gallery import Echo
 
 
@@ -23,15 +25,23 @@ def cluster():
 
 @pytest.fixture
 def show():
-    """Open views whose updates the test makes itself, by calling ``_tick``."""
+    """Open views whose updates the test makes itself, by calling ``update``."""
 
     def open_view(cluster, graph, **options):
         view = views.enter_context(closing(cluster.view(graph, update_s=3600, **options)))
-        view._pump.stop()
+        view._ticks.stop()
+        view._snapshots.stop()
         return view
 
     with ExitStack() as views:
         yield open_view
+
+
+def update(view):
+    """Do what the view's two threads do, once it has rested."""
+    view._rested_s = -math.inf
+    view._tick()
+    view._refresh()
 
 
 def places_of(view):
@@ -46,11 +56,12 @@ def test_a_stores_graph_follows_it_and_its_vertices_stay(cluster, show, kind):
     cluster.fs.write_sync("/a", bytes(30_000))
     cluster.add_node_sync()
     cluster.wait_settled_sync()
-    view._tick()
+    update(view)
     assert isinstance(view, gs.GraphView)
     assert set(view.graph.edges) == set(cluster.graph(kind).edges)
-    assert before.items() < places_of(view).items()
-    assert len(set(places_of(view).values())) == len(view.graph)
+    staying = {name: place for name, place in before.items() if name not in (*cluster.nodes, "folded shards")}
+    assert staying.items() < places_of(view).items()
+    assert len(set(dict(view.graph.nodes(data="pos")).values())) == len(view.graph)
     assert view.picture["legend"][0][0] in view.svg()
 
 
@@ -74,7 +85,7 @@ def test_an_exception_is_shown_until_an_update_succeeds(cluster, show):
     assert "KeyError in line" in view.picture["error"]
     graphs["mine"] = nx.Graph([(1, 2)], legend={"<b>": "red"})
     view.refresh()
-    assert (view.error, view.picture.get("error"), view.picture["legend"]) == (None, None, [["<b>", "red", "dot"]])
+    assert (view.error, view.picture.get("error"), view.picture["legend"][0]) == (None, None, ["<b>", "red", "dot"])
     assert "<b>" not in view.svg()
     for graphs["mine"], words in ((None, "return a networkx graph"), (nx.empty_graph(5001), "subgraph")):
         view.refresh()
@@ -85,17 +96,20 @@ def test_an_exception_is_shown_until_an_update_succeeds(cluster, show):
 def test_nothing_is_read_at_rest_while_hidden_or_after_the_end(cluster, show):
     calls = []
     view = show(cluster, lambda cluster: calls.append(cluster.time_s) or nx.Graph())
-    view._tick()
+    update(view)
     view._receive({"type": "sight", "view": "page", "seen": False})
+    view._cells.running = True
+    cluster.faults.kill_sync("n2")
     cluster.sleep_sync(1)
-    view._tick()
+    assert not cluster._sim_runner.observers
+    update(view)
     assert (len(calls), view.picture["status"]) == (1, "paused while out of sight")
     view._receive({"type": "sight", "view": "page", "seen": True})
-    view._tick()
-    assert (len(calls), view.picture["status"]) == (2, "live")
+    update(view)
+    assert (len(calls), view.picture["status"]) == (2, "paused")
     cluster.stop_sync()
-    view._tick()
-    assert (len(calls), view._cluster) == (2, None)
+    update(view)
+    assert (len(calls), view.live) == (2, False)
 
 
 def test_views_share_one_poll(cluster, show, monkeypatch):
@@ -105,7 +119,7 @@ def test_views_share_one_poll(cluster, show, monkeypatch):
     snapshot = cluster.snapshot_sync
     monkeypatch.setattr(cluster, "snapshot_sync", lambda: polls.append(1) or snapshot())
     for view in views:
-        view._tick()
+        update(view)
         assert view.graph.graph["time_s"] == pytest.approx(cluster.time_s, abs=0.01)
     assert len(polls) == 1
 
@@ -132,7 +146,7 @@ def test_a_view_does_not_change_a_simulation(show, arguments, graphs, refused):
             for _ in range(3):
                 cluster.sleep_sync(0.5)
                 for view in views:
-                    view._tick()
+                    update(view)
                     assert view.error is None
             return cluster.sim.trace.sha256
 
@@ -163,10 +177,13 @@ def test_the_graph_of_a_protocol_updates_itself_and_can_be_linked(start):
 @pytest.mark.processes
 def test_an_observer_of_the_stores_view_can_refresh_a_graph_that_waits_for_the_poll(show):
     has_begun = threading.Event()
+    is_polling = threading.Event()
+    is_polling.set()
     got_poll = []
 
     def read(cluster):
         has_begun.set()
+        assert is_polling.wait(60)
         got_poll.append(cluster._observing.acquire(timeout=20))  # as cluster.graph("ring") does, but with a limit
         cluster._observing.release()
         return nx.Graph()
@@ -175,12 +192,243 @@ def test_an_observer_of_the_stores_view_can_refresh_a_graph_that_waits_for_the_p
         view = show(cluster, read)
         update = threading.Thread(target=view.refresh)
         has_begun.clear()
+        is_polling.clear()
+        update.start()
+        assert has_begun.wait(60)
         with cluster._observing:  # as while the observers of a picture run
-            update.start()
-            assert has_begun.wait(60)
+            is_polling.set()
             view.refresh()
         update.join()
     assert got_poll == [True, True]
+
+
+def marked(view, parts, change):
+    found = (part for part in view.picture[parts] if part.get("change") == change)
+    return {part["id"] if parts == "nodes" else (part["a"], part["b"]) for part in found}
+
+
+def held(graph):
+    return {(a, b) for a, b, state in graph.edges(data="state") if state == "held"}
+
+
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 6))])
+def test_the_marks_and_sentences_of_a_repair_and_a_join_agree_with_the_graphs(show, seed):
+    with gs.simulate(4, seed=seed, db={"shards": 6}) as cluster:
+        for name in "abc":
+            cluster.fs.write_sync(f"/{name}", name * 20_000)
+        cluster.wait_settled_sync()
+        ring, replicas = show(cluster, "ring"), show(cluster, "replicas")
+        assert "folded shards" in places_of(replicas)
+        assert len(replicas.graph) == len(cluster.graph("replicas"))
+        events = [
+            ("n2", lambda: cluster.faults.kill_sync("n2"), "n2 is down."),
+            ("n5", cluster.add_node_sync, "n5 has joined."),
+        ]
+        for node, act, head in events:
+            before, tokens = held(cluster.graph("replicas")), dict(cluster.graph("ring").nodes.items())
+            act()
+            cluster.wait_settled_sync()
+            ring.refresh()
+            replicas.refresh()
+            tokens |= ring.graph.nodes
+            moved = {token for token, data in tokens.items() if data["node"] == node}
+            assert marked(ring, "nodes", "new") | marked(ring, "nodes", "gone") == moved
+            copies = held(replicas.graph) - before
+            assert marked(replicas, "links", "new") == copies
+            assert marked(replicas, "links", "gone") == {
+                pair for pair in before - held(replicas.graph) if pair[1] != "n2"
+            }
+            chunks = len({name for name, _ in copies if name.startswith("chunk")})
+            share = sum(tokens[token]["share"] for token in moved)
+            for view in (ring, replicas):
+                assert view.picture["story"]["head"] == head
+                assert f"{100 * share:.0f} % of the ring" in view.picture["story"]["more"]
+                assert (f"{chunks} chunk" in view.picture["story"]["more"]) == (chunks > 0)
+                assert head in view.svg()
+        column = [places_of(replicas)[name][1] for name in cluster.nodes]
+        assert [b - a for a, b in pairwise(column)] == pytest.approx([0.4] * 4)
+        healths = [
+            dict(node["facts"]).get("health") for frame in replicas._film.frames for node in frame.picture["nodes"]
+        ]
+        assert "under-replicated" in healths, "the time bar has the moments between the crash and its repair"
+
+
+def test_a_users_graph_is_compared_with_the_one_before_a_quiet_time(cluster, show):
+    graph = nx.path_graph("abc")
+    view = show(cluster, lambda _: graph)
+    graph.add_edge("a", "c")
+    view.refresh()
+    graph.remove_edge("a", "b")
+    graph.nodes["b"]["color"] = "leader"
+    view.refresh()
+    assert view.picture["story"]["head"] == "a–c is new; b has changed; a–b is gone."
+    assert ("a", "b") not in view.graph.edges
+    cluster.sleep_sync(11)
+    view.refresh()
+    assert marked(view, "links", "gone") == {("a", "b")}
+    graph.add_edge("c", "d")
+    view.refresh()
+    assert view.picture["story"]["head"] == "d and c–d are new."
+
+
+def test_the_gossip_plays_each_new_rumour_and_draws_only_wrong_beliefs(cluster, show):
+    def unusual():
+        links = [link for link in view.picture["links"] if not (link.get("usual") or link.get("is_news"))]
+        return {(link["a"], link["b"]) for link in links}
+
+    view = show(cluster, "gossip")
+    assert unusual() == set()
+    cluster.faults.kill_sync("n2")
+    view.refresh()
+    assert (view.walkthrough, unusual()) == ({}, {("n1", "n2"), ("n3", "n2"), ("n4", "n2")})
+    cluster.wait_settled_sync()
+    view.refresh()
+    assert unusual() == set()
+    arrivals = cluster.follow_rumour("n2", "offline").arrivals
+    assert [step["informed"] for step in view.walkthrough["steps"]] == [arrival.node for arrival in arrivals]
+    played = view.walkthrough["id"]
+    cluster.add_node_sync()
+    cluster.wait_settled_sync()
+    view.refresh()
+    assert view.walkthrough["id"] != played
+    assert "n5 is online" in view.walkthrough["title"]
+
+
+def test_the_ring_shows_what_it_or_the_stores_view_follows(cluster, show):
+    def pointed_at():
+        ring.refresh()
+        return [ring.graph.nodes[link["b"]]["owners"] for link in ring.picture["links"] if link["a"] not in ring.graph]
+
+    cluster.fs.write_sync("/film", bytes(20_000))
+    cluster.db.create_container_sync("bank")
+    cluster.db.set_sync("bank", "bob", 1)
+    ring = show(cluster, "ring")
+    with closing(cluster.view()) as store:
+        store.follow("bob")
+        assert pointed_at() == [list(cluster.locate_sync("bob", container="bank")["planned"])]
+        ring.follow("/film")
+        assert pointed_at() == [list(cluster.locate_file_sync("/film")["chunks"][0]["owners"])]
+        assert "/film is on" in ring.svg()
+    ring.show_key("any")
+    assert pointed_at() == [list(cluster.locate_sync("any")["owners"])]
+    ring.show_nothing()
+    assert pointed_at() == []
+    for replay in (ring.follow_rumour, ring.follow_write, ring.follow_repair):
+        with pytest.raises(NotSupported):
+            replay()
+
+
+@pytest.mark.parametrize("arguments", [(3,), (Echo, 3)])
+def test_the_views_of_a_simulation_share_one_clock(show, monkeypatch, arguments):
+    now = SimpleNamespace(monotonic=lambda: now.time_s, time_s=0.0)
+    monkeypatch.setattr(simulation_clock, "time", now)
+    with gs.simulate(*arguments, seed=1) as cluster, gs.simulate(3, seed=1) as other, closing(cluster.view()) as main:
+        main._ticks.stop()
+        views = [main, *(show(cluster, lambda _: nx.Graph()) for _ in range(3))]
+        elsewhere = show(other, "ring")
+        views[1]._receive({"type": "sight", "view": "page", "seen": False})
+        begun_s = cluster.sim.now
+        views[2].play(2)
+        for view in [*views, elsewhere] * 2:
+            now.time_s += 0.02
+            view._tick()
+        assert cluster.sim.now - begun_s == pytest.approx(2 * 0.18)
+        assert not elsewhere.picture["clock"]["playing"]
+        main.pause()
+        views[3]._tick()
+        assert views[3].picture["status"] == "paused"
+
+
+def test_a_protocols_graph_gets_the_moments_within_one_call(show):
+    with gs.simulate(Echo, nx.path_graph(4), seed=1, latency=1) as cluster:
+        times = []
+        show(cluster, lambda cluster: times.append(round(cluster.sim.now)) or nx.Graph())
+        cluster.sleep_sync(20)
+        assert {1, 2, 3} <= set(times)
+
+
+def test_a_slow_function_gets_a_bounded_share_of_the_time(cluster, show, monkeypatch):
+    calls = []
+    monkeypatch.setattr(live_graph, "_cpu_time", lambda: 1000.0 * len(calls))
+    view = show(cluster, lambda _: calls.append(1) or nx.Graph())
+    cluster.faults.kill_sync("n2")
+    cluster.wait_settled_sync()
+    view._refresh()
+    assert len(calls) == 1
+    view.refresh()
+    assert len(calls) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_function_that_blocks_does_not_delay_the_stores_view(show):
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def read(cluster):
+        graph = cluster.graph("ring")
+        has_begun.set()
+        assert may_end.wait(60)
+        return graph
+
+    with gs.launch(1) as cluster, closing(cluster.view()) as store:
+        may_end.set()
+        view = show(cluster, read)
+        has_begun.clear()
+        may_end.clear()
+        update = threading.Thread(target=view.refresh)
+        update.start()
+        assert has_begun.wait(60)
+        store.follow("n1")
+        may_end.set()
+        update.join()
+        assert view.error is None
+
+
+def test_a_value_keeps_its_colour_and_can_be_saved(cluster, show, tmp_path):
+    graph = nx.path_graph(2)
+    view = show(cluster, lambda _: graph)
+    colors = {}
+    for values in [(1, 1), (False, True), ("leader", 0), (2.5, ("a", 1)), (-1, "follower"), ("leader", "Red")]:
+        nx.set_node_attributes(graph, dict(enumerate(values)), "color")
+        view.refresh()
+        for value, node in zip(values, view.picture["nodes"], strict=True):
+            assert colors.setdefault(value, node["color"]) == node["color"]
+    assert len(set(colors.values())) == len(colors)
+    assert colors["Red"] == "Red"
+    view.save(tmp_path / "colours.png")
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_users_attributes_win_and_the_legend_stays_true(cluster, show, kind):
+    def restyled(cluster):
+        graph = cluster.graph(kind)
+        for data in graph.nodes.values():
+            data.update(color="teal", state="mine")
+        for data in graph.edges.values():
+            data.update(width=5, **({} if kind == "ring" else {"color": "teal"}))
+        return graph
+
+    picture = show(cluster, restyled).picture
+    assert {(link["color"], link["width"]) for link in picture["links"]} == {("teal", 5)}
+    assert all("mine" in node["state"] + node.get("tag", {}).get("text", "") for node in picture["nodes"])
+    assert [words for words, *_ in picture["legend"]] == (["copy"] if kind == "replicas" else [])
+
+
+def test_a_layout_may_be_a_function_of_networkx_or_its_result(cluster, show):
+    graph = nx.path_graph(3)
+    view = show(cluster, lambda _: graph, layout=nx.spring_layout)
+    before = places_of(view)
+    view.refresh()
+    assert places_of(view) == before
+    placed = places_of(show(cluster, lambda _: graph, layout={0: (0, 5), 1: (0, -5)}))
+    assert (placed["0"], placed["1"], len(set(placed.values()))) == ((0, -1), (0, 1), 3)
+
+
+@pytest.mark.parametrize("graph", [None, "ring"])
+def test_an_interval_for_which_no_thread_can_wait_is_refused(cluster, graph):
+    for update_s in (0, -1, math.inf, math.nan, 1e300, "1"):
+        with pytest.raises(ConfigError, match="update_s"):
+            cluster.view(graph, update_s=update_s)
 
 
 def test_unusable_arguments_are_refused(cluster):

@@ -97,6 +97,7 @@ extend(
       layer.replaceChildren();
       for (const edge of this.fixed) {
         if (edge.look === "blocked" && this.walls.length) continue; // the partition's boundary already shows this
+        if (edge.usual && ![edge.a, edge.b].includes(this.selected)) continue;
         const curve = this.curve(edge.a, edge.b, edge.aside ?? 0);
         if (!curve) continue;
         const [x1, y1, kx, ky, x2, y2] = curve;
@@ -115,7 +116,9 @@ extend(
 
     drawEdge(layer, line, edge, curve) {
       const [, , kx, ky, x2, y2] = curve;
-      put(line, { "stroke-width": edge.width, ...(edge.dashed ? { "stroke-dasharray": "5 4" } : {}) });
+      const k = this.zoom;
+      const isGone = edge.change === "gone";
+      put(line, { "stroke-width": (isGone ? 1.5 : edge.width) * k, ...(edge.dashed || isGone ? { "stroke-dasharray": `${5 * k} ${4 * k}` } : {}) });
       if (edge.on_ring) {
         const [from, to] = [this.place(edge.a), this.place(edge.b)];
         const turns = (turnOf(to) - turnOf(from) + 1) % 1 || Number(from === to);
@@ -123,16 +126,24 @@ extend(
         const arc = `A${this.reach} ${this.reach} 0 0 1`;
         put(line, { d: `M${from.x} ${from.y}${arc} ${middle}${arc} ${end}` });
       }
-      line.classList.toggle("gs-unrelated", ![null, edge.a, edge.b].includes(this.selected));
-      if (edge.color) line.style.stroke = edge.color;
+      line.classList.toggle("gs-unrelated", ![edge.faint ? undefined : null, edge.a, edge.b].includes(this.selected));
+      line.classList.toggle("gs-news", Boolean(edge.is_news));
+      // Colours, widths and dashes have their meanings already, so a change is underlaid.
+      if (edge.change && (edge.on_ring || !isGone)) layer.prepend(svg("path", { class: "gs-marker", d: line.getAttribute("d"), "stroke-width": (edge.on_ring ? 24 : edge.width + 5) * k }));
+      if (isGone && edge.on_ring) return line.remove();
+      if (isGone) {
+        const [x, y] = point(curve, 0.6);
+        return layer.append(svg("path", { class: "gs-cross", d: "M-4-4l8 8m-8 0l8-8", transform: `translate(${px(x)} ${px(y)}) scale(${k})` }));
+      }
+      if (edge.color) line.style.stroke = themed(edge.color);
       if (edge.directed) {
         const length = Math.hypot(x2 - kx, y2 - ky) || 1;
-        const [ux, uy] = [(x2 - kx) / length, (y2 - ky) / length];
+        const [ux, uy] = [(k * (x2 - kx)) / length, (k * (y2 - ky)) / length];
         const tip = svg("path", {
           class: "gs-tip-of-edge",
           d: `M${px(x2)} ${px(y2)}L${px(x2 - 9 * ux - 4 * uy)} ${px(y2 - 9 * uy + 4 * ux)}L${px(x2 - 9 * ux + 4 * uy)} ${px(y2 - 9 * uy - 4 * ux)}Z`,
         });
-        if (edge.color) tip.style.fill = edge.color;
+        if (edge.color) tip.style.fill = themed(edge.color);
         layer.append(tip);
       }
       if (edge.label) {

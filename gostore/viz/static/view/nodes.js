@@ -2,6 +2,9 @@
 
 import { drawLegend, placeLabels } from "../modules/graph_labels.js";
 
+// Return a colour of the kernel's palette as the page's theme has it.
+const themed = (color) => THEMED[color] ?? color;
+
 // Return a node's position on the circle, as a fraction of a clockwise turn from the top.
 const turnOf = ({ data }) => (Math.atan2(data.x, -data.y) / (2 * Math.PI) + 1) % 1;
 
@@ -59,19 +62,20 @@ extend(
       const id = data.id;
       put(parts.group, {
         transform: `translate(${px(x)} ${px(y)})`,
-        "data-look": data.look,
+        "data-look": data.change === "gone" ? "gone" : data.look,
+        "data-change": (data.r < 1 ? null : data.change) ?? "",
         // Visible text must be the accessible name, so that speech input can refer to it.
         "aria-description": [data.label, data.state, data.master ? "master" : ""].filter(Boolean).join(", "),
         "aria-pressed": this.selected === id,
       });
-      parts.group.style.setProperty("--c", data.color);
+      parts.group.style.setProperty("--c", themed(data.color));
       parts.group.classList.toggle("gs-selected", this.selected === id);
       parts.group.classList.toggle("gs-small", r < 14 * this.zoom);
       const k = this.zoom;
       put(parts.disc, { r: px(r) });
       parts.group.classList.toggle("gs-woven", data.texture > 0);
       put(parts.weave, { r: px(r), stroke: data.texture ? `url(#${this.id}-${data.texture})` : "none" });
-      put(parts.halo, { r: px(r + 9 * k) });
+      put(parts.halo, { r: px(r + (data.change ? 6 : 9) * k) });
       put(parts.crown, { r: px(r + 5 * k), visibility: data.master ? "inherit" : "hidden" });
       if (this.mode !== "graph") {
         say(parts.name, data.label);

@@ -39,7 +39,7 @@ class Film {
 
   // `t` is the place of the line's marker on the bar.
   note(line, t = line.t) {
-    if (line.mark) this.marks.set(line.id, { t, timeS: line.t, mark: line.mark, text: line.text, tag: line.tag });
+    if (line.mark) this.marks.set(line.id, { t, timeS: line.t, mark: line.mark, text: line.text, tag: line.is_cause ? "fault" : line.tag });
   }
 
   // Take the frames of a recorded film.
@@ -296,13 +296,13 @@ class TimeBar {
     this.drawLabels(spots);
   }
 
-  // Draw as many labels above the markers as fit. Injected faults take priority over their effects.
+  // Draw as many labels above the markers as fit. Faults and joins come first, and the newest of them.
   drawLabels(spots) {
     const wide = this.labels.clientWidth || 1;
     const letter = 0.6 * parseFloat(getComputedStyle(this.labels).fontSize);
     const taken = [];
     const labels = [];
-    for (const spot of [...spots.filter(({ tag }) => tag === "fault"), ...spots.filter(({ tag }) => tag !== "fault")]) {
+    for (const spot of [...spots.filter(({ tag }) => tag === "fault").reverse(), ...spots.filter(({ tag }) => tag !== "fault")]) {
       const width = letter * (spot.mark.length + 2);
       const left = Math.max(0, Math.min(spot.place * wide - 4, wide - width));
       if (width > wide || taken.some(([a, b]) => left < b && left + width > a)) continue;
@@ -312,7 +312,7 @@ class TimeBar {
     this.labels.replaceChildren(...labels);
   }
 
-  // Return the markers on the bar. Events at nearly the same time share one marker, named after the fault among them.
+  // Return the markers on the bar. Events at nearly the same time share one marker, named after the latest fault among them.
   spots(start, length) {
     const spots = [];
     const marks = [...this.film.marks].filter(([, mark]) => mark.t >= start).sort(([, a], [, b]) => a.t - b.t);
@@ -323,7 +323,7 @@ class TimeBar {
       if (!last || place - last.place > 0.015) spots.push({ id, place, t, tag, mark, all: [words] });
       else {
         last.all.push(words);
-        if (tag === "fault" && last.tag !== "fault") Object.assign(last, { tag, mark, t });
+        if (tag === "fault") Object.assign(last, { tag, mark, t });
       }
     }
     return spots;

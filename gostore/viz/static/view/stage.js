@@ -85,7 +85,7 @@ class Stage {
     const side = Math.min(this.width, this.height);
     const hasStacks = this.data && !this.ring.tokens?.length;
     if (hasStacks) this.outer = side / 2 - dataMargin(side, k);
-    let reach = ringed ? this.outer * (k > 1.5 ? 0.6 : 0.68) : this.outer - 24 * k;
+    let reach = ringed ? this.outer * (k > 1.5 ? 0.6 : 0.68) : this.outer - 18 * k;
     const discs = () => {
       this.gap = (2 * Math.PI * reach) / Math.max(count, 1);
       this.disc = Math.min(28 * k, this.gap * 0.38);
@@ -147,8 +147,9 @@ class Stage {
     const name = this.spokes ? Math.min(longest * 6.6 * k + 10 * k, reach * 0.6) : this.disc < 23 * k && !this.columns && !isCompact ? 18 * k : 0;
     this.front.classList.toggle("gs-tight", this.tight && !this.spokes && !this.columns);
     this.behind = Math.max(reach - this.disc - name - (isCompact ? 8 : 14) * k, 0.1 * this.outer);
+    const isInColumns = [...this.nodes.values()].some((node) => node.data.room);
     // A force layout need not keep its aspect ratio, so it fills the available space.
-    let [reachX, reachY] = this.stretch ? [this.width / 2 - 42, this.height / 2 - 42] : [reach, reach];
+    let [reachX, reachY] = this.stretch ? [this.width / 2 - 42 * k, this.height / 2 - (isInColumns ? 12 : 42) * k] : [reach, reach];
     this.reach = reach;
     // The clients' box is in the corner, or in the centre of the ring if the names are in columns.
     this.client = this.columns ? { x: this.cx, y: this.cy, r: 38 * k } : { x: 86 * k, y: 26 * k, r: 4 * k };
@@ -157,7 +158,7 @@ class Stage {
     for (const node of this.nodes.values()) {
       node.x = this.cx + node.data.x * reachX;
       node.y = this.cy + node.data.y * reachY;
-      node.r = node.data.r ?? this.disc;
+      node.r = node.data.r ? Math.min(node.data.r * k, (node.data.room ?? Infinity) * reachY) : this.disc;
     }
     this.tree = this.walking?.walkthrough.places;
     if (this.tree) this.placeTree();
@@ -204,7 +205,7 @@ class Stage {
     for (const data of picture.nodes) {
       const node = this.nodes.get(data.id);
       if (node) {
-        moved ||= node.data.x !== data.x || node.data.y !== data.y;
+        moved ||= node.data.x !== data.x || node.data.y !== data.y || node.data.r !== data.r;
         node.data = data;
       } else this.addNode(data);
     }

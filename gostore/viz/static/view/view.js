@@ -192,7 +192,7 @@ class View {
     event.stopPropagation();
     if (this.protocol.dialog.open || this.scenes.key(event) || this.walk.key(event)) return;
     const plain = !event.altKey && !event.target.matches("input[type=text], .gs-mistakes select");
-    if (plain && KEYS[event.key] && this.picture.mode !== "graph") {
+    if (plain && KEYS[event.key] && (this.picture.mode !== "graph" || (this.picture.story && "pltn".includes(event.key)))) {
       event.preventDefault();
       const button = this.root.querySelector(KEYS[event.key]);
       if (button && !button.closest(".gs-sim-clock[hidden]")) button.click();
@@ -379,7 +379,8 @@ class View {
 
   record(message) {
     const { pulses, lines, motion } = message;
-    if (!this.steps.isPast) this.film.add({ t: message.time_s ?? this.film.end, pulses: pulses ?? [], lines: lines ?? [], motion });
+    // A graph has no messages to replay, and its pictures carry the marks of the time bar.
+    if (!this.steps.isPast && this.picture.mode !== "graph") this.film.add({ t: message.time_s ?? this.film.end, pulses: pulses ?? [], lines: lines ?? [], motion });
     if (lines?.length && this.bar.t === null && !this.freshness.isBehind) this.ticker.add(lines);
   }
 
@@ -403,7 +404,7 @@ class View {
     this.heard = performance.now();
     const picture = this.model.get("picture");
     if (!picture.nodes) return;
-    if (!this.recorded && picture.mode !== "graph") {
+    if (!this.recorded && picture.story) {
       const { isNewRun, hasJumped } = this.steps.apply(picture);
       if (isNewRun) this.film.cutAt(picture.time_s);
       if (hasJumped) this.ticker.replace([]);
@@ -425,11 +426,13 @@ class View {
   }
 
   showWalk(walkthrough, index) {
+    const isGraph = this.picture.mode === "graph";
+    if (isGraph && this.bar.t !== null) walkthrough = null; // a picture of the past has the arrows of its own rumour
     put(this.root, { "data-walking": Boolean(walkthrough) });
     if (walkthrough && !this.stage.walking) this.why.hide();
     const step = walkthrough?.steps[index];
     this.store.step = step?.table ? step : null;
-    const before = this.store.step ? this.bar.element : this.why.element;
+    const before = this.store.step || isGraph ? this.bar.element : this.why.element;
     if (before.nextSibling !== this.walk.element) before.after(this.walk.element);
     if (this.focused && !this.focused.checkVisibility()) this.root.focus({ preventScroll: true });
     this.stage.walk?.(walkthrough, index);
@@ -442,6 +445,7 @@ class View {
     const jump = slow === undefined; // after a seek, do not highlight ring differences as moved ranges
     if (ring && ring !== this.stage.ring) this.stage.setRing(ring, jump);
     if (picture) this.apply(picture);
+    if (this.picture.mode === "graph" && this.stage.walking) this.showWalk(null);
     if (pulses.length) this.stage.tick(pulses, slow ? 3 : 1);
     if (this.recorded) this.showShot(Boolean(picture), jump);
     else if (this.picture.motion) this.showMotion(this.film.last(this.bar.index, "motion") ?? this.picture.motion);
@@ -469,14 +473,15 @@ class View {
     if (state(before) !== state(picture)) this.toldUntil = 0; // the message about this node may be out of date
     this.speak(before, picture);
     this.root.dataset.mode = picture.mode;
+    put(this.root, { "data-timed": Boolean(picture.story) });
     this.root.dataset.kind = picture.kind ?? "store";
     put(this.root, { "data-narrated": "chapter" in picture, "data-captioned": Boolean(picture.caption), "data-marked": Boolean(picture.is_marked) });
     say(this.title, picture.title);
     put(this.title, { title: picture.name });
-    const notices = picture.mode === "graph" ? [picture.note, picture.status === "live" ? "" : picture.status] : [];
+    const notices = picture.mode === "graph" ? [picture.note] : [];
     this.showFacts([...picture.facts, ...notices, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
     this.showChips(picture.chips);
-    if (picture.mode === "graph") drawLegend(this.legend.element, picture);
+    if (picture.mode === "graph") drawLegend(this.legend.element, picture, themed);
     else this.legend.showTypes(picture.types);
     if (picture.motion) this.ticker.labels = new Map(picture.nodes.map(({ id, label }) => [id, label]));
     this.protocol.apply(picture);
@@ -505,6 +510,7 @@ class View {
   storyOf(picture) {
     const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict[data-skipped=false] button:enabled"));
     if (this.store.step) return { head: this.store.step.head, more: this.store.step.caption };
+    if (picture.mode === "graph" && this.isReplaying()) return { head: this.walk.data.title, more: this.walk.data.steps[this.walk.index].caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
     const words = picture.table && (this.store.table.row?.news || (picture.table.is_calm && this.store.table.row?.words));
     if (words && !isAsked) return { head: picture.story.head, more: words };
@@ -529,25 +535,32 @@ class View {
     this.chips.replaceChildren(...chips.map(([look, words]) => learn(html("span", { class: "gs-chip", "data-look": look }, words), STATE_WORDS[words.replace(/^\S+ /, "")] ?? (look in WORDS ? look : "leader"))));
   }
 
+  // Whether a walkthrough shows the past. The last step of a graph's rumour is the present.
+  isReplaying() {
+    const { walking } = this.stage;
+    return this.picture.mode === "graph" ? Boolean(walking && this.walk.data) && this.walk.index < this.walk.data.steps.length - 1 : Boolean(this.walk.data);
+  }
+
   showStatus() {
-    if (this.picture.mode !== "cluster") return;
+    if (!this.picture.story) return;
+    const note = this.picture.mode === "graph" ? "" : this.picture.note;
     this.join.hidden = !this.picture.join || this.store.isWanted; // a lecture has room for only one of them
     const silent = performance.now() - this.heard;
     let [status, words] = [this.picture.status, this.picture.status];
     if (this.recorded) [status, words] = ["recorded", "recorded"];
     else if (this.paused) [status, words] = ["paused", "frozen"];
-    else if (this.bar.t !== null || this.walk.data) [status, words] = ["paused", "replay"];
+    else if (this.bar.t !== null || this.isReplaying()) [status, words] = ["paused", "replay"];
     else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["lost", `no update for ${Math.floor(silent / 1000)} s`];
-    else if (this.picture.note) [status, words] = ["lost", this.picture.note];
+    else if (note) [status, words] = ["lost", note];
     else if (status === "live" && this.freshness.ageS >= LATE_S) [status, words] = ["late", `${Math.floor(this.freshness.ageS)} s behind`];
     else if (this.picture.clock) [status, words] = ClockControls.status(this.picture.clock);
     put(this.status, { "data-status": status, title: words });
     put(this.root, { "data-status": status });
     say(this.status, words);
     const { head, more } = this.storyOf(this.picture);
-    say(this.storyHead, head && status === "lost" && !this.picture.note ? `Disconnected. Last update: ${head}` : head);
+    say(this.storyHead, head && status === "lost" && !note ? `Disconnected. Last update: ${head}` : head);
     const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
-    const hasPlay = !this.store.step && !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
+    const hasPlay = this.picture.mode !== "graph" && !this.store.step && !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
     say(this.storyMore, waits && hasPlay ? `${more} Press Play to let time pass.` : more);
     put(this.story, { "data-length": storyLength(head, more) });
     put(this.storyHead, { title: head }); // a long sentence is cut
@@ -586,7 +599,7 @@ class View {
     this.drawActions();
     this.showDetail();
     this.protocol.selectNode();
-    if (this.layout === "lecture" && id !== null && !this.picture.motion && !this.picture.request_kinds) this.askWhy();
+    if (this.layout === "lecture" && id !== null && this.picture.mode !== "graph" && !this.picture.motion && !this.picture.request_kinds) this.askWhy();
   }
 
   // Return to the live state after a pause or a rewind.
@@ -596,6 +609,7 @@ class View {
     const picture = this.model.get("picture");
     this.scenes.draw(picture.scene ?? null);
     if (picture.nodes) this.apply(picture);
+    if (picture.mode === "graph" && this.walk.data) this.walk.draw();
   }
 
   setPaused(paused) {

@@ -3,6 +3,7 @@
 const HOP_MS = 3200; // time to watch a hop of a write and to read its caption
 const RUMOUR_MS = 12000; // total time for a rumour, if its steps then stay within ARRIVAL_MS
 const ARRIVAL_MS = [150, 1500];
+const IN_GRAPH = 0.6; // a graph plays its rumours unasked, and so takes only this share of the time
 const CURVE = { width: 290, height: 80, left: 26, right: 8, top: 8, bottom: 18 };
 
 class WalkthroughPlayer {
@@ -67,7 +68,7 @@ class WalkthroughPlayer {
   // Play from the next step, or from the first if this one is the last.
   play() {
     const { steps, kind } = this.data;
-    const lasts = kind === "write" || kind === "transaction" ? HOP_MS : Math.max(ARRIVAL_MS[0], Math.min(RUMOUR_MS / steps.length, ARRIVAL_MS[1]));
+    const lasts = kind === "write" || kind === "transaction" ? HOP_MS : Math.max(ARRIVAL_MS[0], Math.min(RUMOUR_MS / steps.length, ARRIVAL_MS[1])) * (kind === "rumour" && !this.data.places ? IN_GRAPH : 1);
     const advance = () => {
       this.index = this.index + 1 < this.data.steps.length ? this.index + 1 : 0;
       if (this.index === this.data.steps.length - 1) this.halt();

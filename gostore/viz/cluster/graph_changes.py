@@ -1,0 +1,233 @@
+"""Marks what has changed in the picture of a live graph, and says it in a headline.
+
+Pictures can follow each other within milliseconds, so the difference from the previous one would only flash. A picture
+is therefore compared with the last one before the present *episode*, which begins with a fault, the start or the
+departure of a node, or the first change after a quiet time. The marks stay until the next episode.
+
+Only pictures are compared, so a user's function gets marks too, and the graphs themselves stay as they are.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from dataclasses import dataclass
+from typing import Any, Final
+
+from gostore.core.plural import plural
+from gostore.viz.cluster.headline import names_of, story_of
+from gostore.viz.cluster.networkx_graph import _shares
+from gostore.viz.cluster.state import DisplayState
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.palette import GONE, MARKER
+
+QUIET_S: Final = 10.0
+NAMED_MAX: Final = 3
+"""A sentence only counts more vertices or edges than this."""
+COVERED: Final = 0.05
+"""A vertex that is gone is not drawn within this distance of another."""
+
+_CONDITIONS: Final = {"down": "down", "failed": "down", "paused": "paused"}
+_KEYS: Final = {"ring": ("changed owner", ""), "replicas": ("new", "given up")}
+"""The legend's words for what is new, and for what is gone."""
+
+Part = dict[str, Any]
+"""A vertex or an edge of a picture."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Moment:
+    nodes: dict[Any, Part]
+    links: dict[Any, Part]
+    states: dict[str, str]
+    shares: dict[str, float]
+
+
+class GraphChanges:
+    """Gives vertices and edges a ``change``: "new", "changed" or "gone". Those that are gone are drawn again.
+
+    ``kind`` is the name of one of the store's graphs, or "" for a user's function.
+    """
+
+    def __init__(self, kind: str) -> None:
+        self.copied: set[str] = set()
+        """The chunks that were copied since the latest picture. The caller adds them."""
+        self._kind = kind
+        self._moved: set[str] = set()
+        self._before: _Moment | None = None
+        self._latest: _Moment | None = None
+        self._looks: object = None
+        self._causes: object = None
+        self._changed_s = -math.inf
+
+    def mark(self, picture: Picture, cluster: DisplayState, *, is_directed: bool) -> Picture:
+        """Return the picture with its marks, their legend, and its ``story``."""
+        now = _Moment(
+            {node["id"]: node for node in picture["nodes"]},
+            self._links_by_key(picture["links"], is_directed=is_directed),
+            dict(cluster.states),
+            _shares(cluster.snapshot.get("arcs", ()))[0],
+        )
+        before = self._baseline(now, cluster)
+        nodes, links = self._differences(before.nodes, now.nodes), self._differences(before.links, now.links)
+        story = story_of(cluster)
+        cause = _describe_members(before, now)
+        effect = self._describe_data(before, now, links) or self._describe_parts(before, now, nodes, links)
+        if cluster.snapshot.get("kind") == "protocol":
+            story["more"] = ""  # It counts messages.
+        if cluster.snapshot.get("running", True) and (cause or effect):
+            story = {"head": cause, "more": effect or story["more"]} if cause else {"head": effect, "more": ""}
+        return self._with_marks(picture, before, now, nodes, links) | {"story": story}
+
+    def _links_by_key(self, links: list[Part], *, is_directed: bool) -> dict[Any, Part]:
+        if (
+            self._kind == "ring"
+        ):  # An arc belongs to the token at its end, so the half of a split arc that stays is old.
+            return {link["b"]: link for link in links}
+        counts: Counter[tuple[str, ...]] = Counter()
+        keyed = {}
+        for link in links:
+            ends = (link["a"], link["b"]) if is_directed else tuple(sorted((link["a"], link["b"])))
+            keyed[*ends, counts[ends]] = link
+            counts[ends] += 1
+        return keyed
+
+    def _baseline(self, now: _Moment, cluster: DisplayState) -> _Moment:
+        """Return the last moment before the present episode."""
+        looks = [{key: _look(part) for key, part in parts.items()} for parts in (now.nodes, now.links)], now.states
+        causes = _causes_of(cluster)
+        time_s = cluster.snapshot.get("time_s", 0.0)
+        if causes != self._causes or (looks != self._looks and time_s - self._changed_s > QUIET_S):
+            self._before = self._latest
+            self._moved = set()
+        if (looks, causes) != (self._looks, self._causes):
+            self._changed_s = time_s
+        copied, self.copied = self.copied, set()
+        self._moved |= copied
+        self._latest, self._looks, self._causes = now, looks, causes
+        self._before = self._before or now
+        return self._before
+
+    def _differences(self, before: dict[Any, Part], now: dict[Any, Part]) -> dict[Any, str]:
+        if self._kind == "gossip":  # A join changes most beliefs. Its rumour tells that better.
+            return {}
+        changes = {key: "gone" for key, part in before.items() if key not in now}
+        for key, part in now.items():
+            if self._kind == "replicas":  # Dashes and colours show what is missing or unhealthy already.
+                if not part.get("dashed") and (key not in before or before[key].get("dashed")):
+                    changes[key] = "new"
+            elif key not in before or _look(before[key]) != _look(part):
+                changes[key] = "changed" if key in before else "new"
+        return changes
+
+    def _with_marks(
+        self, picture: Picture, before: _Moment, now: _Moment, nodes: dict[Any, str], links: dict[Any, str]
+    ) -> Picture:
+        def marked(old: dict[Any, Part], new: dict[Any, Part], changes: dict[Any, str]) -> list[Part]:
+            parts = new | {key: old[key] for key in changes if key not in new}
+            return [part | {"change": changes[key]} if key in changes else part for key, part in parts.items()]
+
+        def is_covered(ghost: Part) -> bool:
+            spot = ghost["x"], ghost["y"]
+            return any(math.dist(spot, (node["x"], node["y"])) < COVERED for node in picture["nodes"])
+
+        def is_given_up(link: Part) -> bool:
+            """A node that has failed, or lacks a copy, has not given it up."""
+            return not link["dashed"] and now.states.get(link["b"]) not in ("down", "cut off", "paused")
+
+        vertices = marked(before.nodes, now.nodes, nodes)
+        edges = marked(before.links, now.links, links)
+        if self._kind == "ring":
+            edges = [link | {"width": 16} if link.get("change") == "new" else link for link in edges]
+        else:
+            vertices = [node for node in vertices if node.get("change") != "gone" or not is_covered(node)]
+        if self._kind == "replicas":
+            edges = [link for link in edges if link.get("change") != "gone" or is_given_up(link)]
+        drawn = {node["id"] for node in vertices}
+        edges = [link for link in edges if link["a"] in drawn and link["b"] in drawn]
+        changes = {part.get("change") for part in (*vertices, *edges)} - {None}
+        new, gone = _KEYS.get(self._kind, ("new or changed", "gone"))
+        keys = [[new, MARKER, "marker"]] if changes - {"gone" if gone else None} else []
+        keys += [[gone, GONE, "gone"]] if gone and "gone" in changes else []
+        return (
+            picture
+            | {"nodes": vertices, "links": edges}
+            | ({"legend": [*picture.get("legend", ()), *keys]} if keys else {})
+        )
+
+    def _describe_data(self, before: _Moment, now: _Moment, links: dict[Any, str]) -> str:
+        """Return a sentence on the ranges and the copies that have moved in the store's ring or replicas, or ""."""
+        if self._kind not in _KEYS:
+            return ""
+        taken = [share for name, share in now.shares.items() if name not in before.shares]
+        left = [share for name, share in before.shares.items() if name not in now.shares]
+        counts = {"chunk": len(self._moved)}
+        if self._kind == "replicas":
+            copied = {now.links[key]["a"] for key, change in links.items() if change == "new" and key[1] in now.states}
+            kinds = Counter(dict(now.nodes[name]["facts"])["kind"] for name in copied if name in before.nodes)
+            counts = {"chunk": kinds["chunk"], "shard": kinds["shard"]}
+        clauses = []
+        if taken:
+            clauses.append(f"{'it takes' if len(taken) == 1 else 'they take'} {100 * sum(taken):.0f} % of the ring")
+        elif left:
+            clauses.append(
+                f"the others take {'its' if len(left) == 1 else 'their'} {100 * sum(left):.0f} % of the ring"
+            )
+        if data := [plural(count, noun) for noun, count in counts.items() if count]:
+            ending = "s" if sum(counts.values()) == 1 else ""
+            clauses.append(f"{names_of(data)} {f'move{ending}' if taken else f'get{ending} a new copy'}")
+        return f"{', and '.join(clauses).capitalize()}." if clauses else ""
+
+    def _describe_parts(self, before: _Moment, now: _Moment, nodes: dict[Any, str], links: dict[Any, str]) -> str:
+        """Return a sentence that names or counts the marked vertices and edges, or ""."""
+        vertices, edges = before.nodes | now.nodes, before.links | now.links
+        names = {key: node["tag"]["text"] if "tag" in node else node["label"] for key, node in vertices.items()}
+
+        def is_told(key: str) -> bool:
+            """The headline names the nodes that have come or gone."""
+            return (key in before.states) != (key in now.states)
+
+        clauses = []
+        for change, verbs in (("new", ("is", "are")), ("changed", ("has", "have")), ("gone", ("is", "are"))):
+            points = [names[key] or key for key in nodes if nodes[key] == change and not is_told(key)]
+            lines = [edges[key] for key in links if links[key] == change and not self._kind]
+            joins = [f"{names[link['a']]}{'→' if link['directed'] else '–'}{names[link['b']]}" for link in lines]
+            if len(points) + len(joins) > NAMED_MAX:
+                words = [f"{len(points):,} {'vertex' if len(points) == 1 else 'vertices'}"] if points else []
+                words += [plural(len(joins), "edge")] if joins else []
+            else:
+                words = points + joins
+            if words:
+                clauses.append(f"{names_of(words)} {verbs[len(points) + len(joins) > 1]} {change}")
+        return f"{'; '.join(clauses)}." if clauses else ""
+
+
+def _look(part: Part) -> list[Any]:
+    """Return the attributes whose change is marked. Labels and widths often hold counters, which always change."""
+    return [part["color"], part["look"], part.get("state"), part.get("dashed")]
+
+
+def _causes_of(cluster: DisplayState) -> object:
+    """Return a value that changes with each fault, start and departure, but not with their consequences."""
+    present = {name: state for name, state in cluster.states.items() if state not in ("leaving", "stopped")}
+    faults = [[link.get(key) for key in ("blocked", "drop", "delay_s")] for link in cluster.snapshot.get("links", ())]
+    return {name: _CONDITIONS.get(state) for name, state in present.items()}, list(filter(any, faults))
+
+
+def _describe_members(before: _Moment, now: _Moment) -> str:
+    """Return a sentence on the nodes that have changed their state, or have entered or left the ring, or ""."""
+    groups: dict[str, list[str]] = {}
+    for name in before.states | now.states:
+        old, new = before.states.get(name), now.states.get(name)
+        if old == new and (name in before.shares) == (name in now.shares):
+            continue
+        if new == "online":
+            words = "has joined" if old in (None, "starting", "joining") else "is back"
+        else:
+            words = "has left" if new is None else f"is {new}"
+        groups.setdefault(words, []).append(name)
+    phrases = []
+    for words, names in groups.items():
+        verb, rest = words.split(" ", 1)
+        phrases.append(f"{names_of(names)} {verb if len(names) == 1 else {'has': 'have', 'is': 'are'}[verb]} {rest}")
+    return f"{', '.join(phrases)}." if phrases else ""

@@ -1,0 +1,92 @@
+"""Leaves out what is usual in the live pictures of the store's graphs, and adds the followed key to the ring."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.health import HEALTHY
+from gostore.viz.cluster.crowded_graphs import shorten
+from gostore.viz.cluster.view_model import Picture, _edge, _plain_node
+from gostore.viz.palette import GONE, INK
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+FOLDED: Final = "folded shards"
+KEY_RADIUS: Final = 0.76
+"""The distance of a followed key from the centre of the ring, whose radius is 1."""
+
+
+def fold_shards(picture: Picture, graph: nx.DiGraph) -> Picture:
+    """Return a picture of the replicas with one vertex for all healthy and unchanged shards that hold no file.
+
+    The other shards without a file have their unchanged copies drawn ``faint``.
+    """
+    fileless = {name for name, data in graph.nodes.items() if data["kind"] == "shard" and not graph.pred[name]}
+    changed = {link["a"] for link in picture["links"] if "change" in link or link["dashed"]}
+    idle = {name for name in fileless - changed if graph.nodes[name]["health"] == HEALTHY}
+    links = [
+        link | {"faint": True} if link["a"] in fileless and "change" not in link and not link["dashed"] else link
+        for link in picture["links"]
+    ]
+    if len(idle) < 2:
+        return picture | {"links": links}
+    folded = [node for node in picture["nodes"] if node["id"] in idle]
+    copies = Counter(link["b"] for link in links if link["a"] in idle)
+    label = f"{len(idle)} {'shards' if idle == fileless else 'more'}"
+    facts = [["unchanged shards without a file", ", ".join(node["id"].split()[-1] for node in folded)]]
+    facts += [[f"copies on {name}", str(copies[name])] for name in graph if name in copies]
+    middle = min(folded, key=lambda node: abs(node["y"]))
+    vertex = middle | {"id": FOLDED, "label": label, "facts": facts, "r": 7, "tag": middle["tag"] | {"text": label}}
+    bundles = [_edge(FOLDED, name, {}, GONE, directed=False, tint="") | {"faint": True} for name in copies]
+    return picture | {
+        "nodes": [*(node for node in picture["nodes"] if node["id"] not in idle), vertex],
+        "links": [*bundles, *(link for link in links if link["a"] not in idle)],
+        "legend": [*picture["legend"], [f"{len(idle)} unchanged shards are folded", "none", "words"]],
+    }
+
+
+def thin_out_beliefs(picture: Picture, *, has_news: bool) -> Picture:
+    """Return a picture of the gossip in which a correct belief is ``usual``, and so is drawn only on request."""
+    subjects = {node["id"]: node for node in picture["nodes"]}
+    links = []
+    for link in picture["links"]:
+        look, belief = subjects[link["b"]]["look"], link.get("belief")
+        if link.get("is_news") and has_news:
+            links.append(link | {"aside": 0})
+        elif belief == "online":
+            style = {"color": GONE, "width": 1.5, "directed": True, "is_news": False}
+            links.append(link | style | {"usual": look not in ("gone", "paused")})
+        else:
+            is_true = look == "gone" if belief in ("offline", "left") else belief == subjects[link["b"]]["state"]
+            links.append(link | {"usual": is_true})
+    drawn = {link["color"] for link in links if not link.get("usual")}
+    legend = [entry for entry in picture["legend"] if entry[1] in drawn]
+    return picture | {
+        "nodes": [node | {"state": ""} if node["state"] == "online" else node for node in picture["nodes"]],
+        "links": links,
+        "legend": [*legend, ["no arrow: a correct belief", "none", "words"]],
+    }
+
+
+def add_keys(picture: Picture, graph: nx.Graph, marks: Sequence[Mapping[str, Any]]) -> Picture:
+    """Return a picture of the ring with a vertex for each followed key or chunk, and an arrow to the next token."""
+    tokens = [(data["turn"], str(name)) for name, data in graph.nodes.items() if "turn" in data]
+    nodes, links = [], []
+    for mark in marks if tokens else ():
+        for number, tick in enumerate(mark["ticks"]):
+            angle = math.tau * tick["turn"]
+            side = [round(math.sin(angle), 4), round(-math.cos(angle), 4)]
+            label = "" if number else shorten(mark["name"])
+            data = {"label": label, "turn": tick["turn"], "replicas": ", ".join(tick["owners"])}
+            vertex = _plain_node(f"{mark['name']} #{number}", data, (KEY_RADIUS * side[0], KEY_RADIUS * side[1]), INK)
+            nodes.append(
+                vertex | {"r": 4, "tag": {"text": label, "side": [-round(side[0]), -round(side[1])], "rank": 3}}
+            )
+            _, token = min(tokens, key=lambda token: (token[0] - tick["turn"]) % 1)
+            links.append(_edge(vertex["id"], token, {}, INK, directed=True, tint=""))
+    legend = [*picture.get("legend", ()), *([mark["words"], INK, "dot"] for mark in marks)]
+    return picture | {"nodes": picture["nodes"] + nodes, "links": picture["links"] + links, "legend": legend}

@@ -1,0 +1,90 @@
+"""Converts the attribute ``color`` of a networkx graph, which is a colour or any other value, to a CSS colour."""
+
+from __future__ import annotations
+
+import math
+import numbers
+import re
+import zlib
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from gostore.viz.palette import OKABE_ITO, colors, nth_color
+
+VALUES_MAX: Final = 10_000
+"""Further values are not remembered. They get their colour from a hash."""
+
+_HEX: Final = re.compile(r"#(?:[0-9a-fA-F]{3,4}){1,2}")
+_CSS_NAMES: Final = frozenset("""
+    aliceblue antiquewhite aqua aquamarine azure beige bisque black blanchedalmond blue blueviolet brown burlywood
+    cadetblue chartreuse chocolate coral cornflowerblue cornsilk crimson cyan darkblue darkcyan darkgoldenrod
+    darkgray darkgreen darkgrey darkkhaki darkmagenta darkolivegreen darkorange darkorchid darkred darksalmon
+    darkseagreen darkslateblue darkslategray darkslategrey darkturquoise darkviolet deeppink deepskyblue dimgray
+    dimgrey dodgerblue firebrick floralwhite forestgreen fuchsia gainsboro ghostwhite gold goldenrod gray green
+    greenyellow grey honeydew hotpink indianred indigo ivory khaki lavender lavenderblush lawngreen lemonchiffon
+    lightblue lightcoral lightcyan lightgoldenrodyellow lightgray lightgreen lightgrey lightpink lightsalmon
+    lightseagreen lightskyblue lightslategray lightslategrey lightsteelblue lightyellow lime limegreen linen magenta
+    maroon mediumaquamarine mediumblue mediumorchid mediumpurple mediumseagreen mediumslateblue mediumspringgreen
+    mediumturquoise mediumvioletred midnightblue mintcream mistyrose moccasin navajowhite navy oldlace olive
+    olivedrab orange orangered orchid palegoldenrod palegreen paleturquoise palevioletred papayawhip peachpuff peru
+    pink plum powderblue purple rebeccapurple red rosybrown royalblue saddlebrown salmon sandybrown seagreen
+    seashell sienna silver skyblue slateblue slategray slategrey snow springgreen steelblue tan teal thistle tomato
+    turquoise violet wheat white whitesmoke yellow yellowgreen none
+""".split())  # fmt: skip  # noqa: SIM905
+_ALIASES: Final = {
+    "b": "blue", "g": "green", "r": "red", "c": "cyan", "m": "magenta", "y": "yellow", "k": "black", "w": "white",
+    "transparent": "#00000000",
+}  # fmt: skip
+"""Maps the names that only matplotlib or only a browser knows to colours that both draw."""
+_TAB10: Final = ("#1f77b4", "#ff7f0e", "#2ca02c", "#d62728", "#9467bd", "#8c564b", "#e377c2", "#7f7f7f", "#bcbd22",
+                 "#17becf")  # fmt: skip
+_TAB_NAMES: Final = ("blue", "orange", "green", "red", "purple", "brown", "pink", "gray", "olive", "cyan")
+
+
+class ValueColors:
+    """Gives each value that is no colour, such as 3, True or "leader", a colour, which it keeps from then on."""
+
+    def __init__(self) -> None:
+        self._colors: dict[float | str, str] = {}
+
+    def convert(self, values: Sequence[Any], *, colors_missing: bool = False) -> list[str]:
+        """Return the CSS colour of each value. A missing one gets "" or, with ``colors_missing``, its own colour."""
+        missing = -math.inf if colors_missing else None  # It comes first, and so is usually blue.
+        given = [_css(value) for value in values]
+        keys = [None if color else _key(value, missing) for value, color in zip(values, given, strict=True)]
+        distinct = {key for key in keys if key is not None and key not in self._colors}
+        new = sorted(distinct, key=lambda key: (isinstance(key, str), key))[: VALUES_MAX - len(self._colors)]
+        if not self._colors and len(new) > len(OKABE_ITO):
+            self._colors = dict(zip(new, colors(len(new)), strict=True))
+        for key in new:
+            self._colors.setdefault(key, nth_color(len(self._colors)))
+        return [color if key is None else self._color_of(key) for key, color in zip(keys, given, strict=True)]
+
+    def _color_of(self, key: float | str) -> str:
+        return self._colors.get(key) or nth_color(zlib.crc32(ascii(key).encode()))
+
+
+def _key(value: Any, missing: float | None) -> float | str | None:
+    """Return what identifies a value: a number, or else its text. None, NaN and "" are ``missing``."""
+    if isinstance(value, numbers.Real):
+        return value if value == value else missing  # type: ignore[return-value]  # noqa: PLR0124 - only NaN differs
+    return missing if value is None else str(value) or missing
+
+
+def _css(value: Any) -> str:
+    """Convert a networkx colour (a name, or RGB values from 0 to 1) or a GEXF colour to CSS; "" if it is neither."""
+    if isinstance(value, str):
+        if value.startswith("tab:") and value[4:] in _TAB_NAMES:
+            return _TAB10[_TAB_NAMES.index(value[4:])]
+        if re.fullmatch(r"C\d+", value):
+            return _TAB10[int(value[1:]) % len(_TAB10)]
+        return value if _HEX.fullmatch(value) or value.lower() in _CSS_NAMES else _ALIASES.get(value, "")
+    if isinstance(value, Mapping):
+        return "#" + "".join(f"{int(value[name]):02x}" for name in "rgb") if {*"rgb"} <= value.keys() else ""
+    try:
+        parts = [float(part) for part in value]
+    except (TypeError, ValueError, OverflowError):
+        return ""
+    if len(parts) not in (3, 4) or not all(0 <= part <= 1 for part in parts):
+        return ""
+    return "#" + "".join(f"{round(part * 255):02x}" for part in parts)
