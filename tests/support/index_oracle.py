@@ -149,6 +149,9 @@ def _check_replicas(graph: nx.DiGraph, truth: Holdings) -> None:
             assert data["health"] == [absent, "under-replicated", "under-replicated", "healthy"][min(copies, 3)], data
 
 
+CHECKED_ELSEWHERE = ("value", "role", "entry", "request")
+"""The kinds of line that belong to a followed key, which have oracles of their own."""
+
 WORDS = {"online": "up", "offline": "down", "connecting": "joining", "disconnecting": "leaving"}
 
 
@@ -166,7 +169,7 @@ def check_table(cluster: Any, table: dict[str, Any], truth: Holdings | None = No
             assert line["id"] in (f"shard {shard}", *chunks), line
     for row in rows.values():
         for line in row["lines"]:
-            if "cells" in line and line["kind"] not in ("value", "role", "entry"):  # See replica_oracle.py for these.
+            if "cells" in line and line["kind"] not in CHECKED_ELSEWHERE:
                 _check_line(cluster, truth, line)
     shards = [line for line in rows["database"]["lines"] if line["kind"] == "shard"]
     shown = {int(line["id"].split()[1]): line["cells"] for line in shards}
