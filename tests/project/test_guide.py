@@ -13,6 +13,7 @@ from docs.guide_excerpts import ROOT, chapters, with_current_source
 from docs.pictures import guide
 from docs.pictures.sequence import SequenceDiagram
 from gostore.services.db.shard import Shard
+from tests.support.seeds import then_sweep
 
 
 @pytest.mark.parametrize("chapter", chapters(), ids=lambda chapter: chapter.stem)
@@ -45,7 +46,7 @@ def test_a_diagram_refuses_messages_in_the_wrong_order():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(2, 8))
+@pytest.mark.parametrize("seed", then_sweep(range(2, 4), 8))
 @pytest.mark.parametrize("chapter", guide.SCENES)
 def test_a_diagram_does_not_depend_on_the_timing(chapter, seed, tmp_path):
     guide.draw(chapter, tmp_path / "diagram.svg", seed)

@@ -1,8 +1,10 @@
-"""Seeds that are derived from the commit, so that slow tests and sweeps also try new runs. No other test uses them."""
+"""Seeds for slow tests and sweeps: further fixed ones, and new ones that are derived from the commit."""
 
 from __future__ import annotations
 
 import hashlib
+
+import pytest
 
 from gostore.experiments.code_version import commit
 
@@ -16,3 +18,8 @@ def of_this_commit(count: int = COUNT) -> list[int]:
         1_000_000 + int.from_bytes(hashlib.sha256(f"{name} {number}".encode()).digest()[:3], "big")
         for number in range(count)
     ]
+
+
+def then_sweep(fixed: range, end: int) -> list[object]:
+    """Return a test's parameters: the ``fixed`` seeds, and for the sweeps those that follow, up to ``end - 1``."""
+    return [*fixed, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(fixed.stop, end))]

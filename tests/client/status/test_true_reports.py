@@ -14,15 +14,13 @@ import pytest
 
 import gostore as gs
 from gostore.testbed.write_probe import WriteOutcome
+from tests.support.seeds import then_sweep
 from tests.support.store_audit import Audit
 from tests.support.store_oracle import POLICIES, QUIET_S, Oracle, filled_store
 
-QUICK_SEEDS = 3
 
-
-@pytest.mark.parametrize(
-    "seed", [*range(QUICK_SEEDS), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(QUICK_SEEDS, 100))]
-)
+@pytest.mark.slow_except("0", "1", "2")
+@pytest.mark.parametrize("seed", then_sweep(range(21), 100))
 def test_reports_are_true_under_random_faults(seed: int) -> None:
     rng = random.Random(seed)
     with filled_store(rng.randint(7, 12), seed=seed, policy=POLICIES[seed % 3], shards=rng.randint(1, 3)) as oracle:

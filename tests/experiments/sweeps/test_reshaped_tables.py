@@ -11,6 +11,7 @@ from matplotlib.figure import Figure
 
 import gostore as gs
 from gostore.core.errors import BadRequest
+from tests.support.seeds import then_sweep
 
 
 def new_axes():
@@ -78,7 +79,7 @@ def plotted(axes, kind):
 
 
 @pytest.mark.slow_except("0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10")
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", then_sweep(range(20), 40))
 def test_every_plotted_value_equals_that_of_groupby(seed):
     chance = random.Random(seed)
     table, kind = random_table(chance), chance.choice(["mean", "bar", "distribution"])

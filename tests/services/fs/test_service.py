@@ -20,6 +20,7 @@ from gostore.core.errors import (
     Unavailable,
 )
 from gostore.services.fs.ops.write_path import SESSIONS_MAX
+from tests.support.seeds import then_sweep
 
 
 def blob(size: int, seed: int = 0) -> bytes:
@@ -215,7 +216,7 @@ def test_deleting_and_overwriting_frees_the_chunks_that_nothing_else_uses(kit: S
 
 
 @pytest.mark.slow_except("0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11")
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", then_sweep(range(15), 25))
 def test_writers_deleters_and_collections_at_once_lose_nothing(kit: SimpleNamespace, seed: int) -> None:
     """Few contents under few names, so that chunks are shared, freed and wanted again all the time."""
 

@@ -12,6 +12,7 @@ from gostore.testbed.index import history, read_paths
 from gostore.testbed.index.records import Access
 from gostore.viz.live import simulated_moments
 from tests.support.picture_oracle import READ_S, PictureOracle
+from tests.support.seeds import then_sweep
 from tests.support.store_oracle import POLICIES
 
 CONTENTS = {path: path * 1500 for path in ("/top.txt", "/a/one.txt", "/b/two.txt", "/c/d/three.txt", "/e/four.txt")}
@@ -89,7 +90,7 @@ def unlimited_pictures(monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", then_sweep(range(6), 30))
 def test_pictures_and_replays_are_true_under_random_faults(seed, policy):
     counts = audit(seed, policy)
     assert counts["pictures"] > 10

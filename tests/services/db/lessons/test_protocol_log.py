@@ -53,7 +53,11 @@ def restart_all(store):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [SEEDS[:10], SEEDS[10:]], ids=["1-10", "11-20"])
+@pytest.mark.parametrize(
+    "seeds",
+    [SEEDS[:2], *(pytest.param(seeds, marks=pytest.mark.sweep) for seeds in (SEEDS[2:10], SEEDS[10:]))],
+    ids=["1-2", "3-10", "11-20"],
+)
 @pytest.mark.parametrize("name", SOLUTIONS + CLASSICS)
 def test_the_guarantees_hold_under_faults(name, seeds, tmp_path):
     log = log_named(name, tmp_path)

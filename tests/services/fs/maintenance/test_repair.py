@@ -15,6 +15,7 @@ from gostore.cluster import NodeState
 from gostore.core.errors import Corrupt, Unavailable, UnknownFunction
 from gostore.services.fs.cluster_interfaces import gather_bounded, owners_of
 from gostore.services.fs.content.replicas import PIN_FIRST_BYTES
+from tests.support.seeds import then_sweep
 
 
 def blob(size: int, seed: int = 0) -> bytes:
@@ -129,7 +130,7 @@ def test_views_that_arrive_late_and_in_pieces_lose_nothing(kit: SimpleNamespace,
 
 
 @pytest.mark.slow_except("0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11")
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", then_sweep(range(15), 30))
 def test_a_node_that_comes_back_does_not_bring_back_what_was_deleted(kit: SimpleNamespace, seed: int) -> None:
     """Its repair copies old chunks to their owners while its collection finds that nothing references them."""
 
