@@ -23,6 +23,11 @@ and refuses a field that it does not know. ``SpecifiedRun`` (``sim/specified_run
 fault search, the second opinion, both replays and the labs' runs of a specification derive from these classes, and only
 choose what happens. A runner that chooses single messages, timers or clock readings, the labs' adversary included, does
 so through ``sim/steering.py``.
+
+Programs on the store
+---------------------
+``sim/store_trials.py`` performs the runs of a fault search on the store. ``sim/call_log.py`` records the user's calls,
+``sim/call_search.py`` chooses faults for them, ``sim/call_faults.py`` injects those, and ``sim/call_story.py`` reports.
 """
 
 from __future__ import annotations

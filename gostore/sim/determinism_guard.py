@@ -7,7 +7,8 @@ header), and a bug may use anything. While a simulation runs, the standard entry
 
 * ``time.time()`` and related functions return the running node's virtual time;
 * threads, processes, ``time.sleep``, entropy (``os.urandom``, ``uuid``, ``secrets``, an unseeded ``random.Random()``)
-  and the global random generator raise :class:`DeterminismError` with the stack of the call, and stop the run;
+  and the global random generator raise :class:`DeterminismError` with the stack of the call, and stop the run.
+  For the workload of a fault search, :func:`seed_user_code` makes the last two seeded instead;
 * ``socket.socket()`` returns a :class:`~gostore.sim.sockets.SimSocket`, which the simulated event loop can connect and
   which raises on any call that would reach the operating system.
 
@@ -35,7 +36,7 @@ import time
 import traceback
 import uuid
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -123,6 +124,28 @@ def suspended() -> Iterator[None]:
             _worlds[thread] = world
 
 
+def seed_user_code(world: Scheduler) -> Callable[[], AbstractContextManager[None]]:
+    """Let ``random``, ``uuid`` and ``secrets`` follow a simulation's seed. Return a context for ``world.around``.
+
+    That context also seeds the global generator, to which ``from random import choice`` has bound its name.
+    """
+    world.seeds_user_code = True
+    state = world.rng("global generator").getstate()
+
+    @contextmanager
+    def with_global_generator() -> Iterator[None]:
+        nonlocal state
+        outer = _GLOBAL_GENERATOR.getstate()
+        _GLOBAL_GENERATOR.setstate(state)
+        try:
+            yield
+        finally:
+            state = _GLOBAL_GENERATOR.getstate()
+            _GLOBAL_GENERATOR.setstate(outer)
+
+    return with_global_generator
+
+
 # -- the patches
 
 
@@ -154,14 +177,35 @@ def _defaults_to_now(real: Callable[..., Any], position: int) -> Callable[..., A
     return patched
 
 
-def _forbidden(real: Callable[..., Any], what: str) -> Callable[..., Any]:
+def _forbidden(real: Callable[..., Any], what: str, seeded: Callable[..., Any] | None = None) -> Callable[..., Any]:
+    """Forbid a function in simulations. One that seeds its user's code calls ``seeded`` with its generator instead."""
+
     @functools.wraps(real)
     def patched(*args: Any, **keywords: Any) -> Any:
-        if get_ident() in _worlds:
+        world = _worlds.get(get_ident())
+        if world is None:
+            return real(*args, **keywords)
+        if seeded is None or not world.seeds_user_code:
             forbid(what)
-        return real(*args, **keywords)
+        return seeded(world.library_random, *args, **keywords)
 
     return patched
+
+
+def _seeded_bytes(generator: random.Random, size: int, flags: int = 0) -> bytes:
+    return generator.randbytes(size)
+
+
+def _seeded_uuid1(generator: random.Random, node: int | None = None, clock_seq: int | None = None) -> uuid.UUID:
+    sequence = generator.getrandbits(16) if clock_seq is None else clock_seq
+    return time_based_uuid(time.time(), sequence, generator.getrandbits(48) if node is None else node)
+
+
+def time_based_uuid(wall_s: float, sequence: int, node: int) -> uuid.UUID:
+    """Return the UUID of version 1 for a Unix time (RFC 9562, section 5.1)."""
+    ticks = round(wall_s * 10**7) + _UUID_EPOCH
+    high = (ticks & 0xFFFFFFFF) << 32 | (ticks >> 32 & 0xFFFF) << 16 | ticks >> 48
+    return uuid.UUID(int=high << 64 | sequence << 48 | node, version=1)
 
 
 def _new_socket(cls: Any, *args: Any, **keywords: Any) -> Any:
@@ -174,8 +218,10 @@ def _new_socket(cls: Any, *args: Any, **keywords: Any) -> Any:
 
 
 def _seed(self: random.Random, a: Any = None, version: int = 2) -> None:
-    if a is None and get_ident() in _worlds:
-        forbid("random.Random() without a seed takes one from the operating system; use env.rng")
+    if a is None and (world := _worlds.get(get_ident())) is not None:
+        if not world.seeds_user_code:
+            forbid(f"random.Random() without a seed takes one from the operating system; {_SEEDED}")
+        a = world.library_random.getrandbits(128)
     _real_seed(self, a, version)
 
 
@@ -184,7 +230,11 @@ _real_seed = random.Random.seed
 _real_strftime = time.strftime
 _real_asctime = time.asctime
 
-_ENTROPY = "simulated code cannot use the operating system's entropy (os.urandom, secrets, uuid); use env.rng"
+_GLOBAL_GENERATOR: random.Random = vars(random)["_inst"]
+_UUID_EPOCH = 0x01B21DD213814000  # the Unix epoch in a time-based UUID
+
+_SEEDED = "draw from a seeded generator, such as random.Random(1), or env.rng in a part of the store"
+_ENTROPY = f"simulated code cannot use the operating system's entropy (os.urandom, secrets, uuid); {_SEEDED}"
 _THREADS = "simulated code cannot start a thread, because its timing cannot be replayed; use a task"
 _PROCESSES = "simulated code cannot start another process"
 
@@ -205,9 +255,9 @@ def _patches() -> list[tuple[Any, str, Any]]:
         *((time, name, _defaults_to_now(getattr(time, name), 0)) for name in TIME_CONVERTERS),
         (time, "asctime", _defaults_to_now(time.asctime, 0)),
         (time, "strftime", _defaults_to_now(time.strftime, 1)),
-        (os, "urandom", _forbidden(os.urandom, _ENTROPY)),
-        (random, "_urandom", _forbidden(os.urandom, _ENTROPY)),
-        (uuid, "uuid1", _forbidden(uuid.uuid1, _ENTROPY)),
+        (os, "urandom", _forbidden(os.urandom, _ENTROPY, _seeded_bytes)),
+        (random, "_urandom", _forbidden(os.urandom, _ENTROPY, _seeded_bytes)),
+        (uuid, "uuid1", _forbidden(uuid.uuid1, _ENTROPY, _seeded_uuid1)),
         (threading.Thread, "start", _forbidden(threading.Thread.start, _THREADS)),
         (_thread, "start_new_thread", _forbidden(_thread.start_new_thread, _THREADS)),
         (subprocess.Popen, "__init__", _forbidden(subprocess.Popen.__init__, _PROCESSES)),
@@ -225,8 +275,9 @@ def _patches() -> list[tuple[Any, str, Any]]:
         what = f"socket.{name} calls the operating system; use the event loop's methods"
         patches.append((socket, name, _forbidden(getattr(socket, name), what)))
     for name in RANDOM_FUNCTIONS:
-        what = f"random.{name} uses the generator that the whole process shares; use env.rng"
-        patches.append((random, name, _forbidden(getattr(random, name), what)))
+        what = f"random.{name} uses the generator that the whole process shares; {_SEEDED}"
+        seeded = _seed if name == "seed" else getattr(random.Random, name)
+        patches.append((random, name, _forbidden(getattr(random, name), what, seeded)))
     return patches
 
 

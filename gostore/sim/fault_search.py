@@ -9,7 +9,8 @@ For hosts or a protocol, each seed gets up to five runs:
 4. The whole schedule is random, and begins just after a message.
 5. For half of a protocol's seeds, the same schedule begins before the first request, so that it hits the first message.
 
-The store masks most short faults, so its runs differ: see :meth:`_Search._store_schedules`.
+The store masks most short faults, so its runs differ: see :meth:`_Search._store_schedules`. By default, they
+follow the runs with faults at the user's own calls (:mod:`gostore.sim.call_search`).
 
 This module only chooses the faults. :mod:`gostore.sim.fault_trials` performs and judges each run.
 """
@@ -18,6 +19,7 @@ from __future__ import annotations
 
 import inspect
 import math
+import time
 import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
@@ -33,6 +35,8 @@ from gostore.check.shrinking import minimal_subset
 from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, ConfigError
+from gostore.core.plural import plural
+from gostore.core.user_arguments import check_positive_number
 from gostore.core.verdict import CheckCoverage
 from gostore.faults.assumed_faults import (
     DEFAULT_PROFILE,
@@ -52,20 +56,25 @@ from gostore.protocol.graph_conversion import keyed_by_name
 from gostore.protocol.notices import CAVEATS, MessageTally, collecting_caveats, sharing_in
 from gostore.sim import simulate
 from gostore.sim.determinism_check import first_different_event
-from gostore.sim.fault_search_result import NOT_EVALUATED, FaultSearchResult, Moment, Trial
+from gostore.sim.fault_search_result import NOT_EVALUATED, STOPPED, FaultSearchResult, Moment, Trial
 from gostore.sim.fault_trials import TrialRunner, Workload
 from gostore.sim.host_cluster import simulate_hosts
 from gostore.sim.host_program import Host
 from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.sim.watched_run import refuse_unchecked_fields
 from gostore.system.browser_stubs import refuse_without
+from gostore.system.progress_line import delayed_status
 
 if TYPE_CHECKING:
     from gostore.protocol import NodesArgument
     from gostore.public_types import Property, ProtocolOrSpecification
+    from gostore.sim.call_search import CallSearch
     from gostore.sim.store_trials import StoreTrialRunner
 
 SEEDS_MAX: Final = 1_000_000
+
+SHRINKING_SHARE: Final = 0.5
+"""The share of ``limit_s`` by which the shrinking of a failure may exceed that limit."""
 
 SCHEDULE_S_MIN: Final = 10.0
 """The shortest random schedule. Faults delay a workload, so they go on for longer than it takes without them."""
@@ -113,8 +122,11 @@ class _CrashChoice(NamedTuple):
 class _Search:
     """Chooses the schedules that ``trials`` runs, and shrinks the first one that fails."""
 
-    def __init__(self, trials: TrialRunner) -> None:
+    def __init__(self, trials: TrialRunner, limit_s: float, calls: CallSearch | None = None) -> None:
         self._trials = trials
+        self._calls = calls
+        self._limit_s = limit_s
+        self._began_s = time.monotonic()
         self._crashes: Counter[_CrashChoice] = Counter()
         """How often each choice has been tried, over all seeds and weighted by ``_CRASH_WEIGHTS``."""
         self._stalls: Counter[Hashable] = Counter()
@@ -125,19 +137,28 @@ class _Search:
     ) -> FaultSearchResult:
         """Try the seeds until a run fails. Each seed runs the given ``schedule``, or else random ``faults``."""
         needs_faults = bool(kinds_of(faults)) and schedule is None
-        bounds = {"seeds": len(seeds), "faults": faults if schedule is None else "the given schedule"}
+        bounds: dict[str, Any] = {"seeds": len(seeds), "faults": faults if schedule is None else "the given schedule"}
         last_passed: Trial | None = None
-        for seed in seeds:
-            self._trials.seen["seeds"] += 1
-            for run in self._runs_of(seed, faults, max_down, schedule):
+        seen = self._trials.seen
+        with delayed_status() as show:
+            for run in self._runs_of(seeds, faults, max_down, schedule):
                 if run.ends_search:
+                    show(f"run {seen['runs']:,} has failed; shrinking its faults")
                     failure = self._shrink(run) if schedule is None else run
                     return self._result(failure, bounds)
                 # A run without faults is no evidence that the system tolerates them.
                 is_evidence = bool(run.schedule) or not needs_faults
                 if is_evidence and not run.reason:
                     last_passed = run
+                left_s = self._left_s()
+                if left_s <= 0:
+                    bounds[STOPPED] = self._limit_s
+                    break
+                limit = f", at most {left_s:,.0f} s more" if left_s < math.inf else ""
+                show(f"seed {seen['seeds']:,} of {len(seeds):,}, {plural(seen['runs'], 'run')}, no violation{limit}")
 
+        if last_passed is None and STOPPED in bounds:
+            return self._result(run, bounds, f"limit_s={self._limit_s:g} was over before a run with faults; raise it")
         if last_passed is None:
             return self._result(run, bounds, f"the profile {faults!r} has no fault for this cluster; choose another")
         if self._trials.unreached:
@@ -145,13 +166,19 @@ class _Search:
             return self._result(last_passed, bounds, f"{subject} was true in no run")
         return self._result(last_passed, bounds)
 
+    def _left_s(self) -> float:
+        return self._began_s + self._limit_s - time.monotonic()
+
     def _runs_of(
-        self, seed: int | str, faults: FaultKinds, max_down: MaxDown, schedule: Schedule | None
-    ) -> Iterable[Trial]:
-        """Return the runs of one seed. A random run is performed only when the iteration reaches it."""
-        if schedule is not None:
-            return [self._trials.run(seed, schedule)]
-        return self._random_runs(seed, faults, max_down)
+        self, seeds: Iterable[int | str], faults: FaultKinds, max_down: MaxDown, schedule: Schedule | None
+    ) -> Iterator[Trial]:
+        """Yield the runs of all seeds. Each is performed only when the iteration reaches it."""
+        for seed in seeds:
+            self._trials.seen["seeds"] += 1
+            if schedule is None:
+                yield from self._random_runs(seed, faults, max_down)
+            else:
+                yield self._trials.run(seed, schedule)
 
     def _random_runs(self, seed: int | str, faults: FaultKinds, max_down: MaxDown) -> Iterator[Trial]:
         """Perform and yield the runs of one seed, which the module's docstring numbers from 1 to 5."""
@@ -163,8 +190,13 @@ class _Search:
         rng = Random(f"fault search {seed}")
         cluster = calm.cluster
         if self._trials.tests_store:
+            if self._calls is not None:
+                crashable = () if max_down == 0 else set(cluster.nodes) - _spared(cluster, max_down)
+                yield from self._calls.after_calm_run(calm, crashable)
             for steps in self._store_schedules(rng, calm, faults, max_down):
-                yield self._trials.run(seed, steps)
+                yield (run := self._trials.run(seed, steps))
+                if self._calls is not None:
+                    yield from self._calls.after_node_faults(run)
             return
         clients = cluster._client_machines
         messages = calm.moments("send", "saved", "reply")
@@ -175,7 +207,7 @@ class _Search:
         # Runs 2 and 3: crashes at the moments that the calm run has revealed.
         crash_kinds = [kind for kind in _CRASH_WEIGHTS if kind in kinds_of(faults)]
         targets = _crash_targets(rng, calm.during_workload(calm.file_changes), messages)
-        spared = {node for limit in cluster._limits_for(max_down) if not limit.may_crash for node in limit.nodes}
+        spared = _spared(cluster, max_down)
         targets = [moment for moment in targets if moment.node not in spared]
         if crash_kinds and targets and max_down != 0:
             crash = self._aim(rng, targets, crash_kinds)
@@ -205,7 +237,7 @@ class _Search:
         kinds = [kind for kind in kinds_of(faults) if len(nodes) > 1 or kind not in NETWORK]
         random_faults = cluster._draw_faults(rng, max(calm.duration_s, SCHEDULE_S_MIN), faults, max_down, ())
         moments = calm.aims or [Moment(node, round(rng.uniform(0, calm.duration_s), 7), None) for node in nodes]
-        spared = {node for limit in cluster._limits_for(max_down) if not limit.may_crash for node in limit.nodes}
+        spared = _spared(cluster, max_down)
         targets = [moment for moment in moments if moment.node not in spared and max_down != 0]
         if not targets:
             kinds = [kind for kind in kinds if kind not in STOPPING]
@@ -262,8 +294,10 @@ class _Search:
         """Return a run with fewer faults that has the same symptom. It is inconclusive if it does not repeat."""
         smallest = failed
 
-        def fails(steps: list[Any]) -> bool:
+        def fails(steps: list[Any]) -> bool | None:
             nonlocal smallest
+            if self._left_s() < -SHRINKING_SHARE * self._limit_s:
+                return None
             trial = self._trials.run(failed.seed, steps)
             if trial.symptom == failed.symptom:
                 smallest = trial
@@ -296,6 +330,11 @@ class _Search:
             cluster=run.cluster,
             _run=run,
         )
+
+
+def _spared(cluster: Any, max_down: MaxDown) -> set[str]:
+    """Return the nodes of the groups in which none may crash."""
+    return {node for limit in cluster._limits_for(max_down) if not limit.may_crash for node in limit.nodes}
 
 
 def _crash_targets(rng: Random, file_changes: list[Moment], messages: list[Moment]) -> list[Moment]:
@@ -454,22 +493,30 @@ def _is_store(system: Any, options: Mapping[str, Any]) -> bool:
 
 
 def _search_store(
-    runner: StoreTrialRunner, seeds: list[int | str], faults: FaultKinds, max_down: MaxDown, schedule: Schedule | None
+    runner: StoreTrialRunner,
+    seeds: list[int | str],
+    faults: FaultKinds | None,
+    max_down: MaxDown,
+    schedule: Schedule | None,
+    limit_s: float,
 ) -> FaultSearchResult:
-    """Search the store, or perform only the run of the runner's token."""
+    """Search the store, or perform only the run of the runner's token. Only the default faults include calls."""
+    from gostore.sim.call_search import CallSearch  # A protocol needs none of the store's code.
+
     if runner.replayed is not None:
         if schedule is not None:
             raise BadRequest("the token of replay= has its own schedule; leave out schedule=")
         seeds = [runner.replayed.seed]
         schedule = runner.replayed.schedule
-    return runner.with_replay(_Search(runner).over_seeds(seeds, faults, max_down, schedule))
+    search = _Search(runner, limit_s, CallSearch(runner) if faults is None else None)
+    result = search.over_seeds(seeds, DEFAULT_PROFILE if faults is None else faults, max_down, schedule)
+    return runner.with_replay(result, is_replay=schedule is not None and len(seeds) == 1)
 
 
 _REMEDIES: Final = {
     "crashes": "choose the kinds with faults=['kill'], and their number with max_down=",
     "partition": "choose the kinds with faults=['partition']",
     "runs": "it makes one run for each of seeds=",
-    "limit_s": "the number of seeds= decides its time",
 }
 """What to do instead of passing these keywords of the other searches."""
 
@@ -486,6 +533,7 @@ def search_faults(
     schedule: Schedule | None = None,
     setup: Workload | None = None,
     replay: str | None = None,
+    limit_s: float | None = None,
     **options: object,
 ) -> FaultSearchResult:
     """Run a workload under random faults for many seeds, and shrink the faults of the first failure.
@@ -505,12 +553,15 @@ def search_faults(
         seeds: The number of seeds, counting from 0, or a list of them. Within a row of a sweep, the count begins at the
             row's seed times this number, so that no two rows share a seed.
         faults: A profile, or a list of kinds such as ``["kill", "loss"]``, as in ``cluster.random_faults``. The clients
-            of hosts are cut off too. The default is the fault model that the class declares, or else ``"swarm"``.
+            of hosts are cut off too. The default is the fault model that the class declares, or else ``"swarm"``. For
+            the store, the default also has faults at the program's own calls of ``db``, ``fs`` and services.
         max_down: The most nodes that are down at a time; by default, what the class tolerates, or a minority. A mapping
             gives groups their own limits, as in ``cluster.random_faults``.
         schedule: The only faults that each seed runs, which replays a result.
         setup: For the store, an ``async`` function of the cluster that runs before the workload and the faults.
         replay: For the store, the ``token`` of a result. Only its run is performed, whatever ``seeds`` and ``faults``.
+        limit_s: The real time after which no further run begins, even if seeds are left. A failure may be shrunk for
+            half as long again.
         **options: Further arguments for the simulation, such as ``nodes``, ``services`` or ``policies``.
 
     Returns:
@@ -524,7 +575,10 @@ def search_faults(
     for keyword, remedy in _REMEDIES.items():
         if options.get(keyword) and not _has_hosts(system):
             raise ConfigError(f"gs.search_faults has no argument {keyword!r}; {remedy}")
+    limit_s = math.inf if limit_s is None else limit_s
+    check_positive_number("limit_s", limit_s, expected="seconds, more than 0")
     specs = _specifications(system, check, always, options)
+    given_faults = faults
     faults, max_down, broken_assumptions = _fault_plan(system, options, faults, max_down, schedule)
     for spec in specs:
         _refuse_broken_fields(spec, faults, schedule, options)
@@ -541,12 +595,12 @@ def search_faults(
         from gostore.sim.store_trials import StoreTrialRunner  # A protocol needs none of the store's code.
 
         runner = StoreTrialRunner(create, workload, check, setup, replay, options)
-        return _search_store(runner, _seed_list(seeds), faults, max_down, schedule)
+        return _search_store(runner, _seed_list(seeds), given_faults, max_down, schedule, limit_s)
     if setup is not None or replay is not None:
         raise BadRequest("setup= and replay= need the store; here, seeds= and schedule= repeat a run")
 
     trials = TrialRunner(create, workload, check, specs)
-    search = _Search(trials)
+    search = _Search(trials, limit_s)
     seed_list = _seed_list(seeds)
     tally = MessageTally()
     # The result names the broken assumptions once, instead of a warning for each run.

@@ -31,6 +31,9 @@ _AFTER_EVENT_S: Final = 1e-6
 NOT_EVALUATED: Final = "not evaluated"
 """The key of ``checked.bounds`` that says in which states an invariant could not be evaluated."""
 
+STOPPED: Final = "limit_s"
+"""The key of ``checked.bounds`` that has the time limit, if that has ended the search."""
+
 
 class Moment(NamedTuple):
     """A time at which a node could crash. ``site`` is equal for the moments at one place in its code."""
@@ -67,6 +70,10 @@ class Trial:
     has_recovered: bool = False
     """For the store, whether the workload has ended and the cluster has settled."""
     token: str = ""
+    failure: BaseException | None = None
+    """The assertion of the test that has failed."""
+    program: Any = None
+    """For the store, the :class:`~gostore.sim.observed_program.ObservedProgram` with the run's calls."""
 
     def fail(self, subject: str, violation: str) -> None:
         """Record a violation of the property ``subject``, which replaces any earlier outcome."""
@@ -74,6 +81,14 @@ class Trial:
         self.violation = violation
         self.reason = ""
         self.verdict = None
+
+    def discard(self, reason: str) -> None:
+        """Replace any earlier outcome by an inconclusive one, after which the search goes on."""
+        self.violated = ()
+        self.violation = ""
+        self.reason = reason
+        self.verdict = self.error = self.failure = None
+        self.is_stalled = False
 
     @property
     def symptom(self) -> object:
@@ -143,6 +158,8 @@ class FaultSearchResult(Verdict):
             properties = self._run.violated or self.checked.properties
             return verdict_line(self.outcome, properties, self.violation or self.reason)
         scope = f"{plural(seen['seeds'], 'seed')}, {plural(seen['faults'], 'fault')}"
+        if STOPPED in self.checked.bounds:
+            scope += f"; stopped by limit_s={self.checked.bounds[STOPPED]:g}"
         if unjudged := seen["inconclusive runs"]:
             scope += f"; {plural(unjudged, 'run')} could not be judged"
         # A sample proves nothing, so the line does not begin with "Holds".

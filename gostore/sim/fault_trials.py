@@ -98,6 +98,7 @@ class TrialRunner:
         if node_failures:
             # A node's exception is the likely cause of any other symptom, so it replaces them.
             trial.fail(NO_EXCEPTION, node_failures[0])
+        self._review(trial)
 
         if not self._has_violation:  # Later runs try parts of its schedule, which need not be within the model.
             self.broken_by_runs |= dict.fromkeys(getattr(cluster, "broken_assumptions", ()))
@@ -107,6 +108,9 @@ class TrialRunner:
         if trial.reason:
             self.seen["inconclusive runs"] += 1
         return trial
+
+    def _review(self, trial: Trial) -> None:
+        """Let a subclass overrule the outcome of a finished run."""
 
     def _watch(self, trial: Trial) -> list[FaultyRun]:
         """Attach one watcher for each specification to the trial's cluster, and return the watchers."""
@@ -162,6 +166,7 @@ class TrialRunner:
         except Exception as error:
             assertion = _failed_assertion(error)
             if assertion:
+                trial.failure = assertion
                 trial.violated = [_ASSERTIONS]
                 trial.violation = describe_user_error(assertion)
             else:

@@ -98,6 +98,7 @@ class Scheduler:
         "predicate",
         "running",
         "seed",
+        "seeds_user_code",
         "seq",
         "trace",
         "until",
@@ -124,6 +125,7 @@ class Scheduler:
         self.on_collect: Callable[[], None] | None = None  # called periodically, to bound the memory of a long run
         self.on_uncaught: Callable[[str, BaseException], None] | None = None  # gets a node's name and its error
         self.around: Callable[[], AbstractContextManager[None]] = nullcontext  # entered inside the determinism guard
+        self.seeds_user_code = False  # whether `random` and `uuid` use library_random, instead of being forbidden
         self.cancelled = 0
         self.heap: list[Entry] = []
         self._library_random: random.Random | None = None

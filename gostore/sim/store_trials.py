@@ -3,6 +3,8 @@
 A run starts the cluster, performs ``setup``, and then the workload beside the faults. The cluster heals and settles
 before ``check``. The run without faults also collects the moments at which later runs aim their faults. Most of the
 store's messages are heartbeats, so these moments come from the requests of the services and from the commits instead.
+
+Every run records the user's calls (:mod:`gostore.sim.call_log`), and its schedule may have faults at them.
 """
 
 from __future__ import annotations
@@ -12,27 +14,32 @@ import inspect
 import traceback
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import asdict, fields, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self
 
 import msgpack
 
 from gostore.check import check as check_run
+from gostore.check.custom_model import is_custom_model
+from gostore.check.result import inconclusive
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
+from gostore.core.plural import plural
 from gostore.core.replay_token import TokenKind
 from gostore.faults.nemesis import CRASH_STOP, Step
 from gostore.protocol.notices import CAVEATS
 from gostore.services.user.life_cycle import POLL_S, RESTART_PAUSE_S_MAX
+from gostore.sim.call_faults import is_call_fault
+from gostore.sim.call_story import CallCoverage
+from gostore.sim.cluster import SimCluster
 from gostore.sim.fault_search_result import FaultSearchResult, Moment, Trial
 from gostore.sim.fault_trials import NO_EXCEPTION, TrialRunner, Workload, run_workload
 from gostore.sim.faulty_run import PATIENCE_S, FaultyRun
+from gostore.sim.observed_program import ObservedProgram
+from gostore.sim.store_search_result import StoreSearchResult
+from gostore.sim.user_lines import LineFinder
 from gostore.usercode.runtime.error_reports import describe_user_error
-
-if TYPE_CHECKING:
-    from gostore.public_types import ClusterView
-    from gostore.sim.cluster import SimCluster
 
 TOKEN_SIZE_BYTES_MAX: Final = 1024 * 1024
 
@@ -41,6 +48,14 @@ CALM_S_MAX: Final = 1_000.0
 
 _BEFORE_S: Final = 1e-6
 """A fault comes this much before the callback at which it is aimed, so that the callback does not run."""
+
+_DB_MODELS: Final = ("register", "key_value", "transactions")
+"""The built-in models that can judge the calls of ``db``."""
+
+_PLAIN_CHECK: Final = (
+    "check= is a plain function, so it gets the objects of the store's only service by node, and not the cluster{}; "
+    "to read the store or to call a service, write `async def check(cluster)`"
+)
 
 _RECOVERY: Final = "recovery after the faults"
 
@@ -95,6 +110,8 @@ class StoreTrialRunner(TrialRunner):
             raise BadRequest(f"setup must be an async function of the cluster, got {setup!r:.60}")
         super().__init__(create, workload, check, specs=())
         self._setup = setup
+        self._lines: LineFinder | None = None
+        self._coverage = CallCoverage()
         self._suppressed = ""
         """The first exception of a remote function. If the test handles it, it may be a deliberate refusal."""
         self.replayed = None if replay is None else RunToken.parse(replay)
@@ -109,10 +126,18 @@ class StoreTrialRunner(TrialRunner):
         if self.replayed and self.replayed.nodes != len(trial.cluster.nodes):
             raise BadRequest(f"the token is from a run of {self.replayed.nodes} nodes; pass that search's arguments")
         trial.token = str(RunToken(trial.seed, len(trial.cluster.nodes), trial.schedule, self._patience_s, self._given))
+        self._observe(trial)
         return []
+
+    def _observe(self, trial: Trial) -> None:
+        self._lines = self._lines or LineFinder(trial.cluster._user_classes()[0])
+        has_model = isinstance(self._check, str) or is_custom_model(self._check)
+        trial.program = self._program = ObservedProgram(trial.cluster, trial.schedule, self._lines, has_model=has_model)
 
     async def _scenario(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
         cluster = trial.cluster
+        program: ObservedProgram = trial.program
+        program.attach_client()
         await cluster.wait_settled()
         async with _in_time("on_start", CALM_S_MAX):
             while _is_starting(cluster):  # Each node has its own event loop, whose events a client cannot await.
@@ -121,6 +146,8 @@ class StoreTrialRunner(TrialRunner):
             async with _in_time("setup", CALM_S_MAX):
                 await run_workload(self._setup, cluster)
         trial.began_s = cluster.sim.now
+        program.log.phase = "workload"
+        program.faults.is_active = True
         moments = [] if trial.schedule else _collect_moments(trial)
 
         async def work() -> None:
@@ -129,12 +156,14 @@ class StoreTrialRunner(TrialRunner):
             trial.duration_s = cluster.sim.now - trial.began_s
 
         async def inject() -> None:
-            await cluster.perform(trial.schedule)
-            async with _in_time("the workload", self._patience_s):
+            await cluster.perform([step for step in trial.schedule if not is_call_fault(step)])
+            delays_s = sum(step.until_s for step in program.faults.planned.values())
+            async with _in_time("the workload", self._patience_s + delays_s):
                 await asyncio.wait([working])
 
         working = asyncio.ensure_future(work())
         await asyncio.gather(working, inject())
+        await program.faults.end()
         try:
             await cluster.wait_settled()
         except Timeout as error:
@@ -143,6 +172,7 @@ class StoreTrialRunner(TrialRunner):
         trial.aims = [*moments, *_replies(trial)]
         trial.service_steps = _busy_steps(moments, trial.duration_s)
         trial.has_recovered = True
+        program.log.phase = "check"
 
     async def _check_in_time(self, cluster: SimCluster) -> object:
         async with _in_time("the check", self._patience_s):
@@ -151,17 +181,39 @@ class StoreTrialRunner(TrialRunner):
     def _evaluate_check(self, cluster: Any) -> object:
         if inspect.iscoroutinefunction(self._check):
             return cluster.run(self._check_in_time(cluster))
-        if inspect.isfunction(self._check) and len(cluster.services) != 1:
-            raise BadRequest(
-                "a plain function as check= gets the instances of the store's only service, but it has "
-                f"{len(cluster.services)}; to read the store, write `async def check(cluster)`"
+        if self._check is None:
+            return None
+        if inspect.isroutine(self._check) or isinstance(self._check, partial):
+            return self._check_services(cluster)
+        if len(cluster.history) or not (calls := self._program.db_history.finish()):
+            return check_run(cluster, self._check)
+        if gap := self._program.db_history.gap:
+            return inconclusive(f"a model cannot judge {gap}; assert in `async def check(cluster)` instead")
+        if isinstance(self._check, str) and self._check not in _DB_MODELS:
+            return inconclusive(f"check={self._check!r} cannot judge calls of db; use one of {', '.join(_DB_MODELS)}")
+        if self._check != "transactions" and any(call.kind == "transaction" for call in calls):
+            return inconclusive(
+                'the calls of db include more than reads and writes of whole objects; use check="transactions"'
             )
-        return None if self._check is None else check_run(cluster, self._check)
+        return check_run(calls, self._check)
+
+    def _check_services(self, cluster: SimCluster) -> object:
+        if len(cluster.services) != 1:
+            raise BadRequest(_PLAIN_CHECK.format(f", but there are {len(cluster.services)} services"))
+        try:
+            return check_run(cluster, self._check)
+        except AttributeError as error:
+            if (isinstance(error.obj, Mapping) and hasattr(SimCluster, error.name or "")) or error.name in ("db", "fs"):
+                raise BadRequest(_PLAIN_CHECK.format(f", which has {error.name!r}")) from error
+            raise
 
     def _perform(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
         super()._perform(trial, watchers)
         cluster = trial.cluster
         error = trial.error
+        trial.program.log.note_dead_clients(error)
+        if not trial.has_recovered:
+            trial.program.log.note_failure(error)
         raised = cluster._remote_exceptions()
         self._suppressed = self._suppressed or next(iter(raised.values()), "")
         has_lost_nodes = any(isinstance(step, Step) and step.word == CRASH_STOP for step in trial.schedule)
@@ -179,26 +231,45 @@ class StoreTrialRunner(TrialRunner):
             trial.fail(_RECOVERY, f"in the healed cluster, the check gets {describe_user_error(error)}")
         elif not trial.schedule and not trial.ends_search:
             self._patience_s = PATIENCE_S + 2 * (cluster.sim.now - trial.began_s)
-            calls = cluster.history.operations
-            if calls and not any(call.known for call in calls):  # The workload suppresses its own mistake.
+            if first_error := _error_of_every_call(trial):  # The workload suppresses its own mistake.
                 trial.is_stalled = True
-                trial.reason = f"no call succeeds even without faults; the first gets {calls[0].error}"
+                trial.reason = f"no call succeeds even without faults; the first gets {first_error}"
 
-    def with_replay(self, result: FaultSearchResult) -> StoreSearchResult:
+    def _review(self, trial: Trial) -> None:
+        """Leave a run unjudged if the program has not handled an error that a fault at a call may have caused."""
+        self._coverage.add(trial)
+        unhandled = trial.program.log.unhandled
+        if trial.program.faults.injected and unhandled:
+            self._coverage.unhandled |= unhandled
+            line, error = next(iter(unhandled.items()))
+            trial.discard(f"the program does not handle an injected error at {line.place}: {error}")
+
+    def with_replay(self, result: FaultSearchResult, *, is_replay: bool) -> StoreSearchResult:
         """Return the result of the search with the means to repeat its run."""
         values = {field.name: getattr(result, field.name) for field in fields(result)}
-        if result and self._suppressed:
-            note = f"Note: the test has handled an exception of a remote function: {self._suppressed.splitlines()[0]}"
-            values["checked"] = replace(result.checked, bounds={**result.checked.bounds, CAVEATS: [note]})
-        return StoreSearchResult(**values, _begin_again=partial(self._begin, result.seed, result.schedule))
+        notes = []
+        if self._suppressed:
+            notes.append(
+                f"Note: the test has handled an exception of a remote function: {self._suppressed.splitlines()[0]}"
+            )
+        faults = result._run.program.faults
+        if is_replay and (missed := len(faults.planned) - len(faults.injected)):
+            notes.append(f"Note: {plural(missed, 'fault')} found no such call in this program; search again.")
+        if result and notes:
+            values["checked"] = replace(result.checked, bounds={**result.checked.bounds, CAVEATS: notes})
+        begin_again = partial(self._begin, result.seed, result.schedule)
+        return StoreSearchResult(**values, _begin_again=begin_again, call_coverage=self._coverage, _is_replay=is_replay)
 
     def _begin(self, seed: int | str, schedule: list[Any]) -> SimCluster:
         """Return a new cluster in which a run takes place as its virtual time advances."""
-        cluster: SimCluster = self._create(seed=seed).start_sync()
+        cluster: SimCluster = self._create(seed=seed)
+        trial = Trial(seed, schedule, cluster)
+        self._observe(trial)
+        cluster.start_sync()
 
         async def test() -> None:
             with suppress(Exception):  # The search has already reported how this run ends.
-                await self._scenario(Trial(seed, schedule, cluster), ())
+                await self._scenario(trial, ())
                 if inspect.iscoroutinefunction(self._check):
                     await self._check_in_time(cluster)
 
@@ -215,6 +286,16 @@ async def _in_time(what: str, patience_s: float) -> AsyncIterator[None]:
         if not limit.expired():
             raise
         raise _Stalled(f"{what} has not ended after {patience_s:.0f} s without faults") from None
+
+
+def _error_of_every_call(trial: Trial) -> str:
+    """Return the first error if all the workload's calls fail, or all of those of services; otherwise ""."""
+    of_services = trial.cluster.history.operations
+    if of_services and not any(call.known for call in of_services):
+        return str(of_services[0].error)
+    calls = [call for call in trial.program.log.calls if call.phase == "workload"]
+    own = [call for call in calls if call.process not in trial.cluster.nodes]
+    return f"{own[0].error} ({own[0].lines[0]})" if own and all(call.error for call in own) else ""
 
 
 def _is_starting(cluster: SimCluster) -> bool:
@@ -255,40 +336,3 @@ def _replies(trial: Trial) -> list[Moment]:
     calls = [call for call in cluster.history if call.known and isinstance(call.argument, dict)]
     replies = [(call.argument.get("node"), call.returned_s, call.kind) for call in calls]
     return [moment for moment in trial.during_workload(replies) if moment.node in cluster.nodes]
-
-
-@dataclass(frozen=True, slots=True, repr=False)
-class StoreSearchResult(FaultSearchResult):
-    """The result of :func:`gostore.search_faults` for the store, whose run can be replayed and watched."""
-
-    _begin_again: Callable[[], SimCluster]
-
-    @property
-    def token(self) -> str:
-        """The text with which ``gs.search_faults(..., replay=token)`` or ``gs.replay`` repeats this run."""
-        return self._run.token
-
-    def view(self, **options: Any) -> ClusterView:
-        """Repeat the run in a live view, which is paused at its start. ``play`` and ``step`` advance it.
-
-        Args:
-            **options: What to show, as for ``cluster.view``.
-
-        Returns:
-            The widget.
-        """
-        view: ClusterView = self._begin_again().view(**options)
-        view.pause()
-        view.caption(f"This run ends at {self.cluster.sim.now:.0f} s. {self.summary}")
-        return view
-
-    def _remedy(self) -> str:
-        return "A sample proves nothing; raise seeds=."
-
-    def _how_to_repeat(self) -> list[str]:
-        return [
-            "The faults, in seconds from the start of the workload:" if self.schedule else "The run has no fault.",
-            *(f"  {step}" for step in self.schedule),
-            "The result's view() shows this run. To repeat it, pass:",
-            f"    replay={self.token!r}",
-        ]

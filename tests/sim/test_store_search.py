@@ -232,8 +232,9 @@ def test_an_outage_outlasts_the_deadline_of_a_call():
 
 
 @pytest.mark.slow
-def test_correct_services_raise_no_alarm():
-    assert search(take_tickets, services=[SavedTickets, RestartedPoller], seeds=4)
+@pytest.mark.parametrize(("faults", "seeds"), [("swarm", 4), (None, 1)])
+def test_correct_services_raise_no_alarm(faults, seeds):
+    assert search(take_tickets, services=[SavedTickets, RestartedPoller], faults=faults, seeds=seeds)
 
 
 @pytest.mark.slow

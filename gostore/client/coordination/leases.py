@@ -87,7 +87,7 @@ class Lease(SyncTwins):
         if not self.id:
             lease_id = f"{connection.env.rng.getrandbits(64):016x}"
             sent_s = asyncio.get_running_loop().time()
-            await grant_lease(connection, lease_id, self.ttl_s)
+            await self._create(lease_id)
             self.id = lease_id
             self._safe_until_s = sent_s + self.ttl_s
         if keep_alive and self._renewing is None:
@@ -95,6 +95,10 @@ class Lease(SyncTwins):
         return self
 
     grant_sync = sync_twin(grant)
+
+    @observed("lease.grant", is_read=False)
+    async def _create(self, lease_id: str) -> None:
+        await grant_lease(self._connection(), lease_id, self.ttl_s)
 
     async def keep_alive(self) -> None:
         """Renew the lease once, for a full ``ttl_s``."""

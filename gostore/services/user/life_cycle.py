@@ -80,6 +80,8 @@ class LifeCycle:
         self.last_failure = ""
         self.on_step: Callable[[], None] = lambda: None
         """Called when a request of the service has succeeded. A fault search aims at these moments."""
+        self.on_failure: Callable[[BaseException], None] = lambda error: None
+        """Called with each exception that is reported. A fault search recognizes those that it has injected."""
         self._env = env
         self._membership = membership
         self._source = source
@@ -100,6 +102,7 @@ class LifeCycle:
 
     def report(self, where: str, error: BaseException) -> None:
         """Publish an exception that no caller receives, for ``cluster.node_failures()``."""
+        self.on_failure(error)
         self._count_failure(where, error)
         self._env.log.error("%s.%s failed", self.name, where, exc_info=error)
         text = self.describe(error)[:REPORT_CHARACTERS]

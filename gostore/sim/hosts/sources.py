@@ -11,16 +11,13 @@ import time
 import uuid
 from collections.abc import Iterator
 from types import ModuleType
-from typing import Any, Final
+from typing import Any
 
 from gostore.sim import determinism_guard
 from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
 from gostore.usercode.module_origin import is_library, is_standard_library
 from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS, STEADY_CLOCKS, TIME_CONVERTERS
-
-_UUID_EPOCH: Final = 0x01B21DD213814000
-"""The Unix epoch in a time-based UUID (RFC 9562, section 5.1)."""
 
 
 def _wall_s(process: HostProcess) -> float:
@@ -74,10 +71,9 @@ def _seed(process: HostProcess, generator: random.Random, a: Any = None, version
 
 
 def _uuid1(process: HostProcess, node: int | None = None, clock_seq: int | None = None) -> uuid.UUID:
-    ticks = round(_wall_s(process) * 10**7) + _UUID_EPOCH
-    high = (ticks & 0xFFFFFFFF) << 32 | (ticks >> 32 & 0xFFFF) << 16 | ticks >> 48
+    wall_s = _wall_s(process)
     sequence = int.from_bytes(process.entropy(2)) if clock_seq is None else clock_seq
-    return uuid.UUID(int=high << 64 | sequence << 48 | (uuid.getnode() if node is None else node), version=1)
+    return determinism_guard.time_based_uuid(wall_s, sequence, uuid.getnode() if node is None else node)
 
 
 def _of_generator(name: str) -> Function:

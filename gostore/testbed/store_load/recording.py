@@ -61,14 +61,18 @@ class RequestRecording:
 
     def __enter__(self) -> None:
         self._outer = TASK_OBSERVERS.get()
-        TASK_OBSERVERS.set((*self._outer, self._observe))
+        TASK_OBSERVERS.set((*self._outer, self.observe))
 
     def __exit__(self, *_: object) -> None:
-        for store in self._stores.values():
-            store.end_attempt()
+        self.end_attempts()
         TASK_OBSERVERS.set(self._outer)  # A stopped simulation closes its coroutines in another context.
 
-    async def _observe(self, call: operations.Operation, proceed: Proceed) -> Any:
+    def end_attempts(self) -> None:
+        for store in self._stores.values():
+            store.end_attempt()
+
+    async def observe(self, call: operations.Operation, proceed: Proceed) -> Any:
+        """Record an operation, or refuse it if the history cannot describe it."""
         if call.name in _UNRECORDABLE:
             raise _unrecordable(_UNRECORDABLE[call.name])
         if call.name not in (*_FILE_CALLS, "kv.get", "kv.commit"):
@@ -198,5 +202,6 @@ def _fingerprint(value: Any) -> Any:
 def _unrecordable(what: str) -> NotSupported:
     return NotSupported(
         f"record=True: the history cannot describe {what}; it holds db's get, set, add, delete and transactions of "
-        "those, and fs's read, write and delete of whole files. Leave out the call, or record"
+        "those, and fs's read, write and delete of whole files. Leave out the call, or record",
+        unrecordable=what,
     )
