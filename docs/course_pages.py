@@ -176,11 +176,16 @@ def _after(unit: Unit) -> str:
     return f", after {_listed(list(unit.requires))}" if unit.requires else ""
 
 
+def _page_step(page: Path) -> str:
+    return "The manual: " + link_to(page, CONTENTS, _read(page).partition("\n")[0].removeprefix("# "))
+
+
 def _short_path(course: Course, path: dict[str, Any]) -> str:
     steps = [f"{course.units[name].link(CONTENTS)} ({course.units[name].duration})" for name in path["units"]]
+    if "first_page" in path:
+        steps.insert(0, _page_step(ROOT / path["first_page"]))
     if "page" in path:
-        page = ROOT / path["page"]
-        steps.append("The manual: " + link_to(page, CONTENTS, _read(page).partition("\n")[0].removeprefix("# ")))
+        steps.append(_page_step(ROOT / path["page"]))
     numbered = "\n".join(f"{number}. {step}" for number, step in enumerate(steps, 1))
     return f"**{path['title']}.** {path['about']}\n\n{numbered}"
 

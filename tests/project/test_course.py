@@ -38,6 +38,17 @@ def test_the_first_path_needs_no_other_unit_and_links_its_notebooks_on_real_proc
         assert f"continues with {following.link(unit.file)}" in text
 
 
+def test_the_teachers_path_begins_with_the_plans_and_needs_no_other_unit():
+    (teach,) = (path for path in COURSE.paths if path["title"] == "Teach")
+    assert teach["first_page"] == "docs/teaching/teaching.md"
+    assert_prerequisites_come_first(teach["units"])
+
+
+def test_the_plans_state_the_range_of_the_notebooks_times():
+    minutes = [unit.minutes for unit in COURSE.units.values() if not unit.is_lab]
+    assert f"{min(minutes)} to {max(minutes)} minutes" in (ROOT / "docs/teaching/teaching.md").read_text("utf-8")
+
+
 def test_the_learners_path_begins_the_course():
     (learn,) = (path["units"] for path in COURSE.paths if path["title"] == "Learn")
     assert learn == list(COURSE.units)[: len(learn)]
