@@ -191,7 +191,8 @@ def simulate(
             ``"module:Class"``.
         routing: For the store, the real client whose choice of nodes all calls follow. That of ``"launch"`` asks a
             shard's leader first, and avoids the nodes that were killed or paused. That of ``"connect"`` has to detect
-            such nodes itself. By default, a load routes as with ``"launch"``, and other calls go to any running node.
+            such nodes itself. By default, a load routes as with ``"launch"``, and other calls go to any running node,
+            which forwards them. Pass ``"launch"`` if you time calls.
         timeout_s: The time limit for the start of the cluster.
         actions_per_s_max: A guard against message storms. A protocol's node fails if it exceeds this many messages and
             timers in a virtual second without any client request. The default is 20,000, or 100 for each node of the
