@@ -18,6 +18,7 @@ from gostore.cluster import Member, NodeState, RingSpec, View, Watchers, changes
 from gostore.comm import Call, Reply
 from gostore.comm.service_decorators import functions_of
 from gostore.config import FsConfig, NodeConfig, RestConfig
+from gostore.core.adaptive_timeouts import Pace
 from gostore.core.address import Address
 from gostore.core.errors import Conflict, Corrupt, GoStoreError, NotFound, Timeout, error_from_wire
 from gostore.core.keyvalue import (
@@ -323,6 +324,7 @@ class FakeEndpoint:
         self.cluster = cluster
         self.name = name
         self.incarnation = incarnation
+        self.pace = Pace()
         self.services: dict[str, dict[str, Any]] = {}
 
     def register(self, service: object) -> None:
