@@ -34,7 +34,7 @@ RETIRE_TIMEOUT_S: Final = 120.0
 ANSWER_S: Final = 2.0
 """Seconds within which a node must answer a step of a removal, before the removal's state is looked up again."""
 
-PROOF_S: Final = 10.0
+PROOF_WAIT_S: Final = 10.0
 """Seconds within which a leader's shards must store an entry. Slow disks need them; a dead leader wastes them."""
 
 ELECTION_WAIT_S: Final = 10.0
@@ -67,7 +67,7 @@ async def retire(connection: Connection, name: str, timeout_s: float = RETIRE_TI
     """
 
     async def advance(left_s: float) -> tuple[str, str]:
-        has_left = (await connection.call("cls", "remove", name, repeatable=True, timeout_s=left_s)).value
+        has_left = (await connection.call("cls", "remove", name, timeout_s=left_s)).value
         return "left" if has_left else "leaving", _HANDING_OVER
 
     await _poll(connection, name, advance, timeout_s)
@@ -116,7 +116,7 @@ class _GuardedRemoval:
             self._patient_until_s = self._now_s() + ELECTION_WAIT_S
             return state, _HANDING_OVER
         began_s = self._now_s()
-        status = (await self._connection.call("admin", "status", repeatable=True)).value
+        status = (await self._connection.call("admin", "status")).value
         member = status["members"].get(self._name, {})
         if member.get("state") != "offline":
             return "", f"{status['name']} does not see it as offline yet"
@@ -125,18 +125,16 @@ class _GuardedRemoval:
             return state, obstacle
         # The master refuses if the node has returned since this incarnation, because it may then hold new data.
         with suppress(Fenced):
-            await self._connection.call(
-                "cls", "retire", self._name, member["incarnation"], repeatable=True, timeout_s=ANSWER_S
-            )
+            await self._connection.call("cls", "retire", self._name, member["incarnation"], timeout_s=ANSWER_S)
         return "", "the master has not confirmed its departure"
 
     async def _drain(self, timeout_s: float) -> str:
         """Ask the node to leave and return its state. Unlike ``cls.remove``, this never expels one that has failed."""
         connection, name = self._connection, self._name
         try:
-            return str((await connection.call("cls", "drain", name, repeatable=True, timeout_s=timeout_s)).value)
+            return str((await connection.call("cls", "drain", name, timeout_s=timeout_s)).value)
         except UnknownFunction:  # An earlier release has answered. Ask the node itself, which cannot expel itself.
-            status = (await connection.call("admin", "status", repeatable=True, timeout_s=timeout_s)).value
+            status = (await connection.call("admin", "status", timeout_s=timeout_s)).value
         connection.learn(status)
         state: str = status["members"].get(name, {"state": "left"})["state"]
         if state == "offline" and status.get("fixed_replicas"):
@@ -157,7 +155,7 @@ class _GuardedRemoval:
             # No copy on any offline node counts, so two concurrent removals cannot rely on each other's node.
             chunks = await self._check_chunks()
             is_complete = not (chunks["lost"] or chunks.get("unreachable"))
-            files = [] if is_complete else (await self._connection.call("fs", "lost", True, repeatable=True)).value
+            files = [] if is_complete else (await self._connection.call("fs", "lost", True)).value
         except (Unavailable, Timeout) as error:
             if self._now_s() < self._patient_until_s:
                 return error.message
@@ -174,7 +172,7 @@ class _GuardedRemoval:
 
     async def _fetch_shards(self) -> list[dict[str, Any]]:
         """Return the status of every shard. Raises ``Unavailable`` if a shard may need an offline node."""
-        shards: list[dict[str, Any]] = (await self._connection.call("db", "shards", repeatable=True)).value
+        shards: list[dict[str, Any]] = (await self._connection.call("db", "shards")).value
         for shard in shards:
             # A leaderless shard, which states its write quorum, survives on one replica. Any other needs its majority.
             if shard["primary"] is None and not ("write_quorum" in shard and shard.get("holders")):
@@ -184,7 +182,7 @@ class _GuardedRemoval:
     async def _check_chunks(self) -> Mapping[str, Any]:
         """Return the report of ``fs.check``, if possible from a node that has no cut link to another."""
         for first in (None, *self._connection.members):
-            chunks: dict[str, Any] = (await self._connection.call("fs", "check", repeatable=True, first=first)).value
+            chunks: dict[str, Any] = (await self._connection.call("fs", "check", first=first)).value
             if not chunks.get("cut_link"):
                 break
         return chunks
@@ -209,7 +207,9 @@ class _GuardedRemoval:
 
         async def ask(leader: str, numbers: list[int]) -> bool:
             try:
-                reply = await self._connection.call_node(leader, "db", "spares", self._name, numbers, timeout_s=PROOF_S)
+                reply = await self._connection.call_node(
+                    leader, "db", "spares", self._name, numbers, timeout_s=PROOF_WAIT_S
+                )
             except UnknownFunction:  # A leader of an earlier release has no better proof than its report.
                 return True
             except _UNANSWERED:

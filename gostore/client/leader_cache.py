@@ -12,20 +12,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.client.operations import CURRENT
+from gostore.comm.call_constants import DOUBTED_FRESH_S, FRESH_S, LOOKUP_WAIT_S
 from gostore.core.errors import GoStoreError
 from gostore.core.ring_tokens import shard_of
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
-
-FRESH_S: Final = 5.0
-"""The age, in seconds, at which cached leaders are refreshed on next use. Less sends fewer calls to an old leader."""
-
-DOUBTED_FRESH_S: Final = 0.5
-"""The same age once a supposed leader has declined an operation, or if the container did not exist yet."""
-
-FETCH_WAIT_S: Final = 0.3
-"""The longest wait for a route. Calls work without it."""
 
 CONTAINERS_MAX: Final = 256
 """The maximum number of containers with cached leaders. While all are in use, other containers get no hints."""
@@ -118,14 +110,14 @@ class LeaderCache:
         with suppress(RuntimeError):  # The connection is closing.
             task = self._connection.env.tasks.start(self._ask(container), name="db-route")
             ended = self._fetches.setdefault(container, asyncio.Event())
-            task.get_loop().call_later(FETCH_WAIT_S, ended.set)
+            task.get_loop().call_later(LOOKUP_WAIT_S, ended.set)
             task.add_done_callback(lambda _: self._fetches.pop(container, ended).set())
         return route
 
     async def _ask(self, container: str) -> None:
         CURRENT.set(())  # This task has inherited the context of a call, but serves all of them.
         try:
-            reply = await self._connection.call("db", "route", container, repeatable=True, timeout_s=FRESH_S)
+            reply = await self._connection.call("db", "route", container, timeout_s=FRESH_S)
         except GoStoreError:  # The container is unknown or no node replies. A later call retries.
             return
         separator, leaders = reply.value

@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeVar, cast
 
 from gostore.core.errors import GoStoreError
 from gostore.core.sync_wrappers import SyncTwins, is_read_only
+from gostore.core.values import without_numpy
 
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
@@ -130,6 +131,11 @@ class ObservedHandle(SyncTwins):
     def _coroutine_of(
         self, method: Callable[..., Coroutine[Any, Any, Any]], args: Sequence[Any], keywords: Mapping[str, Any]
     ) -> Coroutine[Any, Any, Any]:
+        for value in (*args, *keywords.values()):
+            if type(value).__module__ == "numpy":  # An index of offsets in an array gives such numbers.
+                args = [without_numpy(one, 0) for one in args]
+                keywords = {name: without_numpy(one, 0) for name, one in keywords.items()}
+                break
         observers = _observers_of_handle(self)
         coroutine = method(self, *args, **keywords)
         if not observers:

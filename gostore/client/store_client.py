@@ -33,7 +33,7 @@ class AdminHandle(SyncTwins):
     async def members(self) -> dict[str, dict[str, Any]]:
         """Return the cluster's members as one node sees them: name -> state, address, rest_port, incarnation."""
         connection = self._connection()
-        status = (await connection.call("admin", "status", repeatable=True)).value
+        status = (await connection.call("admin", "status")).value
         connection.learn(status)
         return dict(status["members"])
 

@@ -51,11 +51,12 @@ from contextlib import suppress
 from itertools import islice
 from typing import Final, NamedTuple, Self
 
-from gostore.client.connection import TIMEOUT_S, Connection
+from gostore.client.connection import Connection
 from gostore.client.operations import observed
 from gostore.client.watching.feeds import Subscription, WatchTarget
 from gostore.client.watching.hub import WatchHub, gap_error
 from gostore.client.watching.positions import ShardPosition, Start, checksum_of, position_text, shard_text
+from gostore.comm.call_constants import TIMEOUT_S
 from gostore.core.errors import BadRequest, Compacted, GoStoreError, NotOwner, Timeout, Unavailable, Unreachable
 from gostore.core.keyvalue import Change
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
@@ -157,7 +158,7 @@ class Watch(SyncTwins):
 
     @observed("watch.open", is_read=True)
     async def _locate(self) -> tuple[WatchTarget, dict[int, _ShardState]]:
-        reply = await self._connection().call("db", "watch", *self._what, repeatable=True, timeout_s=self._timeout_s)
+        reply = await self._connection().call("db", "watch", *self._what, timeout_s=self._timeout_s)
         physical, start, end, states = reply.value
         pattern = KeyPattern(physical, start, is_prefix=self._what[1] is None)
         return WatchTarget(self._what, pattern, end), {shard: _ShardState(*state) for shard, *state in states}

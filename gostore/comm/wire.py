@@ -17,6 +17,7 @@ import msgpack
 
 from gostore.core import packing
 from gostore.core.address import Address
+from gostore.core.values import without_numpy
 
 TAG_SIZE_BYTES: Final = 16
 NAME_SIZE_BYTES_MAX: Final = 63
@@ -74,6 +75,14 @@ class ProtocolError(Exception):
 
 
 pack: Final = packing.pack
+
+
+def pack_arguments(arguments: Any) -> bytes:
+    """Serialize the arguments of a call like ``pack``, with NumPy's scalars as Python's."""
+    try:
+        return pack(arguments)
+    except TypeError:
+        return pack(without_numpy(arguments))
 
 
 def unpack(body: bytes | memoryview) -> Any:

@@ -178,6 +178,11 @@ class Group:
     # state
 
     @property
+    def unapplied(self) -> int:
+        """The number of entries in this node's log that its state machine has yet to execute."""
+        return self._core().log.last.index - self.applied
+
+    @property
     def begun(self) -> bool:
         """Whether this node has joined this Raft group. A new group is joined through :meth:`begin`."""
         return self.raft is not None

@@ -96,6 +96,16 @@ class Forgotten(GoStoreError):
     definite = False
 
 
+def lost_result(what: str) -> Timeout:
+    """Return the error for a request that has taken effect, if only a node that has failed knew its result."""
+    return Timeout(f"{what} has taken effect, but its result was lost with a node: do not repeat it", is_final=True)
+
+
+def ended_request(what: str) -> Unavailable:
+    """Return the answer to a repeat that has fenced off all attempts. The client then draws a new request id."""
+    return Unavailable(f"{what} was interrupted, and had no effect", ended=True)
+
+
 class Unreachable(GoStoreError):
     """The node is unknown, or refused the connection before the request was sent."""
 

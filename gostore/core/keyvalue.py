@@ -14,9 +14,9 @@ changes nothing. :mod:`gostore.core.optimistic_transaction` keeps these lists fo
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal, NamedTuple, Protocol
+from typing import Any, Final, Literal, NamedTuple, Protocol
 
 from gostore.core.errors import BadRequest
 from gostore.core.lease_records import is_lease_id
@@ -139,6 +139,16 @@ class Write(NamedTuple):
         )
 
 
+IDS_PER_REQUEST: Final = 32
+"""The number of consecutive request ids that one request of a client may use, because each conflict uses up one."""
+
+TIMESTAMPS_FROM: Final = 2**48
+"""A sequence number from this one on is a timestamp. No client counts so far."""
+
+NEVER: Final = 2**62
+"""An object version that never occurs. A transaction that requires it is certain to conflict."""
+
+
 class RequestId(NamedTuple):
     """The permanent id of one commit by one client, used to deduplicate retries.
 
@@ -172,17 +182,28 @@ class RequestId(NamedTuple):
         )
 
 
-class RequestIds:
-    """Creates the request ids of one client, whose name is unique, and keeps track of those it still waits for."""
+def timestamp_of(wall_ms: int, step: int = IDS_PER_REQUEST) -> int:
+    """Return the sequence number that stands for a time. It leaves room for a thousand requests per millisecond."""
+    return wall_ms * 1000 * step
 
-    def __init__(self, client: str) -> None:
+
+class RequestIds:
+    """Creates the request ids of one client, whose name is unique, and keeps track of those it still waits for.
+
+    With the clock ``wall_ms``, the sequence numbers are timestamps, so that a shard can tell a new client from one that
+    it has forgotten. They are at least ``step`` apart, so that a node can derive further ids from each.
+    """
+
+    def __init__(self, client: str, wall_ms: Callable[[], int] = int, step: int = 1) -> None:
         self.client = client
+        self._wall_ms = wall_ms
+        self._step = step
         self._last = 0
         self._open: dict[int, None] = {}  # pending sequence numbers, in ascending order
 
     def new(self) -> RequestId:
         """Return a new request id, which is pending until :meth:`settle` is called for it."""
-        self._last += 1
+        self._last = max(self._last + self._step, timestamp_of(self._wall_ms(), self._step))
         self._open[self._last] = None
         return RequestId(self.client, self._last, next(iter(self._open)))
 

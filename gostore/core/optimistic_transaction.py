@@ -20,7 +20,7 @@ services inside a node and remote clients use the same code.
 from __future__ import annotations
 
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
@@ -61,6 +61,7 @@ from gostore.core.values import (
     kind_of,
     private_copy,
     set_at,
+    without_numpy,
 )
 
 T = TypeVar("T")
@@ -75,11 +76,14 @@ _STORE_FAILURES = (Conflict, Unavailable, Unreachable, Timeout, Forgotten, TooLa
 
 
 class Transaction:
-    """One attempt at a transaction. It cannot be used after ``commit`` or ``abort``."""
+    """One attempt at a transaction. It cannot be used after ``commit`` or ``abort``.
 
-    def __init__(self, store: KeyValue) -> None:
+    ``snapshot`` gives the log index at which it reads a shard, instead of the index of its first read there.
+    """
+
+    def __init__(self, store: KeyValue, snapshot: Mapping[int, int] | None = None) -> None:
         self.store = store
-        self._snapshot: dict[int, int] = {}
+        self._snapshot = dict(snapshot or {})
         self._reads: dict[Read, None] = {}
         self._seen: dict[Place, VersionedValue] = {}
         self._writes: dict[Place, list[Write]] = {}
@@ -90,7 +94,7 @@ class Transaction:
         self._submitted = False
         self.is_in_block = False
         self._conditions: list[PointRead] = []
-        self._one_state = True
+        self.saw_one_state = True
         """Whether all reads saw the same state of one shard, so that they are consistent without validation."""
 
     @property
@@ -179,7 +183,7 @@ class Transaction:
     def _pin(self, shard: int, index: int) -> None:
         # The indices differ if the first reads of a shard ran concurrently.
         if self._snapshot.setdefault(shard, index) != index or len(self._snapshot) > 1:
-            self._one_state = False
+            self.saw_one_state = False
 
     async def _read(self, container: str, key: str) -> VersionedValue:
         """Return an object from the transaction's snapshot and add it to the read set. It is fetched only once."""
@@ -234,6 +238,7 @@ class Transaction:
         """Store ``value`` under ``key`` at commit, or at a path in the nested value, creating missing parents."""
         limits: Limits = getattr(self.store, "limits", WIDEST)
         size = limits.size_of(value)  # check this first: the steps below take time proportional to the size
+        value = without_numpy(value)
         check_value(value)
         self.write(Write("set", container, key, private_copy(value), _accessors(path), lease), size)
 
@@ -246,6 +251,7 @@ class Transaction:
 
         Transactions that only add never conflict.
         """
+        amount = without_numpy(amount, 0)
         check_value(amount)
         self.write(Write("add", container, key, amount, _accessors(path), lease))
 
@@ -253,6 +259,7 @@ class Transaction:
         """Make the commit raise ``PreconditionFailed`` unless the object has this version; 0 means it is absent."""
         self._check_open()
         _check_strings(container=container, key=key)
+        version = without_numpy(version, 0)
         if type(version) is not int or version < 0:
             raise BadRequest(f"if_version = {version!r:.60}: expected a version, or 0 for a key that must not exist")
         self._conditions.append(PointRead(container, key, version))
@@ -296,7 +303,7 @@ class Transaction:
                     f"{container}: {key!r} has version {actual}, not {version} (0 means absent): read it again",
                     version=actual,
                 )
-        if not self._writes and self._one_state:
+        if not self._writes and self.saw_one_state:
             return CommitResult({})
         return await self.store.commit(self.reads, self.writes, timeout_s=timeout_s)
 
@@ -321,7 +328,7 @@ class Transaction:
         if self._writes and isinstance(error, TypeError) and "NoneType" in str(error) and "await" in str(error):
             error.add_note("In a transaction, write set, add and delete without `await`: the commit sends them.")
         rests_on_reads = isinstance(error, Exception | None) and not isinstance(error, _STORE_FAILURES)
-        if rests_on_reads and not self._submitted and not self._one_state:
+        if rests_on_reads and not self._submitted and not self.saw_one_state:
             await self._validate()
 
     def abort(self) -> None:
@@ -353,6 +360,7 @@ def _accessors(path: Any) -> Path:
     """Return ``path`` as a tuple. Raises ``BadRequest`` unless it is a list or tuple of strings and integers."""
     if not isinstance(path, (list, tuple)):
         raise BadRequest(f"path: expected a list or tuple of names and numbers, not {kind_of(path)}")
+    path = without_numpy(path, 1)
     for part in path:
         if not isinstance(part, (str, int)) or isinstance(part, bool):
             raise BadRequest(f"path: each element must be a name or a number, not {kind_of(part)}")

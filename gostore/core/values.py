@@ -19,7 +19,7 @@ import msgpack
 from gostore.core import packing
 from gostore.core.errors import BadRequest, TooLarge, WrongType
 from gostore.core.keyvalue import Path, Value
-from gostore.core.user_arguments import is_number
+from gostore.core.user_arguments import from_numpy_scalar, is_number
 
 DEPTH_MAX = 64
 """Maximum nesting depth of a value and length of a path, so that a small value cannot overflow the stack."""
@@ -307,6 +307,17 @@ def pack_checked(value: Value, size_bytes_max: int, path: Path = ()) -> bytes:
     if len(packed) > size_bytes_max:
         raise TooLarge(f"the value has {len(packed)} bytes packed; at most {size_bytes_max} are allowed")
     return packed
+
+
+def without_numpy(value: Any, depth: int = DEPTH_MAX) -> Any:
+    """Return a value with Python's numbers and booleans in the place of NumPy's, down to this depth."""
+    if type(value).__module__ == "numpy":
+        return from_numpy_scalar(value) if getattr(getattr(value, "dtype", None), "kind", "O") in "biuf" else value
+    if depth and isinstance(value, dict):
+        return {key: without_numpy(item, depth - 1) for key, item in value.items()}
+    if depth and isinstance(value, list | tuple):
+        return [without_numpy(item, depth - 1) for item in value]
+    return value
 
 
 def private_copy(value: Value) -> Value:

@@ -87,7 +87,7 @@ class ClassroomClient(Client):
 
     async def _add_node(self) -> None:
         code = self.code
-        status = (await self._connected().call("admin", "status", repeatable=True)).value
+        status = (await self._connected().call("admin", "status")).value
         directory = ClusterDirectory(None)
         directory.boot()
         # If the classroom is on another computer, this node must be reachable from the network too.

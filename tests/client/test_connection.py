@@ -59,7 +59,7 @@ def test_no_call_goes_round_a_connection_that_is_closed(cluster: SimCluster) -> 
             await cluster.faults.pause(name)
         connection.is_usable = lambda name: True
         loop = asyncio.get_running_loop()
-        call = asyncio.ensure_future(connection.call("admin", "ping", repeatable=True))
+        call = asyncio.ensure_future(connection.call("admin", "ping"))
         while not connection.endpoint.statistics()["calls_in_flight"]:  # noqa: ASYNC110 - it tells nobody
             await asyncio.sleep(0.001)
         begun_s = loop.time()
@@ -90,7 +90,7 @@ def test_what_takes_long_everywhere_is_waited_for_in_the_end(
 
         monkeypatch.setattr(connection.endpoint, "call", answer)
         monkeypatch.setattr(connection, "shun", lambda node: None)
-        assert await connection.call("db", "get", repeatable=True) == "answered"  # type: ignore[comparison-overlap]
+        assert await connection.call("db", "get") == "answered"  # type: ignore[comparison-overlap]
 
     cluster.run(scenario())
 
@@ -162,7 +162,7 @@ def test_a_node_that_starts_is_not_the_last_word_on_a_write(
         assert (await cluster.fs.header("/f"))["version"] == 1
         answers["n3"] = answers["n2"]
         with pytest.raises(Timeout) as caught:
-            await connection.call("fs", "mkdir", "/d", repeatable=True, timeout_s=2.0)
+            await connection.call("fs", "mkdir", "/d", timeout_s=2.0)
         assert not caught.value.definite
         with pytest.raises(UnknownService):  # what only some nodes may serve
             await connection.call("mine", "function")

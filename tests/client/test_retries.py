@@ -40,26 +40,23 @@ def test_an_unsent_retry_is_as_definite_as_the_attempt_before(cluster, obstacle,
     assert caught.value.definite == earlier.definite
 
 
-@pytest.mark.parametrize("refused", ["find_serving", "call_alive"])
-def test_an_interrupted_change_of_a_tree_stays_indefinite(cluster, refused):
+def test_an_interrupted_change_of_a_tree_stays_indefinite(cluster):
     cluster.fs.write_sync("/a/b", b"x")
-    connection = cluster._connected()
+    steps = []
 
-    async def refuse(*args, **options):
-        raise Unavailable("no leader")
+    def refuse_later_steps(node, function):
+        steps.append(function)
+        if steps.count("duplicate") > 1:
+            raise Unavailable("no leader")
 
-    async def interrupt(*args, **options):
-        setattr(connection, refused, refuse)
-        raise Unavailable("half of it is done", definite=False)
-
-    connection.call_alive = interrupt
-    with pytest.raises(GoStoreError) as caught:
+    before_each_request(cluster, refuse_later_steps)
+    with pytest.raises(Unavailable) as caught:
         cluster.fs.copy_sync("/a", "/c", recursive=True, overwrite=True)
     assert not caught.value.definite
 
 
 @pytest.mark.parametrize("fault", ["kill", "isolate"])
-def test_a_block_is_not_sent_to_a_failed_node(cluster, fault):
+def test_a_block_leaves_a_failed_node(cluster, fault):
     cluster.run(getattr(cluster.faults, fault)(cluster._connected().leader("t", "a/free")))
     began_s = cluster.time_s
     for _ in cluster.nodes:
@@ -223,23 +220,13 @@ def test_a_batch_of_files_pauses_after_a_refusal_for_overload(cluster):
     assert cluster.fs.read_sync("/d/b") == b"x"
 
 
-@pytest.mark.parametrize(("before", "trials"), [("set", 0), ("get", 0), ("stale", 1), ("pause", 1), ("fault", 1)])
-def test_only_fresh_evidence_saves_the_trial_read(cluster, before, trials):
-    cluster.sleep_sync(0.2)
-    for node in cluster.nodes:
-        cluster.db.get_sync("t", "a/free", via=node, consistency="stale")
-    if before == "get":
-        cluster.db.get_sync("t", "a/free")
-    elif before != "stale":
-        cluster.db.set_sync("t", "a/free", 1)
-    if before == "pause":
-        cluster.sleep_sync(0.02)
-    elif before == "fault":
-        cluster.faults.delay_sync(0.001)
+def test_a_mutation_needs_no_other_request(cluster):
+    cluster.sleep_sync(1)
+    cluster.faults.delay_sync(0.001)
     sent = []
     before_each_request(cluster, lambda node, function: sent.append(function))
     cluster.db.run_sync(Block().add("t", "a/free", 1))
-    assert sent == ["get"] * trials + ["run"]
+    assert sent == ["run"]
 
 
 def test_a_node_reports_its_status_after_a_restart_that_the_client_has_missed(cluster):
@@ -249,28 +236,11 @@ def test_a_node_reports_its_status_after_a_restart_that_the_client_has_missed(cl
     assert cluster.call_sync("n1", "admin", "status")["shard_count"] == 2
 
 
-@pytest.mark.processes
-def test_a_ping_replaces_the_trial_read_until_a_fault_is_injected():
-    with gs.launch(3, db={"shards": 1}) as cluster:
-        cluster.db.create_container_sync("t")
-        cluster.wait_settled_sync()
-        sent = []
-        before_each_request(cluster, lambda node, function: sent.append(function))
-        cluster.db.run_sync(Block().add("t", "k", 1))
-        assert "ping" in sent[: sent.index("run")]
-        assert "get" not in sent
-        cluster.faults.delay_sync(0.001)
-        cluster._connected()._proven_until_s.clear()
-        cluster.db.run_sync(Block().add("t", "k", 1))
-        assert "get" in sent
-
-
 @pytest.mark.parametrize("fault", ["kill", "pause", "isolate"])
-def test_a_ping_keeps_a_block_from_a_node_that_has_failed_unannounced(cluster, fault):
+def test_a_block_leaves_a_node_that_has_failed_unannounced(cluster, fault):
     connection = cluster._connected()
     getattr(cluster.faults, f"{fault}_sync")(connection.leader("t", "a/free"))
     cluster.sleep_sync(4)
-    connection.has_sound_links = True
     began_s = cluster.time_s
     cluster.db.run_sync(Block().add("t", "a/free", 1))
     assert cluster.time_s - began_s < 2
@@ -279,7 +249,7 @@ def test_a_ping_keeps_a_block_from_a_node_that_has_failed_unannounced(cluster, f
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_a_block_avoids_a_leader_that_another_client_has_just_isolated(tmp_path):
+def test_a_block_leaves_a_leader_that_another_client_has_just_isolated(tmp_path):
     with gs.launch(3, path=tmp_path / "store", db={"shards": 1}) as cluster, gs.connect(tmp_path / "store") as other:
         cluster.db.create_container_sync("t")
         cluster.wait_settled_sync()
@@ -289,18 +259,17 @@ def test_a_block_avoids_a_leader_that_another_client_has_just_isolated(tmp_path)
         sent = []
         before_each_request(cluster, lambda node, function: sent.append((node, function)))
         cluster.db.run_sync(Block().add("t", "k", 1))
-        assert (shard["primary"], "run") not in sent
+        assert [node for node, function in sent if function == "run"][-1] != shard["primary"]
         assert cluster.db.get_sync("t", "k") == 1
 
 
-def test_a_block_is_not_sent_after_most_nodes_have_crashed_unannounced(cluster):
+def test_a_block_fails_definitely_after_most_nodes_have_crashed_unannounced(cluster):
     connection = cluster._connected()
     followers = [node for node in cluster.nodes if node != connection.leader("t", "a/free")]
     for node in followers:
         cluster.faults.kill_sync(node)
-        connection.ended(node)  # as gs.launch does when a process exits
-    connection.has_sound_links = True  # A crash is no injected fault.
-    with pytest.raises(GoStoreError, match="not sent") as caught:
+    cluster.sleep_sync(4)
+    with pytest.raises(GoStoreError, match="no majority") as caught:
         cluster.db.run_sync(Block().add("t", "a/free", 1))
     assert caught.value.definite
 

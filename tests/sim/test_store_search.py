@@ -6,7 +6,7 @@ from contextlib import suppress
 import pytest
 
 import gostore as gs
-from gostore.client.connection import TIMEOUT_S
+from gostore.comm.call_constants import TIMEOUT_S
 from gostore.core.errors import BadRequest, Unavailable
 from gostore.faults import Step
 

@@ -16,8 +16,9 @@ from unittest.mock import patch
 import aiohttp
 
 import gostore as gs
-from gostore.client.connection import TIMEOUT_S, Connection
+from gostore.client.connection import Connection
 from gostore.client.transfer.upload_sources import PIECE_SIZE_BYTES
+from gostore.comm.call_constants import TIMEOUT_S
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.core.keyvalue import RequestIds
 from gostore.core.rest_token import rest_token

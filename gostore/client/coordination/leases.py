@@ -23,7 +23,7 @@ URGENT_REVOKE_S: Final = 1.0
 async def call_leases(connection: Connection, function: str, *args: Any, **options: Any) -> Any:
     """Call one of the db service's functions for leases, with retries. Raises ``NotSupported`` at an old node."""
     try:
-        return (await connection.call("db", function, *args, repeatable=True, **options)).value
+        return (await connection.call("db", function, *args, **options)).value
     except UnknownFunction:
         raise NotSupported(
             "a node runs a release without leases: finish the rolling upgrade (`gostore status` shows the versions)"
@@ -34,7 +34,7 @@ async def grant_lease(connection: Connection, lease: str, ttl_s: float) -> None:
     """Create the lease with this id. Raises ``Conflict`` if it exists."""
     request = connection.requests.new()
     try:
-        await call_leases(connection, "lease_grant", lease, ttl_s, request.to_wire(), tells_repeats=True)
+        await call_leases(connection, "lease_grant", lease, ttl_s, request.to_wire())
     finally:
         connection.requests.settle(request)
 
@@ -133,7 +133,7 @@ class Lease(SyncTwins):
         """End the lease, and return when its keys are deleted. Its renewal stops even if this fails."""
         id_of(self)
         self._end()
-        await self._call("lease_revoke", tells_repeats=True)
+        await self._call("lease_revoke")
 
     revoke_sync = sync_twin(revoke)
 

@@ -29,7 +29,7 @@ async def read_together(connection: Connection, paths: Sequence[str]) -> list[Kn
         return [None] * len(paths)
     folder = stored_path(paths[0]).rpartition("/")[0] or "/"
     wanted = [stored_path(path).rpartition("/")[2] for path in paths]
-    reply = await connection.call("fs", "read_together", folder, wanted, repeatable=True, near=f"{folder}/")
+    reply = await connection.call("fs", "read_together", folder, wanted, near=f"{folder}/")
     results: list[Known] = []
     offset = 0
     for header in reply.value:

@@ -60,7 +60,7 @@ async def owners_of(connection: Connection, header: Mapping[str, Any], size: int
     owners: dict[str, list[str]] = {}
     for first in range(0, len(keys), CHUNKS_MAX):
         batch = keys[first : first + CHUNKS_MAX]
-        reply = await connection.call("fs", "owners", batch, repeatable=True)
+        reply = await connection.call("fs", "owners", batch)
         owners |= zip(batch, reply.value, strict=True)
     return owners
 
@@ -99,5 +99,5 @@ async def read_parts(connection: Connection, piece: ReadRange, via: str | None) 
     """
     if not piece.parts:
         return None
-    reply = await connection.call("fs", "read_chunks", piece.parts, via=via, first=piece.node, repeatable=True)
+    reply = await connection.call("fs", "read_chunks", piece.parts, via=via, first=piece.node)
     return reply.data if reply.value else None

@@ -6,16 +6,11 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from gostore.client.connection import Connection
+from gostore.client.retries import Numbering, Request
 from gostore.core.errors import BadRequest, Conflict, NotADirectory, TooLarge
 
 FOLDERS_MAX: Final = 128
 """The maximum number of directories to create in one request. Nodes reject more."""
-
-UNKNOWN_ARGUMENT: Final = "arguments were given"
-"""A phrase in the error with which a node of an earlier release rejects the request id argument.
-
-Such a node cannot detect duplicate requests.
-"""
 
 ONE_BY_ONE: Final = (BadRequest, Conflict, NotADirectory, TooLarge)
 """The errors that one bad directory in a batch can cause. The batch is then retried one by one to identify it."""
@@ -26,18 +21,8 @@ async def request_mkdir_once(connection: Connection, function: str, *args: Any, 
 
     Without the id, a stalled node that resumes later could recreate a directory that has since been deleted.
     """
-    client, number, settled_below = request = connection.file_requests.new()
-    request_id = [f"{client}@", number, settled_below]
-    try:
-        return (
-            await connection.call("fs", function, *args, request_id, via=via, repeatable=True, tells_repeats=True)
-        ).value
-    except BadRequest as error:
-        if UNKNOWN_ARGUMENT not in error.message:
-            raise
-        return (await connection.call("fs", function, *args, via=via, repeatable=True)).value
-    finally:
-        connection.file_requests.settle(request)
+    numbering = Numbering(connection.file_requests, "@")
+    return (await connection.send(Request("fs", function, args, via=via, numbering=numbering))).value
 
 
 async def mkdir_in_batches(connection: Connection, folders: Mapping[str, dict[str, Any]]) -> list[str]:

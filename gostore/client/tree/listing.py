@@ -15,7 +15,7 @@ from gostore.client.transfer.bounded_tasks import cancel_and_wait, map_as_comple
 from gostore.client.transfer.local_files import LINK_TYPE
 from gostore.core import file_name_encoding
 from gostore.core import mtime as modified
-from gostore.core.errors import NotADirectory, NotFound, Timeout, UnknownFunction
+from gostore.core.errors import NotADirectory, NotFound, UnknownFunction
 
 if TYPE_CHECKING:
     from gostore.client.file_operations import FileOperations
@@ -24,8 +24,6 @@ FOLDERS_MAX: Final = 256
 """The maximum number of directories to list in one request. Nodes reject more."""
 IN_FLIGHT: Final = 2
 """The number of concurrent listing requests per node, so that it works on one while the client reads another reply."""
-ATTEMPTS_MAX: Final = 5
-"""The maximum number of attempts at a listing request, when nodes fail or are too busy to reply to a ping."""
 ONE_BY_ONE: Final = 16
 """The number of concurrent requests when each directory must be listed with a separate request."""
 
@@ -127,21 +125,15 @@ async def list_tree(fs: FileOperations, path: str) -> dict[str, list[ListedEntry
 
 
 async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> Answer:
-    for attempt in range(1, ATTEMPTS_MAX + 1):
-        try:
-            answer = await fs._ask_tree("list_together", places, what=places[0][0], first=leader, repeatable=True)
-        except Timeout:  # The node has failed. A node that is merely busy causes no timeout.
-            if attempt == ATTEMPTS_MAX:
-                raise
-        except UnknownFunction:  # The node runs an earlier release.
-            break
-        else:
-            folders = [
-                (folder, None if entries is None else [ListedEntry(*entry[:FIELDS]) for entry in entries])
-                for folder, entries in answer["folders"]
-            ]
-            return folders, answer["left"]
-    return await _list_alone(fs, [path for path, *_ in places])
+    try:
+        answer = (await fs._connection().call("fs", "list_together", places, first=leader)).value
+    except UnknownFunction:  # The node runs an earlier release.
+        return await _list_alone(fs, [path for path, *_ in places])
+    folders = [
+        (folder, None if entries is None else [ListedEntry(*entry[:FIELDS]) for entry in entries])
+        for folder, entries in answer["folders"]
+    ]
+    return folders, answer["left"]
 
 
 async def _list_alone(fs: FileOperations, paths: list[str]) -> Answer:

@@ -95,7 +95,8 @@ async def restore(fs: FileOperations, base: str, saved: Saved, copied: Collectio
 
     async def update(relative: str) -> None:
         values = dict(saved[relative])
-        await fs._ask("update", f"{base}/{relative}", values.pop("type", ""), values)
+        path = f"{base}/{relative}"
+        await fs._writer.change(path, "update", path, values.pop("type", ""), values)
 
     different = [path for path, values in current.items() if values | saved[path] != values]
     async with aclosing(map_as_completed(different, update, in_flight)) as done:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final, TypeVar
@@ -27,7 +27,7 @@ from gostore.core.errors import (
     TooLarge,
     Unavailable,
 )
-from gostore.core.keyvalue import KeyValue, PointRead, VersionedValue, Write
+from gostore.core.keyvalue import CommitResult, KeyValue, PointRead, VersionedValue, Write
 from gostore.core.values import check_text
 from gostore.env import Env
 from gostore.services.db.dropped_containers import admit_in_shard, drop_in_shard, read_drops_version
@@ -35,6 +35,7 @@ from gostore.services.db.router import RETRIED, Router
 from gostore.services.db.shard import display_name
 
 T = TypeVar("T")
+Commit = Callable[[Sequence[PointRead], Sequence[Write]], Awaitable[CommitResult]]
 
 SYSTEM: Final = ".containers"
 """The container that holds the catalogue. Names that begin with a dot belong to the system."""
@@ -118,11 +119,18 @@ class Catalogue:
     # Changing the catalogue
 
     async def create(
-        self, name: str, *, separator: str | None = None, replication: str | None = None, shown: str | None = None
+        self,
+        name: str,
+        *,
+        separator: str | None = None,
+        replication: str | None = None,
+        shown: str | None = None,
+        commit: Commit | None = None,
     ) -> None:
         """Create a container (a named key-value collection); see ``KeyValue``.
 
-        ``shown`` is its name in errors and events, by default ``name``.
+        ``shown`` is its name in errors and events, by default ``name``. ``commit`` replaces the database's for the
+        transaction that creates it.
         """
         check_name(name)
         if separator is not None:
@@ -152,22 +160,24 @@ class Catalogue:
             if len(names) > CONTAINERS_MAX or len(physical_names) >= 2 * CONTAINERS_MAX:
                 raise TooLarge(f"there are {CONTAINERS_MAX} containers already: drop one that is not needed")
             try:
-                await self._store.commit([PointRead(SYSTEM, name, 0)], [Write("set", SYSTEM, name, wanted.to_value())])
+                record = Write("set", SYSTEM, name, wanted.to_value())
+                await (commit or self._store.commit)([PointRead(SYSTEM, name, 0)], [record])
             except Conflict:
                 continue  # another client created it at the same time
             return
         raise Conflict(f"the container {name!r} is being changed by others: try again")
 
-    async def drop(self, name: str) -> None:
+    async def drop(self, name: str, commit: Commit | None = None) -> None:
         """Remove a container (key-value collection) and all its contents.
 
         Raises ``NotFound``. If it fails midway, call it again. Only the container found at the start is dropped, even
-        if others drop it and create a new one meanwhile.
+        if others drop it and create a new one meanwhile. ``commit`` replaces the database's for the transaction that
+        marks the container as being dropped.
         """
         stored = await self._store.get(SYSTEM, name)
         if not stored.found:
             raise _unknown(name)
-        await self._drop_found(name, stored)
+        await self._drop_found(name, stored, commit)
 
     async def complete_drops(self, begun: Callable[[], dict[str, int]]) -> None:
         """Run forever, periodically completing the abandoned drops (deletions) of containers (key-value collections).
@@ -181,10 +191,10 @@ class Catalogue:
             now = begun()
             with suppress(GoStoreError):  # the next round tries again
                 for name in (name for name, version in now.items() if before.get(name) == version):
-                    await self._complete(name)
+                    await self.complete_drop(name)
             before = now
 
-    async def _complete(self, name: str) -> None:
+    async def complete_drop(self, name: str) -> None:
         """Finish dropping a container (key-value collection) if it is still marked as being dropped.
 
         Another node may have done so.
@@ -193,20 +203,20 @@ class Catalogue:
         if stored.found and stored.value["dropping"]:
             await self._drop_found(name, stored)
 
-    async def _drop_found(self, name: str, stored: VersionedValue) -> None:
+    async def _drop_found(self, name: str, stored: VersionedValue, commit: Commit | None = None) -> None:
         physical = Container.from_value(name, stored.value).physical
         for _ in range(ATTEMPTS_MAX):
             container = Container.from_value(name, stored.value) if stored.found else None
             if container is None or container.physical != physical:
                 return  # another node has done it
             try:
-                await self._drop(name, container, stored.version)
+                await self._drop(name, container, stored.version, commit or self._store.commit)
                 return
             except Conflict:
                 stored = await self._store.get(SYSTEM, name)
         raise Conflict(f"the container {name!r} is being changed by others: try again", definite=False)
 
-    async def _drop(self, name: str, container: Container, version: int) -> None:
+    async def _drop(self, name: str, container: Container, version: int, commit: Commit) -> None:
         """Mark a container (key-value collection) as being dropped, remove it from all shards, and delete its catalogue
         record.
 
@@ -214,7 +224,7 @@ class Catalogue:
         """
         if not container.dropping:
             marked = Write("set", SYSTEM, name, replace(container, dropping=True).to_value())
-            version = (await self._store.commit([PointRead(SYSTEM, name, version)], [marked])).version
+            version = (await commit([PointRead(SYSTEM, name, version)], [marked])).version
         try:
             deadline_s = self._router.deadline(None)
             await self._router.each(
@@ -276,7 +286,7 @@ class Catalogue:
     async def _drop_replaced(self, names: Iterable[str]) -> GoStoreError | None:
         current_call.set(None)  # Do not inherit the client's deadline.
         try:
-            await self._router.each(names, self._complete)
+            await self._router.each(names, self.complete_drop)
         except GoStoreError as error:
             error.definite = False  # The containers have already been renamed.
             return error

@@ -17,6 +17,7 @@ from gostore.core.errors import (
     TooLarge,
 )
 from gostore.core.keyvalue import (
+    IDS_PER_REQUEST,
     SCAN_LIMIT_MAX,
     CommitResult,
     Page,
@@ -84,7 +85,7 @@ class Database:
         self._env = env
         self._router = router
         self._config = config
-        self._requests = RequestIds(client)
+        self._requests = RequestIds(client, env.wall_ms, IDS_PER_REQUEST)
         self.catalogue = Catalogue(env, self, router, config, client)
         self.leases = LeaseRequests(router, config.shards)
 
@@ -112,6 +113,10 @@ class Database:
             return containers[container].separator
 
         return await self._read_with(container, run)
+
+    async def find_shard(self, container: str, key: str) -> int:
+        """Return the number of the shard that holds an object. Raises ``NotFound`` for an unknown container."""
+        return shard_of(key, await self.separator(container), self._config.shards)
 
     # Reading
 

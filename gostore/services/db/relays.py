@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import Final
 
 from gostore.comm import Endpoint
-from gostore.comm.failover import HOPS
+from gostore.comm.call_constants import HOPS
 from gostore.core.errors import GoStoreError
 
 HELPERS_MAX: Final = 8

@@ -296,13 +296,15 @@ class FileSystem:
             return missing and f"not all files are known, because {missing}; see `gostore status`"
         return f"with this replication policy, entries may exist only on {', '.join(away)}; start or remove these nodes"
 
-    async def remove(self, path: str, *, recursive: bool = False, condition: Condition = ALWAYS) -> RemovalProgress:
+    async def remove(
+        self, path: str, *, recursive: bool = False, condition: Condition = ALWAYS, request: ClientRequest | None = None
+    ) -> RemovalProgress:
         has_substitutes = self._shards is not None and self._shards.has_substitutes
         if has_substitutes and (await self.tree.find(path)).is_directory and (doubt := await self.listing_doubt()):
             raise Unavailable(f"{path} was not deleted: {doubt}")
         removed = RemovalProgress()
         try:
-            await self.tree.remove(path, recursive=recursive, removed=removed, condition=condition)
+            await self.tree.remove(path, recursive=recursive, removed=removed, condition=condition, request=request)
         except GoStoreError as error:
             if removed.entries:
                 error.definite = False
@@ -310,7 +312,7 @@ class FileSystem:
         finally:
             if removed.chunks:
                 self.collector.want()
-        self.counts["deletes"] += 1
+        self.counts["deletes"] += not removed.remaining
         self._env.events.publish("fs_delete", path=path, entries=removed.entries)
         return removed
 
@@ -322,10 +324,17 @@ class FileSystem:
         overwrite: bool = False,
         condition: Condition = ALWAYS,
         replacing: Condition = ALWAYS,
+        request: ClientRequest | None = None,
     ) -> Header:
         """Rename a file or directory atomically; see :func:`gostore.services.fs.ops.renames.move`."""
         return await renames.move(
-            self.writer_context, path, target, overwrite=overwrite, condition=condition, replacing=replacing
+            self.writer_context,
+            path,
+            target,
+            overwrite=overwrite,
+            condition=condition,
+            replacing=replacing,
+            request=request,
         )
 
     async def copy(
@@ -336,6 +345,7 @@ class FileSystem:
         recursive: bool = False,
         overwrite: bool = False,
         replacing: Condition = ALWAYS,
+        request: ClientRequest | None = None,
     ) -> Header:
         """Copy a file or, with ``recursive``, a directory tree, and return the metadata (:class:`Header`) of the copy.
 
@@ -345,12 +355,19 @@ class FileSystem:
         if recursive and (await self.tree.find(path)).is_directory:
             if replacing is not ALWAYS:
                 raise BadRequest("copying a directory is not atomic, so conditions do not apply; leave them out")
-            await renames.copy_tree(self.writer_context, path, target, overwrite=overwrite)
+            await renames.copy_tree(self.writer_context, path, target, overwrite=overwrite, request=request)
             return await self.tree.find(target)
-        return await renames.copy(self.writer_context, path, target, overwrite=overwrite, replacing=replacing)
+        return await renames.copy(
+            self.writer_context, path, target, overwrite=overwrite, replacing=replacing, request=request
+        )
 
     async def describe(
-        self, path: str, type_: str, attributes: Mapping[str, Any], condition: Condition = ALWAYS
+        self,
+        path: str,
+        type_: str,
+        attributes: Mapping[str, Any],
+        condition: Condition = ALWAYS,
+        request: ClientRequest | None = None,
     ) -> Header:
         """Update the MIME type (unless ``type_`` is empty) and attributes at ``path``, and return the new metadata
         (:class:`Header`).
@@ -367,9 +384,11 @@ class FileSystem:
             changed = replace(header, attributes=header.attributes.changed(attributes))
             return changed if header.is_directory else replace(changed, type=type_ or header.type, write_id=write_id)
 
-        return (await self.tree.change(path, change, condition))[0]
+        return (await self.tree.change(path, change, condition, request))[0]
 
-    async def restore(self, path: str, version: int, condition: Condition = ALWAYS) -> Header:
+    async def restore(
+        self, path: str, version: int, condition: Condition = ALWAYS, request: ClientRequest | None = None
+    ) -> Header:
         """Restore a previous version of a file by committing it as a new version. Raises ``NotFound``."""
         write_id = self._transactions.new_id()
 
@@ -383,16 +402,20 @@ class FileSystem:
             )  # fmt: skip
             return self.tree.with_past(new, header)
 
-        new, old = await self.tree.change(path, again, condition)
+        new, old = await self.tree.change(path, again, condition, request)
         if len(new.past) <= len(old.past):
             self.collector.want()
         return new
 
-    async def prune(self, path: str, keep: int = 0, condition: Condition = ALWAYS) -> int:
+    async def prune(
+        self, path: str, keep: int = 0, condition: Condition = ALWAYS, request: ClientRequest | None = None
+    ) -> int:
         """Delete all but the newest ``keep`` previous versions of a file, and return the number deleted."""
         if keep < 0:
             raise BadRequest(f"keep must be at least 0, got {keep}")
-        new, old = await self.tree.change(path, lambda header: replace(header, past=header.past[:keep]), condition)
+        new, old = await self.tree.change(
+            path, lambda header: replace(header, past=header.past[:keep]), condition, request
+        )
         self.collector.want()
         return len(old.past) - len(new.past)
 

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.client.commit_batching import AGAIN
 from gostore.cluster import View
+from gostore.comm.flow_control import UNANSWERED
 from gostore.core.errors import Compacted, Conflict, Fenced, LeaseExpired, Unavailable
 from gostore.core.policy_slots import SERVICE_PREFIX, PolicySource
 from gostore.env import Env
@@ -52,7 +52,7 @@ RESTART_PAUSE_S_MAX: Final = 5.0
 HEALTHY_S: Final = 60.0
 """A task that has run for this long, which is more than a call waits in an outage, gets the first pause again."""
 
-TRANSIENT: Final = (*AGAIN, Compacted, Conflict, Fenced, LeaseExpired)
+TRANSIENT: Final = (*UNANSWERED, Compacted, Conflict, Fenced, LeaseExpired)
 """The errors that faults cause in correct code. In a task that is restarted, they are no node failures."""
 
 POLL_S: Final = 0.1

@@ -31,7 +31,7 @@ from gostore.comm import Endpoint, current_call
 from gostore.comm.calls import Leave
 from gostore.config import NodeConfig
 from gostore.core.errors import BadRequest, GoStoreError, Unavailable
-from gostore.core.keyvalue import RequestIds
+from gostore.core.keyvalue import IDS_PER_REQUEST, RequestIds
 from gostore.env import Env
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_classes import ClassTable
@@ -165,7 +165,7 @@ class InNodeConnection(Connection):
     def __init__(self, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> None:
         super().__init__(env, cluster=config.cluster, secret=config.secret, endpoint=endpoint, direct=False)
         # The node's database numbers its own commits, and a shard would take equal ids for retries of one commit.
-        self.requests = RequestIds(f"{self.requests.client}.services")
+        self.requests = RequestIds(f"{self.requests.client}.services", env.wall_ms, IDS_PER_REQUEST)
         self._membership = membership
 
     def _order(self, first: str | None = None) -> list[str]:

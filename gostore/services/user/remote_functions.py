@@ -8,7 +8,6 @@ import traceback
 from collections.abc import Sequence
 from typing import Any, Final
 
-from gostore.client.commit_batching import AGAIN
 from gostore.client.service_calls import (
     TYPED_CALL,
     as_received,
@@ -19,6 +18,7 @@ from gostore.client.service_calls import (
 )
 from gostore.comm import Call, Reply, remote, service
 from gostore.comm.dispatch import DECLINED
+from gostore.comm.flow_control import UNANSWERED
 from gostore.comm.service_decorators import Redirect
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError, UnknownFunction, error_from_wire
 from gostore.protocol.value_classes import ClassTable, is_standard
@@ -76,7 +76,7 @@ class RemoteFunctions:
         try:
             return await self._run(call, name, *self._arguments(name, given))
         except GoStoreError as error:
-            if call.is_one_way and not isinstance(error, AGAIN):  # An outage loses a cast, as the network may.
+            if call.is_one_way and not isinstance(error, UNANSWERED):  # An outage loses a cast, as the network may.
                 life.report(name, error)
             raise
 

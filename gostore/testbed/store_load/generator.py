@@ -12,7 +12,8 @@ from random import Random
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.client.connection import BACKOFF_S, TASK_TIMEOUT_S
+from gostore.client.connection import TASK_TIMEOUT_S
+from gostore.comm.call_constants import BACKOFF_S
 from gostore.core import errors
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.core.limits import size_at_least

@@ -175,12 +175,22 @@ class _StoreRecording:
         if any(write.lease for write in writes):
             raise _unrecordable("a write with a lease")
         last_writes = {self._name(write.container, write.key): write for write in writes}
-        if self._attempt is None and len(writes) == 1 and writes[0].operation != "add" and not writes[0].path:
+        # Only a conditional write commits reads that it has not made.
+        conditions = (
+            [] if self._attempt else [[self._name(one.container, one.key), one.version] for one in arguments["reads"]]
+        )
+        if (
+            not (self._attempt or conditions)
+            and len(writes) == 1
+            and writes[0].operation != "add"
+            and not writes[0].path
+        ):
             operation = self._invoke("write", *last_writes, _fingerprint(writes[0].value))
         else:
             operation = self._attempt or self._invoke("transaction")
         self._attempt = None
         versions = operation.argument[VERSIONS]
+        versions["reads"] += conditions
         versions["writes"] = [[name, None] for name in last_writes]
         versions["deletes"] = [name for name, one in last_writes.items() if one.operation == "delete" and not one.path]
         result: CommitResult = await self._request.finish(operation, send())

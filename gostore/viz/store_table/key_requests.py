@@ -112,7 +112,7 @@ class KeyRequests:
             value = arguments.get("value", arguments.get("amount"))
             return [_write(operation, place, _PLAIN_WRITES[operation.name], arguments.get("path", ()), value)]
         if operation.name == "db.run":
-            places = dict.fromkeys(named_objects(arguments["block"]))
+            places = dict.fromkeys(named_objects(arguments["block"].to_wire()))
             return [KeyRequest(operation, place, "run a block") for place in places if place in self.shards]
         if operation.name != "kv.commit":
             return []

@@ -7,7 +7,6 @@ import os
 import stat
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -238,45 +237,12 @@ def test_scrubbing_finds_damage_that_nobody_reads_and_heals_it() -> None:
         assert cluster.fs.scrub_sync()["damaged"] == 0
 
 
-@pytest.mark.parametrize("overwrite", [False, True])
-def test_another_node_goes_on_with_a_tree_only_if_that_is_safe(
-    cluster: Testbed, monkeypatch: pytest.MonkeyPatch, overwrite: bool
-) -> None:
-    """A removal, and a copy that may overwrite what was copied before the error."""
-    cluster.fs.write_sync("/half/d/f", b"1")
-    connection = cluster.fs._connection()
-    call_node, failed, removes = connection.call_node, list[str](), False
-
-    async def fail_once(node: str, service: str, function: str, *args: Any, **options: Any) -> Any:
-        if function in {"duplicate", "delete"} and function not in failed:
-            failed.append(function)
-            if removes:
-                await call_node(node, service, function, *args, **options)
-            raise Unavailable("no majority", definite=False)
-        return await call_node(node, service, function, *args, **options)
-
-    monkeypatch.setattr(connection, "call_node", fail_once)
-    monkeypatch.setattr(cluster.fs, "_connection", lambda: connection)
-    if overwrite:
-        cluster.fs.copy_sync("/half", "/whole", recursive=True, overwrite=True)
-    else:
-        with pytest.raises(Unavailable):
-            cluster.fs.copy_sync("/half", "/whole", recursive=True)
-    assert cluster.fs.delete_sync("/half", recursive=True) == 3
-    cluster.fs.write_sync("/half/d/f", b"1")
-    failed.clear()
-    removes = True
-    with pytest.raises(Unavailable):  # not NotFound: the first attempt has removed it
-        cluster.fs.delete_sync("/half", recursive=True)
-    assert failed == ["delete"]
-
-
 def test_a_removal_whose_node_is_silent_ends_with_an_error_and_can_be_repeated() -> None:
     async def main() -> None:
         async with gs.simulate(3, seed=3) as cluster:
             await cluster.fs.write("/tree/d/f", b"1")
             await cluster.nodes["n2"].pause()
-            with pytest.raises(Timeout, match="n2 stopped answering during delete of /tree"):
+            with pytest.raises(Timeout, match="delete on n2: no answer"):
                 await cluster.fs.delete("/tree", recursive=True, via="n2")
             await cluster.fs.delete("/tree", recursive=True)
             assert not await cluster.fs.exists("/tree")

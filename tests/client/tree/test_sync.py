@@ -15,10 +15,12 @@ import pytest
 
 import gostore as gs
 from gostore.client.cluster_file import write_record
+from gostore.client.connection import Connection
 from gostore.client.transfer.local_files import OF_A_CLUSTER, Entry
 from gostore.client.tree import copy as trees
 from gostore.client.tree import sync
 from gostore.client.tree.sync import plan
+from gostore.comm import Reply
 from gostore.core.errors import BadRequest, Conflict, NotFound, Unavailable, UnknownFunction
 from gostore.testbed import Testbed
 
@@ -321,14 +323,14 @@ def test_what_differs_is_found_among_what_does_not(
     cluster: Testbed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, former: list[int] | None
 ) -> None:
     """In both directions, also with nodes that do not know of many directories in one answer."""
-    asking, calls = type(cluster.fs)._ask_tree, itertools.count()
+    asking, calls = Connection.call, itertools.count()
 
-    async def ask(self: Any, function: str, *arguments: Any, **options: Any) -> Any:
+    async def ask(self: Any, service: str, function: str, *arguments: Any, **options: Any) -> Any:
         if function == "list_together" and former and next(calls) % former[1] >= former[0]:
             raise UnknownFunction("there is no such function")
-        return await asking(self, function, *arguments, **options)
+        return await asking(self, service, function, *arguments, **options)
 
-    monkeypatch.setattr(type(cluster.fs), "_ask_tree", ask)
+    monkeypatch.setattr(Connection, "call", ask)
     monkeypatch.setattr(sync, "CLOCKS_APART_S", 1e10)  # the simulated clock is in another year
     here, copy, where = tmp_path / "here", tmp_path / "copy", f"/differs-{former and former[1]}"
     names = [f"d{number}/e/f{part}" for number in range(40) for part in range(3)]
@@ -363,15 +365,15 @@ def test_a_directory_that_is_made_while_it_is_looked_for_is_listed(
     cluster: Testbed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The node that is asked for many directories does not know it yet, however often it is asked."""
-    asking = type(cluster.fs)._ask_tree
+    asking = Connection.call
     fill(tmp_path / "here", "a/b", "c")
     cluster.fs.put_tree_sync(tmp_path / "here", "/new")
 
-    async def ask(self: Any, function: str, places: Any, **options: Any) -> Any:
-        if function == "list_together" and places[0][0] == "/new":
-            return {"folders": [["/new", None]], "left": []}
-        return await asking(self, function, places, **options)
+    async def ask(self: Any, service: str, function: str, *args: Any, **options: Any) -> Any:
+        if function == "list_together" and args[0][0][0] == "/new":
+            return Reply({"folders": [["/new", None]], "left": []})
+        return await asking(self, service, function, *args, **options)
 
-    monkeypatch.setattr(type(cluster.fs), "_ask_tree", ask)
+    monkeypatch.setattr(Connection, "call", ask)
     assert cluster.fs.get_tree_sync("/new", tmp_path / "copy") == {"files": 2, "bytes": 4}
     assert (tmp_path / "copy/a/b").exists()

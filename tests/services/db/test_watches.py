@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from gostore.client.retries import IF_GONE
 from gostore.client.watch import Watch
 from gostore.client.watching import feeds, hub
 from gostore.core.errors import BadRequest, Compacted, GoStoreError, NotFound, TooLarge, Unavailable, UnknownFunction
@@ -361,6 +362,7 @@ def test_nobody_begins_where_a_leader_that_is_none_is() -> None:
 def test_a_replica_that_is_replaced_lets_go_of_whoever_waits_there(monkeypatch: pytest.MonkeyPatch) -> None:
     """A deposed leader gets a snapshot. The history that it lacks now is at the new one: no reason for a gap."""
     monkeypatch.setattr(hub, "WAIT_S", 25.0)
+    monkeypatch.setattr("gostore.client.connection.IF_FAILED", IF_GONE)  # as a client of an earlier release
     monkeypatch.setattr(RaftReplication, "_successor", lambda self: None)  # the lead stays where the history is
     with small(snapshot_entries=16) as cluster:
         leader = primary(cluster)

@@ -1,0 +1,96 @@
+"""Runs a move, copy, deletion or update for a client's request, so that it takes effect at most once.
+
+The first attempt commits under the request's IDs. A repeat, perhaps at another node, does not run the change. It ends
+all attempts (:meth:`.Transactions.end`), and so learns whether one has committed. If so, it reads the result from the
+state at that commit. If not, the client sends the change again with a new ID.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from gostore.core.errors import Conflict, NotADirectory, NotFound, ended_request, lost_result
+from gostore.services.fs import path as paths
+from gostore.services.fs.header import Header
+from gostore.services.fs.namespace.sharding import ENTRIES, entry_key
+from gostore.services.fs.namespace.transactions import ClientRequest
+from gostore.services.fs.namespace.tree import Tree
+
+_CHANGED_SINCE: Final = (NotFound, NotADirectory, Conflict)
+"""The errors of a read whose directory has moved since the commit, or whose snapshot is no longer kept."""
+
+
+class EntryChange:
+    """One attempt at a change of the directory entry at ``path``. ``request`` is None for a call without an ID."""
+
+    def __init__(self, tree: Tree, path: str, request: list[Any] | None, repeated: bool) -> None:
+        self._tree = tree
+        self._names = tree.parts(path)
+        self._what = ""
+        self.request = None if request is None else ClientRequest.from_wire(request, repeated)
+        if self.request is not None:
+            self.request.log = tree.transactions.logs.deciding(self.request.client, self._names[:-1])
+
+    async def run(self, what: str, change: Callable[..., Awaitable[Header]]) -> dict[str, Any]:
+        """Return the reply to a change whose result is the entry's new header. ``change`` gets the ``request``."""
+        if await self.has_committed(what):
+            return self.reply((await self._existing_header(0)).to_wire())
+        return self.reply((await change(request=self.request)).to_wire())
+
+    async def has_committed(self, what: str) -> bool:
+        """Return False for a first attempt. For a repeat, return True, or raise the error that asks for a new ID."""
+        if self.request is None or not self.request.repeated:
+            return False
+        self._what = f"{what} at {paths.join(self._names)}"
+        await self._tree.ready()
+        if not await self._tree.transactions.end(self.request):
+            raise ended_request(self._what)
+        return True
+
+    def reply(self, result: dict[str, Any]) -> dict[str, Any]:
+        """Add the hint ``log`` to a result, if another shard would decide the client's next request more cheaply."""
+        better = None if self.request is None else self.request.better
+        return result if better is None else {**result, "log": better}
+
+    async def header_before(self) -> Header:
+        """Return the header that the committed change has replaced."""
+        return await self._existing_header(-1)
+
+    async def header_after(self) -> Header | None:
+        """Return the header that the committed change has left, or None if it has deleted the entry."""
+        header, _ = await self._entry_at(0)
+        return header
+
+    async def _existing_header(self, offset: int) -> Header:
+        assert self.request is not None, "only a repeat reads an earlier result"
+        header, version = await self._entry_at(0)
+        if version != self.request.committed:  # The path now leads to another directory.
+            raise lost_result(self._what)
+        if offset:
+            header, _ = await self._entry_at(offset)
+        if header is None:
+            raise lost_result(self._what)
+        return header
+
+    async def _entry_at(self, offset: int) -> tuple[Header | None, int]:
+        """Return the entry's header and version at the log index of the commit plus ``offset``."""
+        assert self.request is not None, "only a repeat reads an earlier result"
+        with suppress(*_CHANGED_SINCE):
+            key = entry_key(await self._tree.directory(self._names[:-1]), self._names[-1])
+            snapshot = {self.request.log: self.request.committed + offset}
+            stored = await self._tree.kv.get(ENTRIES, key, snapshot=snapshot)
+            if stored.shard == self.request.log:  # The commit's index in another shard is unknown.
+                header = Header.from_value(paths.join(self._names), stored.value) if stored.found else None
+                return header, stored.version
+        raise lost_result(self._what)
+
+
+async def header_of_new_directory(tree: Tree, path: str) -> Header:
+    """Return the header of a directory that an earlier attempt of the present request has created."""
+    with suppress(*_CHANGED_SINCE):
+        header = await tree.find(path)
+        if header.is_directory:
+            return header
+    raise lost_result(f"the creation of {path}")
