@@ -37,12 +37,12 @@ from gostore.sim.call_log import COMPOSITE, Call, CallLog, StoryRow
 if TYPE_CHECKING:
     from gostore.sim.cluster import SimCluster
 
-REFUSED: Final = "call_refused"
+REFUSAL: Final = "call_refused"
 SLOW: Final = "call_slow"
 TIMEOUT: Final = "call_timeout"
 LATE: Final = "call_late"
 CRASH: Final = "call_crash"
-CALL_FAULTS: Final = (TIMEOUT, SLOW, CRASH, LATE, REFUSED)
+CALL_FAULTS: Final = (TIMEOUT, SLOW, CRASH, LATE, REFUSAL)
 """The faults at calls, in the order in which a search tries them."""
 
 SERVICE_TIMEOUT_S: Final = 5.0
@@ -63,9 +63,9 @@ _SINGLE_REQUESTS: Final = (
 """The writes that one request completes. Only they can take effect after their caller has given up."""
 
 _ONLY: Final = {
-    "lock.acquire": (SLOW, CRASH, REFUSED),  # One that fails leaves the queue, so it has no effect.
+    "lock.acquire": (SLOW, CRASH, REFUSAL),  # One that fails leaves the queue, so it has no effect.
     "lock.release": (TIMEOUT, SLOW, CRASH),  # It always ends the renewal.
-    "lease.grant": (SLOW, CRASH, REFUSED),
+    "lease.grant": (SLOW, CRASH, REFUSAL),
 }
 
 
@@ -142,7 +142,7 @@ class CallFaults:
     def _possible_faults(self, call: Call, operation: Operation) -> tuple[str, ...]:
         arguments = operation.arguments
         only_reads = operation.is_read or (call.name == "commit" and not arguments["writes"])
-        possible = list(_ONLY.get(call.name, (SLOW, CRASH, REFUSED) if only_reads else CALL_FAULTS))
+        possible = list(_ONLY.get(call.name, (SLOW, CRASH, REFUSAL) if only_reads else CALL_FAULTS))
         is_complete = isinstance(arguments.get("content", ""), str | bytes) and not arguments.get("recursive")
         if LATE in possible and not (call.name in _SINGLE_REQUESTS and is_complete):
             possible.remove(LATE)
@@ -165,7 +165,7 @@ class CallFaults:
             call.fault = fault
             self.injected.append((call, step.word))
 
-        if step.word == REFUSED:
+        if step.word == REFUSAL:
             note(f"is refused after {lasting_s:.1f} s, and has no effect")
             await self._stall(call, lasting_s)
             raise Unavailable(f"{call.name}: no node has accepted the request (an injected fault)", definite=True)

@@ -18,7 +18,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.faults.nemesis import STOPPING, Step
-from gostore.sim.call_faults import CALL_FAULTS, CRASH, LATE, REFUSED, SLOW, TIMEOUT, fault_at, is_call_fault
+from gostore.sim.call_faults import CALL_FAULTS, CRASH, LATE, REFUSAL, SLOW, TIMEOUT, fault_at, is_call_fault
 from gostore.sim.call_log import Call
 from gostore.sim.fault_search_result import Trial
 
@@ -49,7 +49,7 @@ _DURATIONS_S: Final = {
     CRASH: (_MEDIUM_S, _BRIEF_S, _LONG_S),
     LATE: (_MEDIUM_S, _BRIEF_S, _MEDIUM_S, _BRIEF_S, _LONG_S),
     TIMEOUT: (_BRIEF_S, _MEDIUM_S, _BRIEF_S, _BRIEF_S, _LONG_S),
-    REFUSED: (_BRIEF_S, _BRIEF_S, _MEDIUM_S, _BRIEF_S, _LONG_S),
+    REFUSAL: (_BRIEF_S, _BRIEF_S, _MEDIUM_S, _BRIEF_S, _LONG_S),
 }
 """The ranges that the faults of each kind at one site take in turn. Long faults cost the most CPU time."""
 
@@ -159,7 +159,7 @@ class CallSearch:
         count = min(CALLS_PER_RUN, (len(fitting) + 1) // 2)
         run = self._run(targets, word, in_turn[:count], first_duration=self._tried[site, word])
         self._tried[site, word] += 1
-        if run.program.log.unhandled and word in (REFUSED, TIMEOUT, LATE):
+        if run.program.log.unhandled and word in (REFUSAL, TIMEOUT, LATE):
             self._hopeless.add((site, word))
         return run
 

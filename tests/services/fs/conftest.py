@@ -243,11 +243,11 @@ class FakeKeyValue:
         if isinstance(read, PointRead):
             _, version = self._container(read.container).get(read.key, (b"", 0))
             if version != read.version:
-                raise Conflict(f"{read.container} {read.key} has version {version}, not {read.version}")
+                raise Conflict(f"{read.container} {read.key} has version {version}, not {read.version}", key=read.key)
         else:
             now = self._print(read.container, read.start, read.end, read.shard)
             if now != (read.count, read.version_max):
-                raise Conflict(f"{read.container} {read.start}..{read.end} has changed")
+                raise Conflict(f"{read.container} {read.start}..{read.end} has changed", key=read.start)
 
     # --- what a test looks at
 
