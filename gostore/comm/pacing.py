@@ -82,6 +82,10 @@ class Pacer:
         self._arm()
         return 0
 
+    def forget(self) -> None:
+        """Let the window start small again, as after a long pause."""
+        self._round_ends_s = -math.inf
+
     def _is_open(self) -> bool:
         has_room = self._sent_bytes - self._confirmed_bytes < self._window_bytes
         return not self._probes or (has_room and self._loop.time() < self._round_ends_s)

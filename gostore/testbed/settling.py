@@ -85,7 +85,10 @@ class Settling:
         has_lagged = not ended.isdisjoint(("busy", "resume"))
         running = cluster._answering_nodes()
         replies = await cluster._ask_nodes(running, "forget_faults", WAIT_STATUS_TIMEOUT_S_MAX, has_lagged)
-        cluster._connected().endpoint.pace.forget(asyncio.get_running_loop().time())
+        connection = cluster._connected()
+        connection.endpoint.pace.forget(asyncio.get_running_loop().time())
+        for name in running:
+            connection.records.pop(name, None)
         if failures := _failures(replies):
             self._ended |= ended
             text = f"{failures[0]}, so its timeouts may still reflect earlier faults; call wait_settled again"

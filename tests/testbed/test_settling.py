@@ -9,6 +9,7 @@ import sys
 import pytest
 
 import gostore as gs
+from gostore.comm.call_constants import SIZE_FIRST
 from gostore.core.errors import MeasurementWarning, Unavailable, UnknownFunction
 
 
@@ -56,6 +57,20 @@ def test_the_timeouts_stay_long_enough_for_a_fault_that_lasts(fault):
         cluster.faults.heal_sync(cluster.faults.duplicate_sync(0.1))
         cluster.wait_settled_sync()
         assert min(delays_s(cluster)) > 0.05
+
+
+def test_the_client_forgets_slow_nodes_and_durations():
+    with simulated() as cluster:
+        connection = cluster._connected()
+        fresh_s = connection.allowances.allowance_s("f")
+        connection.allowances.record("f", 30)
+        connection.records["n2"].slow_until_s = 1000
+        connection.window.size = 1
+        cluster.faults.heal_sync(cluster.faults.delay_sync(0.01))
+        cluster.wait_settled_sync()
+        assert connection.allowances.allowance_s("f") == fresh_s
+        assert connection.records["n2"] == connection.records["n1"]
+        assert connection.window.size == SIZE_FIRST
 
 
 def test_distant_nodes_keep_their_round_trip_time():
