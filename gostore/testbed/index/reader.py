@@ -8,6 +8,7 @@ import weakref
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from gostore.client.connection import Connection
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.core.health import AVAILABLE
 from gostore.core.inventory_pages import PAGE_CHUNKS_MAX, InventoryPage, is_users_container
@@ -68,6 +69,11 @@ class ClusterIndex(StoreIndex):
         for event in cluster.events.recent(10 * EVENTS_MAX, kinds=SERVICE_OF | TOPIC_OF, wait=False):
             self.activity.add(event)
         cluster.events.subscribe(self.activity.add, SERVICE_OF | TOPIC_OF)
+
+    @property
+    def connection(self) -> Connection | None:
+        """The connection of the cluster's own client, or None after the cluster has stopped."""
+        return self._cluster._connection
 
     def follow(self) -> None:
         self._cluster._read(add_subscription(self._cluster, ["transaction"]))

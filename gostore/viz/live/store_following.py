@@ -13,7 +13,7 @@ from gostore.core.events import EVENT_KEYS_MAX
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.following import Following
 from gostore.viz.live.simulated_moments import GAP_S, SimulatedMoments
-from gostore.viz.live.store_requests import EXAMPLES, send_request
+from gostore.viz.live.store_requests import send_request
 from gostore.viz.store_table.key_requests import KeyRequests
 from gostore.viz.store_table.open_row import OpenRow
 from gostore.viz.store_table.replays import repair_replay, rumour_replay, transaction_replay
@@ -21,7 +21,9 @@ from gostore.viz.store_table.service_rows import service_rows
 from gostore.viz.store_table.table import ROWS, Selection, live_table
 
 if TYPE_CHECKING:
+    from gostore.client.connection import Connection
     from gostore.testbed.index import StoreIndex
+    from gostore.testbed.index.reader import ClusterIndex
     from gostore.testbed.index.records import KeyPlace
     from gostore.viz.live.periodic import PeriodicThread
 
@@ -47,7 +49,8 @@ class StoreFollowing(Following):
     _has_requests = False
     """Whether the view shows and sends requests. A web page does not, because its readers need no secret."""
     _requests: KeyRequests | None = None
-    _observers: list[Any]
+    _observed: Connection
+    _store: ClusterIndex | None
     _has_request_changed = False
     _moments: SimulatedMoments | None
     _snapshots: PeriodicThread
@@ -246,17 +249,17 @@ class StoreFollowing(Following):
         """Observe the client while keys are followed. At other times, its calls cost nothing more."""
         places = self._selection.places
         shards = {(place.container, key): place.shard for key in places for place in places[key]}
-        connection = getattr(self._source, "_connection", None)
+        connection = None if self._store is None else self._store.connection
         if self._requests is None and shards and self._has_requests and connection is not None and not self._ended:
             self._requests = KeyRequests(connection.env.wall_ms, self._on_request)
-            self._observers = connection.observers
-            self._observers.append(self._requests)
+            self._observed = connection
+            connection.observers.append(self._requests)
         if self._requests is not None:
             self._requests.shards = shards
 
     def _stop_observing(self) -> None:
         if self._requests is not None:
-            self._observers.remove(self._requests)
+            self._observed.observers.remove(self._requests)
         self._requests = None
 
     def _on_request(self) -> None:
@@ -265,8 +268,9 @@ class StoreFollowing(Following):
             moments.request("look", GAP_S)
 
     def _send_store_request(self, node: str, text: str) -> None:
-        places = {} if self._requests is None else self._requests.shards
-        send_request(self._source, places, node, text, self._snapshots.nudge)
+        if (requests := self._requests) is None or not requests.shards:
+            raise BadRequest("no key is followed; type a key of an existing container, and press Follow")
+        send_request(self._source, self._observed, requests.shards, node, text, self._snapshots.nudge)
 
     def _is_table_outdated(self) -> bool:
         if (index := self._index) is None:
@@ -291,7 +295,7 @@ class StoreFollowing(Following):
         if headline := (database := table["rows"]["database"]).get("headline"):
             picture["story"] = picture["story"] | {"head": headline, "more": database["news"]}
         if self._requests is not None and picture["status"] != "stopped":
-            picture["request_kinds"] = EXAMPLES
+            picture["request_kinds"] = ["get", "set 8"]
         if services := service_rows(self._snapshot, picture["table"]["columns"]):
             picture["table"]["services"] = services
         if ring.get("tokens") and (dots := index.dots()):

@@ -4,25 +4,28 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Collection
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.values import check_value
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.live.steering import parse_request
 
-EXAMPLES: Final = ["get", "set 8", "add 1", "delete"]
+if TYPE_CHECKING:
+    from gostore.client.connection import Connection
+
 _VALUE_COUNTS: Final = {"get": 0, "set": 1, "add": 1, "delete": 0}
 
 
 def send_request(
-    cluster: Any, places: Collection[tuple[str, str]], node: str, text: str, on_end: Callable[[], object]
-) -> None:
+    cluster: Any, connection: Connection, places: Collection[tuple[str, str]], node: str, text: str,
+    on_end: Callable[[], object],
+) -> None:  # fmt: skip
     """Begin a request for one of the followed ``places`` (container and key) at a node. It may name the key first.
 
     Nothing waits for the outcome, which the request's line shows. Raises :class:`BadRequest` if it cannot be sent.
     """
-    advice = f"write {', '.join(EXAMPLES[:-1])} or {EXAMPLES[-1]}; for a list or a dictionary, write set([1, 2])"
+    advice = "write get, set 8, add 1 or delete; for a list or a dictionary, write set([1, 2])"
     try:
         verb, arguments = parse_request(text)
     except BadRequest:
@@ -34,8 +37,6 @@ def send_request(
         key = str(values.pop(0))
         if not (places := [place for place in places if place[1] == key]):
             raise BadRequest(f"the key {key!r:.40} is not followed; follow it first, or {advice}")
-    if not places:
-        raise BadRequest("no key is followed; type a key of an existing container, and press Follow")
     if len(keys := sorted({key for _, key in places})) > 1:
         raise BadRequest(f'several keys are followed; name one, as in "get {keys[0]:.40}" or "set {keys[0]:.40} 8"')
     if len(places) > 1:
@@ -51,6 +52,6 @@ def send_request(
         on_end()
 
     async def begin() -> None:
-        cluster._connected().env.tasks.start(perform(), name="request of a view")
+        connection.env.tasks.start(perform(), name="request of a view")
 
     cluster.run(begin())

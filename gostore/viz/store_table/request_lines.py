@@ -64,7 +64,7 @@ class RequestLines:
         row["headline"] = words
         facts = ["is cut off"] if self._picture["sides"].get(node) else []
         if read.operation.arguments.get("consistency") == "stale":
-            facts.append("was allowed to answer from any replica")
+            facts.append('was asked with consistency="stale"')
         elif is_stale and any(line.get("looks", {}).get(node) == "leader" for line in row["lines"]):
             facts.append(f"still believes that it is the {self._picture['consensus']['roles']['leader']}")
         elif is_stale:

@@ -18,7 +18,7 @@ export function drawServices(element, services, columns) {
   element.hidden = !services.length;
   rebuild(element, [services, columns], () =>
     services.map(({ name, cells }) => {
-      const words = [html("b", {}, name), html("small", {}, "calls, × failed tasks")];
+      const words = [html("b", {}, name), html("small", {}, "calls", html("span", {}, ", × failed tasks"))];
       const label = html("div", { role: "rowheader", title: name }, ...words);
       const counts = columns.map((node) => cellElement(cells[node]));
       return html("div", { role: "row", class: "gs-service-row" }, label, ...counts);

@@ -302,6 +302,8 @@ export class StoreTable {
       const both = `${note}, ${look}`;
       if (look !== "applied") second = note && this.fitWord(both) === both ? both : look;
       if (this.fitWord(text) !== text) first = text.replace(/^set /, "");
+      const hasOneKey = this.shownLines.filter((line) => line.kind === "value").length === 1;
+      if (hasOneKey && this.fitWord(first) !== first) first = text.replace(/^set \S+ = (?=\{)/, "");
     } else if (kind === "value" && !note && look !== "none") {
       const middle = text.lastIndexOf(" ", 0.8 * text.length) + 1 || Math.ceil(text.length / 2);
       if (this.fitWord(text, true) !== text) [first, second] = [text.slice(0, middle).trim(), text.slice(middle)];
