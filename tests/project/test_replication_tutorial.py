@@ -19,6 +19,7 @@ def test_each_anomaly_appears_and_raft_has_none(seed, tmp_path):
     assert "seed=1" in sources[0]
     names = {"__name__": "__main__"}
     states = []
+    requests = []
 
     async def run_all():
         for number, source in enumerate(sources):
@@ -26,6 +27,7 @@ def test_each_anomaly_appears_and_raft_has_none(seed, tmp_path):
             if "live" in source:
                 names["view"].pause()
                 lines = names["view"].picture["table"]["rows"]["database"]["lines"]
+                requests.extend(next(iter(line["notes"].values())) for line in lines if line["kind"] == "request")
                 looks = {line.get("looks", {}).get(names["first"]) for line in lines}
                 states.append(looks & {"stale", "stored", "overwritten"})
             if "raft" in names:
@@ -35,4 +37,7 @@ def test_each_anomaly_appears_and_raft_has_none(seed, tmp_path):
 
     asyncio.run(run_all())
     assert states == [{"stale"}, {"stale", "stored"}, {"overwritten"}]
+    assert requests[:2] == ["→ ok", "→ 'old', stale"]
+    assert requests[2].endswith("maybe done")
+    assert requests[-1] == "→ 3"
     assert names["lesson"].diagram()
