@@ -1,14 +1,7 @@
 """Injects faults at single calls of a user's program, each of which a real fault can cause.
 
-==================  ==================================================  ==============================================
-fault               the call                                            real cause
-==================  ==================================================  ==============================================
-``call_refused``    has no effect, and raises ``Unavailable``           no majority answers
-``call_slow``       arrives late if it writes, and else returns late    the caller or its link stalls
-``call_timeout``    takes effect, but raises ``Timeout``                the reply is lost
-``call_late``       raises ``Timeout``, and takes effect afterwards     the request is delayed
-``call_crash``      succeeds, and the service's node crashes            a crash
-==================  ==================================================  ==============================================
+A call is *refused* if no majority answers, and *slow* if its caller or its link stalls. It has a *timeout* although it
+takes effect if its reply is lost, and takes effect *late* if its request is delayed. Its node may *crash* after it.
 
 In a schedule, such a fault is a :class:`~gostore.faults.Step` whose times count from its call, as in
 ``Step(0, 0.3, "call_timeout", {"function": "acquire", "call": "db.set", "number": 2})``. The address has no line
@@ -45,10 +38,9 @@ CRASH: Final = "call_crash"
 CALL_FAULTS: Final = (TIMEOUT, SLOW, CRASH, LATE, REFUSAL)
 """The faults at calls, in the order in which a search tries them."""
 
-SERVICE_TIMEOUT_S: Final = 5.0
-"""The shortest default timeout of a call of a service. A slow call succeeds, so it must end within its timeout."""
-
+_SERVICE_TIMEOUT_S: Final = 5.0  # the shortest default timeout of a call of a service
 _TIMEOUT_SHARE: Final = 0.9
+"""The share of a call's timeout for which a fault may hold it, because a real call would end by then."""
 
 _LATE_TIMEOUT_S: Final = 0.1
 """The time after which a late write raises. A real call waits longer, which would only cost the search time."""
@@ -93,6 +85,8 @@ class CallFaults:
     def __init__(self, cluster: SimCluster, log: CallLog, schedule: Iterable[Any]) -> None:
         steps = read_schedule(list(filter(is_call_fault, schedule)), math.inf, math.inf)
         self.planned = {_address(step): step for step in steps if isinstance(step, Step)}
+        if len(self.planned) < len(steps):
+            raise BadRequest("the schedule has two faults at the same call; give them different numbers")
         self.begun: list[Step] = []
         self.injected: list[tuple[Call, str]] = []
         """The calls that have had a fault, each with its kind."""
@@ -101,8 +95,8 @@ class CallFaults:
         self._log = log
         self._ends_s = -math.inf
         self._stalled_until_s: dict[str, float] = {}
-        self._late: dict[object, list[tuple[asyncio.Event, asyncio.Task[None]]]] = {}
-        """For each connection and receiver, the late writes, each with the event that lets it arrive at once."""
+        self._late: dict[object, tuple[asyncio.Event, asyncio.Task[None]]] = {}
+        """For each connection and receiver, the latest late write, with the event that lets it arrive at once."""
         self._crash: asyncio.Task[None] | None = None
 
     async def end(self) -> None:
@@ -122,10 +116,7 @@ class CallFaults:
                 if stalled_until_s > self._cluster.sim.now:
                     await asyncio.sleep(stalled_until_s - self._cluster.sim.now)
             elif not operation.is_read and operation.name not in COMPOSITE:
-                for hurry, arrival in list(self._late.get(_route_of(operation), ())):
-                    if not arrival.done() and not _IS_LATE.get():
-                        hurry.set()
-                        await asyncio.wait([arrival])
+                await self._let_late_write_arrive(operation)
             return await proceed()
 
         call = self._log.running.get(operation)
@@ -146,20 +137,18 @@ class CallFaults:
         is_complete = isinstance(arguments.get("content", ""), str | bytes) and not arguments.get("recursive")
         if LATE in possible and not (call.name in _SINGLE_REQUESTS and is_complete):
             possible.remove(LATE)
-        call.crashing_node = self._crashing_node(call, arguments.get("to"))
+        # The caller's node crashes, or else the one that the workload has called. The workload itself never does.
+        nodes = [node for node in (call.process, arguments.get("to")) if node and node in self._cluster.nodes]
+        call.crashing_node = nodes[0] if nodes else ""
         if not call.crashing_node:
             possible.remove(CRASH)
         return tuple(possible)
 
-    def _crashing_node(self, call: Call, called: str | None) -> str:
-        """Return the caller's node, or else the one that the workload calls. The workload itself never crashes."""
-        return next((node for node in (call.process, called) if node and node in self._cluster.nodes), "")
-
     async def _inject(self, step: Step, call: Call, operation: Operation, send: Proceed) -> Any:
-        lasting_s = step.until_s
-        if step.word != CRASH and call.name == "service.call":
-            timeout_s = operation.arguments["timeout_s"] or SERVICE_TIMEOUT_S
-            lasting_s = lasting_s if step.word == LATE else min(lasting_s, _TIMEOUT_SHARE * timeout_s)
+        timeout_s = operation.arguments.get("timeout_s")
+        if timeout_s is None:
+            timeout_s = _SERVICE_TIMEOUT_S if call.name == "service.call" else math.inf
+        lasting_s = min(step.until_s, _TIMEOUT_SHARE * timeout_s)
 
         def note(fault: str) -> None:
             call.fault = fault
@@ -171,14 +160,16 @@ class CallFaults:
             raise Unavailable(f"{call.name}: no node has accepted the request (an injected fault)", definite=True)
         if step.word == LATE:
             note("times out, and has no effect yet")
-            self._send_late(call, operation, send, lasting_s)
+            await self._let_late_write_arrive(operation)
+            self._send_late(call, operation, send, step.until_s)
             await self._stall(call, min(lasting_s, _LATE_TIMEOUT_S))
             raise _timeout(call)
         if step.word == SLOW and (TIMEOUT in call.possible_faults or call.name == "watch.open"):
-            note(f"arrives only now, {lasting_s:.1f} s late")
-            self._log.rows.append(StoryRow(call.time_s, call.client, call.text, call.lines, fault="is delayed"))
-            call.time_s += lasting_s
+            note(f"is delayed by {lasting_s:.1f} s")
             await self._stall(call, lasting_s)
+            self._log.rows.append(StoryRow(call.time_s, call.client, call.text, call.lines, fault=call.fault))
+            call.time_s = self._cluster.sim.now
+            call.fault = "arrives only now"
             return await send()
 
         result = await send()
@@ -194,7 +185,7 @@ class CallFaults:
         elif self._may_crash():
             node = call.crashing_node
             note(f"succeeds, and then {node} crashes")
-            self._crash = self._cluster.sim.client().spawn(self._crash_for(node, lasting_s), name="crash")
+            self._crash = self._cluster.sim.client().spawn(self._crash_for(node, step.until_s), name="crash")
             await (asyncio.Event().wait() if node == call.process else asyncio.sleep(0))
         return result
 
@@ -224,7 +215,13 @@ class CallFaults:
                 row.result = f"fails with {type(error).__name__}"
 
         self._ends_s = max(self._ends_s, self._cluster.sim.now + delay_s)
-        self._late.setdefault(_route_of(operation), []).append((hurry, asyncio.create_task(arrive())))
+        self._late[_route_of(operation)] = hurry, asyncio.create_task(arrive())
+
+    async def _let_late_write_arrive(self, operation: Operation) -> None:
+        hurry, arrival = self._late.get(_route_of(operation), (None, None))
+        if hurry and arrival and not arrival.done() and not _IS_LATE.get():
+            hurry.set()
+            await asyncio.wait([arrival])
 
     def _may_crash(self) -> bool:
         """Return whether all nodes are up. Then one more may be down under any ``max_down`` that lets it crash."""

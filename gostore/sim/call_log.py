@@ -66,9 +66,9 @@ class Call(StoryRow):
 
     name: str
     number: int
-    phase: str
     process: str
     """The service's node, or else the task that the workload has started. Their leases stall together."""
+    is_of_workload: bool = False
     has_succeeded: bool = False
     error: str = ""
     possible_faults: tuple[str, ...] = ()
@@ -178,17 +178,9 @@ class CallLog:
         self._numbers[lines[0].function, name] += 1
         number = self._numbers[lines[0].function, name]
         text = describe_call(operation, classes)
-        call = Call(
-            sim.now,
-            client.name,
-            text,
-            lines,
-            "no reply",
-            name=name,
-            number=number,
-            phase=self.phase,
-            process=client.process,
-        )
+        call = Call(sim.now, client.name, text, lines, "no reply", name=name, number=number, process=client.process)
+        call.is_of_workload = self.phase == "workload" and client.process not in self._cluster.nodes
+        self._clients.setdefault(asyncio.current_task(), None)  # A service reports a dead task only after a while.
         self.rows.append(call)
         self.running[operation] = call
         try:
@@ -222,7 +214,7 @@ class CallLog:
                 causes += {cause.__cause__ or cause.__context__}.difference(causes)
 
     def note_dead_clients(self, raised: BaseException | None) -> None:
-        """Note the exceptions of the workload's tasks that nobody has received, or that the check has ``raised``."""
+        """Note the exceptions of tasks that nobody has received, or that the check has ``raised``."""
         for task in list(self._clients):
             if task.done() and (task._log_traceback or task._exception is raised):
                 self.note_failure(task._exception)

@@ -293,8 +293,7 @@ def _error_of_every_call(trial: Trial) -> str:
     of_services = trial.cluster.history.operations
     if of_services and not any(call.known for call in of_services):
         return str(of_services[0].error)
-    calls = [call for call in trial.program.log.calls if call.phase == "workload"]
-    own = [call for call in calls if call.process not in trial.cluster.nodes]
+    own = [call for call in trial.program.log.calls if call.is_of_workload]
     return f"{own[0].error} ({own[0].lines[0]})" if own and all(call.error for call in own) else ""
 
 

@@ -100,6 +100,28 @@ def test_a_late_write_does_not_overwrite_a_later_one_of_its_connection(call):
     assert [row.result for row in result.story if row.fault] == ["raises Timeout", "takes effect"]
 
 
+def test_late_writes_keep_their_order():
+    async def write(cluster):
+        for value in (0, 1):
+            with suppress(Timeout):
+                await cluster.db.set("c", "k", value)
+
+    assert search(
+        write, is_one, schedule=[fault("late", "write", "db.set", 1, 5.0), fault("late", "write", "db.set", 2)]
+    )
+
+
+def test_a_fault_holds_a_call_no_longer_than_its_timeout():
+    async def acquire(cluster):
+        began_s = cluster.time_s
+        with pytest.raises(Unavailable):
+            await cluster.db.lock("a").acquire(timeout_s=1)
+        assert cluster.time_s - began_s < 1
+        await raises(cluster)
+
+    assert search(acquire, schedule=[fault("refused", "acquire", "lock.acquire", lasting_s=15.0)])
+
+
 def test_a_late_write_never_has_a_value_that_its_caller_has_modified_since():
     async def write(cluster):
         value = [1]
@@ -193,6 +215,8 @@ def test_a_call_that_is_a_task_of_its_own_has_its_line_and_its_client():
 def test_an_invalid_fault_at_a_call_is_refused():
     with pytest.raises(BadRequest, match="is written like"):
         search(add_until_acknowledged, schedule=[Step(0, 1, "call_late", {"line": 3})])
+    with pytest.raises(BadRequest, match="the same call"):
+        search(add_until_acknowledged, schedule=[fault("late", "a", "db.set"), fault("slow", "a", "db.set")])
 
 
 # the search
