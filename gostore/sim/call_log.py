@@ -168,7 +168,7 @@ class CallLog:
             return (self.lines.at(*origin[0]),)
         if not lines and operation.name == "service.call" and operation.parent is not None:
             return _CALLERS.get()
-        return tuple(lines[:CALLERS_MAX])
+        return tuple(dict.fromkeys(lines))[:CALLERS_MAX]
 
     async def _record(self, operation: Operation, proceed: Proceed, lines: tuple[Line, ...]) -> Any:
         sim = self._cluster.sim
@@ -178,7 +178,7 @@ class CallLog:
         self._numbers[lines[0].function, name] += 1
         number = self._numbers[lines[0].function, name]
         text = describe_call(operation, classes)
-        call = Call(sim.now, client.name, text, lines, "no reply", name=name, number=number, process=client.process)
+        call = Call(sim.now, client.name, text, lines, "never ends", name=name, number=number, process=client.process)
         call.is_of_workload = self.phase == "workload" and client.process not in self._cluster.nodes
         self._clients.setdefault(asyncio.current_task(), None)  # A service reports a dead task only after a while.
         self.rows.append(call)

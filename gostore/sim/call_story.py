@@ -15,12 +15,14 @@ from gostore.sim.fault_search_result import Trial
 from gostore.sim.user_lines import Line
 
 TEXT_ROWS_MAX: Final = 60
-TABLE_ROWS_MAX: Final = 400
-"""The most rows of a story that a text and a notebook's table show. ``result.story`` has all of them."""
+TABLE_ROWS_MAX: Final = 14
+FOLDED_ROWS_MAX: Final = 400
+"""The most rows that a text, a notebook's table and its folded full version show. ``result.story`` has all."""
 
 LOOP_ROWS_MAX: Final = 4
 """A row that repeats one of its client's last rows, as in a polling loop, is only counted."""
 
+_MARKED: Final = "background: rgba(255, 150, 0, 0.25); font-weight: bold"
 _COLUMNS: Final = ("time (s)", "client", "line", "call", "result", "fault")
 
 
@@ -47,11 +49,13 @@ class StoryReport:
             content = (f'<{tag} style="text-align: left; padding: 2px 8px">{escape(cell)}</{tag}>' for cell in cells)
             return f'<tr style="{style}">{"".join(content)}</tr>'
 
-        marked = "background: rgba(255, 150, 0, 0.25); font-weight: bold"
-        body = "".join(row(cells, "td", marked if cells[-1] else "") for cells in self._table(TABLE_ROWS_MAX))
-        table = f"<table><thead>{row(_COLUMNS, 'th')}</thead><tbody>{body}</tbody></table>" if body else ""
-        quotations = escape("\n".join(self._quotations()))
-        return f'<pre>{quotations}</pre><div style="max-height: 32em; overflow-y: auto" tabindex="0">{table}</div>'
+        def table(rows_max: int) -> str:
+            body = "".join(row(cells, "td", _MARKED if cells[-1] else "") for cells in self._table(rows_max))
+            return body and f"<table><thead>{row(_COLUMNS, 'th')}</thead><tbody>{body}</tbody></table>"
+
+        short, full = table(TABLE_ROWS_MAX), table(FOLDED_ROWS_MAX)
+        folded = "" if short == full else f"<details><summary>more rows</summary>{full}</details>"
+        return "<pre>" + escape("\n".join(self._quotations())) + f"</pre>{short}{folded}"
 
     def _quotations(self) -> Iterator[str]:
         if faulted := dict.fromkeys(row.lines for row in self.rows if row.fault and row.lines):

@@ -38,7 +38,7 @@ def describe_call(operation: Operation, classes: ClassTable) -> str:
     if operation.name == "kv.commit":
         return f"commit {', '.join(map(_write, arguments['writes'])):.200}".strip()
     if operation.name.startswith(("lock.", "lease.", "watch.")):
-        return f"{operation.name} {repr(operation.handle).partition(':')[0].strip('<>')}"
+        return f"{operation.name} {operation.handle!r}"
     args = [value for name, value in arguments.items() if name in _POSITIONAL]
     if isinstance(arguments.get("path"), tuple):  # the path within an object
         args[-1:] = args[-1]

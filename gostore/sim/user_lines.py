@@ -38,7 +38,9 @@ class LineFinder:
         self._known: dict[tuple[str, int, str], Line] = {}
 
     def of_frame(self, frame: FrameType, number: int) -> Line:
-        return self.at(frame.f_code.co_filename, number, frame.f_code.co_name)
+        # A comprehension has its own frame only in some versions of Python, so it counts as its function.
+        names = [name for name in frame.f_code.co_qualname.split(".") if not name.startswith("<")]
+        return self.at(frame.f_code.co_filename, number, names[-1] if names else frame.f_code.co_name)
 
     def of_error(self, error: BaseException) -> list[Line]:
         """Return the user's lines through which an exception has passed, the innermost first."""

@@ -274,6 +274,9 @@ def test_a_long_story_keeps_the_fault_and_the_end():
     assert len(result.story) == 150
     assert len(repr(result).splitlines()) < 75
     assert all(text in repr(result) for text in ("'k', 49) raises Timeout", "'k', 149)", "rows left out"))
+    shown, _, folded = result._repr_html_().partition("<details>")
+    assert "raises Timeout" in shown
+    assert shown.count("<tr") < 20 < 150 < folded.count("<tr")
 
 
 @pytest.fixture
