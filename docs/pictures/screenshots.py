@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
-from itertools import pairwise
+from itertools import groupby, pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -40,6 +40,7 @@ from tests.support.saved_films import frames_in
 FRAME_S: Final = 0.1
 SPEED: Final = 1.5
 """The animation plays this much faster than the cluster ran."""
+GRAPH_FRAME_S: Final = 0.9
 PLAYED_FRAMES: Final = 8
 DEMONSTRATION_FRAMES_MAX: Final = 18
 """An animation has the beginning of a demonstration."""
@@ -111,11 +112,15 @@ class WidgetPage:
             self.advance(frames[-1][0], [update for _, updates in frames for update in updates])
             self.save(target)
             return
+        save_animation(self.images(frames, last), target)
+
+    def images(self, frames: list[tuple[float, list[Any]]], last: str) -> list[Image.Image]:
+        """Return a screenshot of each frame, down to the element with the selector ``last``."""
         images = []
         for time_s, updates in frames:
             self.advance(time_s, updates)
             images.append(self.image(last, margin_px=4))
-        save_animation(images, target)
+        return images
 
 
 @contextmanager
@@ -276,7 +281,7 @@ def photograph_classroom(target: Path) -> None:
 
 
 def film_live_view(target: Path) -> None:
-    """Write an animated GIF of five processes: files, transactions, a crash with its repair, and the node's return."""
+    """Write an animated GIF of five processes: files, transactions, a crash with its repair, and a join as graphs."""
     with gs.launch(5, db={"shards": 8}) as cluster:
         cluster.db.create_container_sync("bank")
         for number in range(24):
@@ -298,11 +303,61 @@ def film_live_view(target: Path) -> None:
             recording.look(2)
             recording.view.follow(victim)
             recording.look(2)
-            cluster.faults.restart_sync(victim)
-            cluster.wait_settled_sync()
-            recording.write_files(1.5, after="all healthy")
+    frames = list(recording.frames(FRAME_S * SPEED))
     with recording.open_page(1000, 740, 1) as page:
-        page.film(list(recording.frames(FRAME_S * SPEED)), target, last="body")
+        if target.suffix == ".png":
+            return page.film(frames, target)
+        images = page.images(frames, "body")
+    graphs = film_join_as_graphs(*images[-1].size)
+    graphs[-1].info = images[-1].info
+    durations_s = [FRAME_S] * len(images) + [GRAPH_FRAME_S] * (len(graphs) - 1) + [4 * GRAPH_FRAME_S]
+    return save_animation(images + graphs, target, durations_s)
+
+
+def film_join_as_graphs(width: int, height: int) -> list[Image.Image]:
+    """Return the frames of two graphs side by side, while a node joins: copies move, and then its rumour is played."""
+    with gs.simulate(5, seed=1, db={"shards": 4}) as cluster:
+        write_sample_files(cluster)
+        views = [cluster.view(kind) for kind in ("replicas", "gossip")]
+        first = [traits_of(view) for view in views]
+        moments = [[view.picture for view in views]]
+        views[1].observe(lambda _: moments.append([view.picture for view in views]), "graph")
+        cluster.add_node_sync()
+        cluster.wait_settled_sync()
+        for view in views:
+            view.refresh()
+        rumour = views[1].walkthrough
+        for view in views:
+            view.close()
+    moments = [list(same)[-1] for _, same in groupby(moments, key=lambda pictures: pictures[0]["links"])]
+    columns = []
+    for number, traits in enumerate(first):
+        # The view leaves this much of a window's height to JupyterLab.
+        with open_page(script(), style(), traits | {"walkthrough": {}}, width // 2, height + 146, 1) as page:
+            page.driver.execute_script("window.setInterval = () => 0")  # The rumour advances only on request.
+            images = page.images([(0, [{"traits": {"picture": one[number]}}]) for one in moments], "body")
+            page.advance(0, [{"traits": {"walkthrough": rumour}}] if number else [])
+            for _ in rumour["steps"]:
+                page.driver.execute_script("document.getAnimations().forEach((one) => one.finish())")
+                images.append(page.image("body", margin_px=4))
+                if number:
+                    page.click(".gs-walk-next")
+        columns.append([image.crop((0, 0, width // 2, height)) for image in images])
+    return [side_by_side(images) for images in zip(*columns, strict=True)]
+
+
+def write_sample_files(cluster: Any) -> None:
+    for name in ("essay", "map", "photo", "song"):
+        cluster.fs.write_sync(f"/{name}", name * 8000)
+    cluster.wait_settled_sync()
+
+
+def side_by_side(images: Sequence[Image.Image]) -> Image.Image:
+    row = Image.new("RGB", (sum(image.width for image in images), images[0].height))
+    for number, image in enumerate(images):
+        row.paste(image, (number * image.width, 0))
+    row.info = images[0].info
+    return row
 
 
 def reference_of(lab: str, name: str) -> PolicySource:
@@ -395,22 +450,23 @@ def photograph_graph_view(target: Path) -> None:
 
 
 def photograph_live_graphs(target: Path) -> None:
-    """Show the store's three graphs side by side while a node is cut off."""
+    """Show the store's three graphs side by side after a node has joined."""
     images = []
-    with gs.simulate(5, seed=1, db={"shards": 8}) as cluster:
-        for name in ("essay", "map", "photo", "song"):
-            cluster.fs.write_sync(f"/{name}", name * 5000)
-        cluster.faults.partition_sync(["n1", "n2", "n3", "n5"], ["n4"])
-        cluster.sleep_sync(8)
-        for kind in ("ring", "replicas", "gossip"):
-            with closing(cluster.view(kind)) as view, open_widget(view, 540, 550, scale=1) as page:
+    with gs.simulate(5, seed=1, db={"shards": 4}) as cluster, ExitStack() as stack:
+        write_sample_files(cluster)
+        views = [stack.enter_context(closing(cluster.view(kind))) for kind in ("ring", "replicas", "gossip")]
+        views[0].follow("/photo")
+        cluster.add_node_sync()
+        cluster.wait_settled_sync()
+        for view in views:
+            view.refresh()
+            with open_widget(view, 600, 770, scale=1) as page:
+                for _ in view.walkthrough.get("steps", ()):
+                    page.click(".gs-walk-next")
+                page.driver.execute_script("document.getAnimations().forEach((one) => one.finish())")
                 page.advance(1, [])
-                images.append(page.image())
-    row = Image.new("RGB", (sum(image.width for image in images), images[0].height))
-    for number, image in enumerate(images):
-        row.paste(image, (number * image.width, 0))
-    row.info = images[0].info
-    save_screenshot(row, target)
+                images.append(page.image("body", margin_px=12))
+    save_screenshot(side_by_side(images), target)
 
 
 def photograph_demonstration(target: Path) -> None:
@@ -452,7 +508,7 @@ def film_demonstration(cls: type, target: Path) -> None:
 def save_animation(images: list[Image.Image], target: Path, durations_s: Sequence[float] = ()) -> None:
     images = [image.crop((0, 0, *images[-1].size)) for image in images]
     # One palette for all frames lets the file store only the pixels that change.
-    samples = images[:: len(images) // 6]
+    samples = [*images[:: len(images) // 6], images[-1]]
     sheet = Image.new("RGB", (images[0].width, images[0].height * len(samples)))
     for number, sample in enumerate(samples):
         sheet.paste(sample, (0, number * sample.height))

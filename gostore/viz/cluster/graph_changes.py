@@ -24,8 +24,8 @@ from gostore.viz.palette import GONE, MARKER
 QUIET_S: Final = 10.0
 NAMED_MAX: Final = 3
 """A sentence only counts more vertices or edges than this."""
-COVERED: Final = 0.05
-"""A vertex that is gone is not drawn within this distance of another."""
+COVERED: Final = 0.5
+"""A vertex that is gone is not drawn if another is nearer than this, divided by the root of their number."""
 
 _CONDITIONS: Final = {"down": "down", "failed": "down", "paused": "paused"}
 _KEYS: Final = {"ring": ("changed owner", ""), "replicas": ("new", "given up")}
@@ -75,8 +75,10 @@ class GraphChanges:
         effect = self._describe_data(before, now, links) or self._describe_parts(before, now, nodes, links)
         if cluster.snapshot.get("kind") == "protocol":
             story["more"] = ""  # It counts messages.
-        if cluster.snapshot.get("running", True) and (cause or effect):
-            story = {"head": cause, "more": effect or story["more"]} if cause else {"head": effect, "more": ""}
+        if cause:
+            story = {"head": cause, "more": effect or story["more" if cause == story["head"] else "head"]}
+        elif effect:
+            story = {"head": effect, "more": ""}
         return self._with_marks(picture, before, now, nodes, links) | {"story": story}
 
     def _links_by_key(self, links: list[Part], *, is_directed: bool) -> dict[Any, Part]:
@@ -129,7 +131,8 @@ class GraphChanges:
 
         def is_covered(ghost: Part) -> bool:
             spot = ghost["x"], ghost["y"]
-            return any(math.dist(spot, (node["x"], node["y"])) < COVERED for node in picture["nodes"])
+            near = COVERED / math.sqrt(len(vertices)) / (3 if "r" in ghost else 1)  # A store's graph has small discs.
+            return any(math.dist(spot, (node["x"], node["y"])) < near for node in picture["nodes"])
 
         def is_given_up(link: Part) -> bool:
             """A node that has failed, or lacks a copy, has not given it up."""

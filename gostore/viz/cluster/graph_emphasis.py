@@ -56,7 +56,7 @@ def thin_out_beliefs(picture: Picture, *, has_news: bool) -> Picture:
     for link in picture["links"]:
         look, belief = subjects[link["b"]]["look"], link.get("belief")
         if link.get("is_news") and has_news:
-            links.append(link | {"aside": 0})
+            links.append(link | {"aside": _bend(subjects[link["a"]], subjects[link["b"]], len(subjects))})
         elif belief == "online":
             style = {"color": GONE, "width": 1.5, "directed": True, "is_news": False}
             links.append(link | style | {"usual": look not in ("gone", "paused")})
@@ -70,6 +70,12 @@ def thin_out_beliefs(picture: Picture, *, has_news: bool) -> Picture:
         "links": links,
         "legend": [*legend, ["no arrow: a correct belief", "none", "words"]],
     }
+
+
+def _bend(start: Mapping[str, Any], end: Mapping[str, Any], count: int) -> float:
+    """Return the bend towards the centre of a crowded circle with which an arrow misses the nodes between its ends."""
+    is_near_rim = math.hypot(start["x"] + end["x"], start["y"] + end["y"]) / 2 > 0.8
+    return math.copysign(0.4, start["y"] * end["x"] - start["x"] * end["y"]) if count > 8 and is_near_rim else 0
 
 
 def add_keys(picture: Picture, graph: nx.Graph, marks: Sequence[Mapping[str, Any]]) -> Picture:

@@ -103,7 +103,8 @@ def draw_legend(picture: Picture, top: int) -> tuple[list[str], int]:
     """Return the elements of a graph's legend, its note and its error, and their height in pixels."""
     if picture["mode"] != "graph":
         return [], 0
-    notes = [[words, "none", "line"] for words in (picture["note"], picture.get("error")) if words]
+    title = "story" in picture and f"Graph: {picture['title']}"  # The headline has taken its place.
+    notes = [[words, "none", "line"] for words in (title, picture["note"], picture.get("error")) if words]
     parts = []
     x = math.inf
     height = 0
@@ -140,9 +141,9 @@ def _moment(
     else:
         parts = _ring_stage(picture, ring, stable, pulses, walkthrough)
     if not stable and picture["mode"] == "graph" and "story" in picture:
-        head, more = (picture["caption"], "") if picture["caption"] else picture["story"].values()
+        head, more = (picture["caption"], "") if picture["caption"] else (picture["news"], picture["story"]["more"])
         parts.append(text_at(MARGIN_PX, 20, short(head, 56), size=14, weight=600))
-        lines = textwrap.wrap(more or caption, 76, max_lines=2, placeholder=" …")
+        lines = textwrap.wrap(more, 76, max_lines=2, placeholder=" …")
         parts += [text_at(MARGIN_PX, 36 + 13 * row, line, size=11, color=MUTED) for row, line in enumerate(lines)]
         return "".join(parts)
     if stable or picture["mode"] != "cluster":
@@ -376,7 +377,8 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
             out += [_arc(start, end, link["width"], link["color"])] if link.get("change") != "gone" else []
         elif link.get("change") == "gone":
             out.append(_edge(link | {"color": GONE, "width": 1.5, "dashed": True, "label": ""}, start, end))
-            out.append(_cross((x1 + x2) / 2, (y1 + y2) / 2, 4))
+            _, _, kx, ky, _, _ = _curve(start, end, link["aside"])
+            out.append(_cross((x1 + 2 * kx + x2) / 4, (y1 + 2 * ky + y2) / 4, 4))
         else:
             if "change" in link:  # Colours, widths and dashes have their meanings already.
                 marker = {"color": MARKER, "width": link["width"] + 5, "dashed": False, "directed": False, "label": ""}

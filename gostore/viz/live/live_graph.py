@@ -311,7 +311,7 @@ class LiveGraphView(GraphView, LiveViewController):
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
         picture, ring = self._marked
         is_running = self._snapshot.get("running", True)
-        story = picture["story"] if is_running and "story" in picture else story_of(moment_of(self._snapshot))
+        story = picture.get("story") or story_of(moment_of(self._snapshot))
         with self._counting:
             lines = [line for line in self._sampler.ticker.lines() if line["mark"]]
         picture = picture | self._problem | {
@@ -332,8 +332,9 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _picture_of(self, graph: nx.Graph) -> Picture:
         is_placed = self._layout == "auto" and all(map(given_position, graph.nodes.values()))
-        # A layout function may be random, so it is called only for other vertices.
-        is_due = not isinstance(self._layout, str) and self._places.keys() != set(graph)
+        # A layout function may be random, so it is called only for new vertices. A small circle has no room for them.
+        is_circle = self._layout == "auto" and not self._is_stretched and len(graph) <= CIRCLE_NODES_MAX
+        is_due = (is_circle or not isinstance(self._layout, str)) and not self._places.keys() >= set(graph)
         if is_placed or is_due or self._layout == "tree" or not can_extend(self._places, graph):
             picture = super()._picture_of(graph)
             self._places = {name: (node["x"], node["y"]) for name, node in zip(graph, picture["nodes"], strict=True)}
@@ -341,11 +342,10 @@ class LiveGraphView(GraphView, LiveViewController):
             return picture
         for name in [name for name in self._places if name not in graph][:-ABSENT_MAX]:
             del self._places[name]
-        on_circle = self._layout == "ring" or (not self._is_stretched and len(graph) <= CIRCLE_NODES_MAX)
         for name in graph:
             if name not in self._places:
                 neighbours = nx.all_neighbors(graph, name)
-                self._places[name] = find_room(self._places, neighbours, on_circle=on_circle)
+                self._places[name] = find_room(self._places, neighbours, on_circle=self._layout == "ring")
         return graph_picture(graph, places=self._places, colors=self._colors) | {"stretch": self._is_stretched}
 
     # -- the rumour of the gossip, and the key or file on the ring

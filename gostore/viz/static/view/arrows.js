@@ -54,7 +54,8 @@ extend(
     }
 
     drawArrow([from, to, kind], animated, current) {
-      const curve = this.curve(from, to, kind === "rumour" ? 0 : ARROW_ASIDE);
+      const inGraph = this.fixed.find((edge) => edge.is_news && edge.a === from && edge.b === to);
+      const curve = this.curve(from, to, kind === "rumour" ? (inGraph?.aside ?? 0) : ARROW_ASIDE);
       if (!curve) return;
       const k = this.zoom;
       const end = kind === "lost" ? LOST_AT : 1;
