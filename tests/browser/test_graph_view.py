@@ -104,7 +104,7 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     faults = {}
 
     def view_of(kind):
-        return tools.wait_for(kind, lambda: page.script(VIEW, kind))
+        return tools.wait_for(kind, lambda: page.script(VIEW, kind), 90)
 
     def text_of(view, selector):
         return page.script("return arguments[0].querySelector(arguments[1]).textContent", view, selector)

@@ -24,6 +24,8 @@ from gostore.viz.palette import GONE, MARKER
 QUIET_S: Final = 10.0
 NAMED_MAX: Final = 3
 """A sentence only counts more vertices or edges than this."""
+GONE_MAX: Final = 100
+"""If more vertices are gone, they are only counted."""
 COVERED: Final = 0.5
 """A vertex that is gone is not drawn if another is nearer than this, divided by the root of their number."""
 
@@ -70,15 +72,18 @@ class GraphChanges:
         )
         before = self._baseline(now, cluster)
         nodes, links = self._differences(before.nodes, now.nodes), self._differences(before.links, now.links)
+        if picture["note"]:  # Only some edges are drawn, so one that has left the picture need not be gone.
+            links = {}
         story = story_of(cluster)
         cause = _describe_members(before, now)
         effect = self._describe_data(before, now, links) or self._describe_parts(before, now, nodes, links)
         if cluster.snapshot.get("kind") == "protocol":
             story["more"] = ""  # It counts messages.
-        if cause:
-            story = {"head": cause, "more": effect or story["more" if cause == story["head"] else "head"]}
-        elif effect:
-            story = {"head": effect, "more": ""}
+        has_failed = any(state == "down" != before.states.get(name) for name, state in now.states.items())
+        if effect:
+            story = {"head": cause, "more": effect} if cause else {"head": effect, "more": ""}
+        elif cause and cause != story["head"] and not has_failed:  # The cluster's headline tells a failure already.
+            story = {"head": cause, "more": story["head"]}
         return self._with_marks(picture, before, now, nodes, links) | {"story": story}
 
     def _links_by_key(self, links: list[Part], *, is_directed: bool) -> dict[Any, Part]:
@@ -131,7 +136,9 @@ class GraphChanges:
 
         def is_covered(ghost: Part) -> bool:
             spot = ghost["x"], ghost["y"]
-            near = COVERED / math.sqrt(len(vertices)) / (3 if "r" in ghost else 1)  # A store's graph has small discs.
+            near = (
+                COVERED / math.sqrt(len(now.nodes) + 1) / (3 if "r" in ghost else 1)
+            )  # A store's graph has small discs.
             return any(math.dist(spot, (node["x"], node["y"])) < near for node in picture["nodes"])
 
         def is_given_up(link: Part) -> bool:
@@ -143,15 +150,17 @@ class GraphChanges:
         if self._kind == "ring":
             edges = [link | {"width": 16} if link.get("change") == "new" else link for link in edges]
         else:
-            vertices = [node for node in vertices if node.get("change") != "gone" or not is_covered(node)]
+            gone = [node for node in vertices if node.get("change") == "gone"]
+            vertices = [node for node in vertices if node.get("change") != "gone"]
+            vertices += [node for node in gone if len(gone) <= GONE_MAX and not is_covered(node)]
         if self._kind == "replicas":
             edges = [link for link in edges if link.get("change") != "gone" or is_given_up(link)]
         drawn = {node["id"] for node in vertices}
         edges = [link for link in edges if link["a"] in drawn and link["b"] in drawn]
         changes = {part.get("change") for part in (*vertices, *edges)} - {None}
-        new, gone = _KEYS.get(self._kind, ("new or changed", "gone"))
-        keys = [[new, MARKER, "marker"]] if changes - {"gone" if gone else None} else []
-        keys += [[gone, GONE, "gone"]] if gone and "gone" in changes else []
+        new_words, gone_words = _KEYS.get(self._kind, ("new or changed", "gone"))
+        keys = [[new_words, MARKER, "marker"]] if changes - {"gone" if gone_words else None} else []
+        keys += [[gone_words, GONE, "gone"]] if gone_words and "gone" in changes else []
         return (
             picture
             | {"nodes": vertices, "links": edges}

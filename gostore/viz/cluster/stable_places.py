@@ -13,9 +13,8 @@ K = TypeVar("K", bound=Hashable)
 
 NEW_MAX: Final = 100
 """With more new vertices at once, all are laid out afresh, because each new one is compared with every other."""
-CROWDED: Final = 0.8
-ROOMY: Final = 0.08
-"""A line is spread anew if a gap would be below ``CROWDED`` times the even one, unless it is still ``ROOMY``."""
+LABEL_GAP: Final = 0.06
+"""The share of a line that a vertex needs for its label. The line is spread anew if only that leaves this room."""
 CANDIDATES: Final = 40
 ATTRACTION: Final = 0.1
 """The room that a new vertex gives up for each unit by which it comes closer to its neighbours."""
@@ -36,7 +35,7 @@ def spread_on_line(names: list[K], known: Mapping[K, float]) -> dict[K, float]:
         taken = sorted(places.values())
         # Mirroring the outermost places makes each end of a line the middle of a gap.
         low, high = max(pairwise([-taken[0], *taken, 2 - taken[-1]]), key=lambda gap: gap[1] - gap[0])
-        if (high - low) / 2 < min(CROWDED / len(names), ROOMY):
+        if (high - low) / 2 < LABEL_GAP <= 1 / len(names):
             return even
         places[name] = min((low + high) / 2, 1.0)
     return places

@@ -122,7 +122,7 @@ class LiveGraphView(GraphView, LiveViewController):
 
     @property
     def seen(self) -> bool:
-        """Whether a page may show the view. One that has reported it out of sight counts, even while a cell runs."""
+        """Whether a page may show the view. A report that it is out of sight holds even while a cell runs."""
         reports = [seen for seen, _ in list(self._visibility.values())]
         return (any(reports) or not reports) and (self._cells.executing or super().seen)
 
@@ -174,6 +174,9 @@ class LiveGraphView(GraphView, LiveViewController):
     def _tick(self) -> None:
         self._watch_moments()
         self._ticks.interval_s = UPDATE_S if self.seen else SIGHT_S
+        if cast("Any", self._source)._stopped:
+            self._snapshots.nudge()
+            return
         if (clock := self._clock) is not None:
             # Only the view of a protocol can advance it at the speed "auto".
             yields = clock.state.is_auto and any(view._protocol and view.seen for view in self._siblings())
@@ -229,8 +232,7 @@ class LiveGraphView(GraphView, LiveViewController):
             self._read_at = None  # The cell may have changed a variable that the function reads.
             self._next_keep_s = -math.inf
             self._snapshots.nudge()
-        self._cell_s = self._cell_event_s = time.monotonic()
-        self._on_visibility_change()
+        super()._on_cell()
 
     def _on_visibility_change(self) -> None:
         self._watch_moments()
@@ -305,7 +307,9 @@ class LiveGraphView(GraphView, LiveViewController):
         elif self._marks and graph.graph.get("store_graph") == "ring":
             picture = add_keys(picture, graph, self._marks)
         self._marked = picture, _graph_ring(graph)
-        if self._moment is not None:
+        if self._moment is None:  # A page may mount the view before any later picture has arrived.
+            self.picture, self.ring = self._marked
+        else:
             self._publish_picture()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:

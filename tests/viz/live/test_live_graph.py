@@ -431,6 +431,13 @@ def test_an_interval_for_which_no_thread_can_wait_is_refused(cluster, graph):
             cluster.view(graph, update_s=update_s)
 
 
+def test_a_page_can_draw_the_state_with_which_the_widget_opens(cluster, show, monkeypatch):
+    states = []
+    monkeypatch.setattr(live_graph.LiveGraphView, "open", lambda view: states.append((view.picture, view.ring)))
+    show(cluster, "ring")
+    assert [("nodes" in picture, "arcs" in ring) for picture, ring in states] == [(True, True)]
+
+
 def test_unusable_arguments_are_refused(cluster):
     for graph, options in [("rings", {}), (nx.Graph(), {}), (cluster.sleep, {}), ("ring", {"color": "x"})]:
         with pytest.raises(BadRequest):
