@@ -64,12 +64,6 @@ CURRENT: Final[ContextVar[Sequence[Operation]]] = ContextVar("operations", defau
 """The observed operations for which the present task sends requests: one, or those of a batch."""
 
 
-def observers_of(connection: Connection) -> Sequence[Observer]:
-    """Return the observers of the present task's operations on a connection, outermost first."""
-    own = TASK_OBSERVERS.get()
-    return (*own, *connection.observers) if own else connection.observers
-
-
 async def observe(
     observers: Sequence[Observer],
     name: str,
@@ -98,13 +92,17 @@ async def observe(
 
 
 _signature_of: Final = functools.cache(inspect.signature)
+_USUAL_TYPES: Final = frozenset({str, int, bytes, dict})
 
 
 def _observers_of_handle(handle: Any) -> Sequence[Observer]:
+    """Return the observers of the present task's operations on a handle's connection, outermost first."""
     try:
-        return observers_of(handle._connection())
+        shared: Sequence[Observer] = handle._connection().observers
     except GoStoreError:  # There is no connection, which the method itself reports.
         return ()
+    own = TASK_OBSERVERS.get()
+    return (*own, *shared) if own else shared
 
 
 def observed(name: str, *, is_read: bool) -> Callable[[F], F]:
@@ -131,8 +129,9 @@ class ObservedHandle(SyncTwins):
     def _coroutine_of(
         self, method: Callable[..., Coroutine[Any, Any, Any]], args: Sequence[Any], keywords: Mapping[str, Any]
     ) -> Coroutine[Any, Any, Any]:
-        for value in (*args, *keywords.values()):
-            if type(value).__module__ == "numpy":  # An index of offsets in an array gives such numbers.
+        for value in (*args, *keywords.values()) if keywords else args:
+            # An index of offsets in an array gives such numbers.
+            if type(value) not in _USUAL_TYPES and type(value).__module__ == "numpy":
                 args = [without_numpy(one, 0) for one in args]
                 keywords = {name: without_numpy(one, 0) for name, one in keywords.items()}
                 break
