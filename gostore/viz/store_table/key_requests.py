@@ -22,7 +22,7 @@ from gostore.core.keyvalue import OPERATIONS, Path, PointRead, Value, VersionedV
 from gostore.core.limits import WIDEST
 from gostore.core.packing import pack
 from gostore.core.transaction_blocks import named_objects
-from gostore.core.values import MISSING, add_at, delete_at, get_at, set_at, unpack
+from gostore.core.values import MISSING, add_at, delete_at, get_at, set_at, unpack, without_numpy
 
 if TYPE_CHECKING:
     from gostore.client.operations import Operation, Proceed
@@ -188,7 +188,7 @@ def _write(operation: Operation, place: Place, verb: str, path: Path, value: Val
         GoStoreError, TypeError, ValueError, OverflowError
     ):  # The write fails for the same reason.
         WIDEST.size_of(value)
-        request.packed = None if verb == "delete" else pack(value)
+        request.packed = None if verb == "delete" else pack(without_numpy(value))
     return request
 
 

@@ -47,9 +47,10 @@ class RequestLines:
         shown = list(dict.fromkeys([*pinned, *reversed(kept)]))[:SHOWN_MAX]
         if not shown:
             return
-        counts = f"{self._requests.count:,} in all" + (f", {self._requests.stale_count:,} stale" if stale else "")
+        counts = [f"{len(shown)} of {self._requests.count:,} shown"] if self._requests.count > len(shown) else []
+        counts += [f"{self._requests.stale_count:,} stale"] if stale else []
         lines = [self._line(one) for one in sorted(shown, key=lambda one: one.number)]
-        row["lines"] += [heading("This program's requests", counts), *lines]
+        row["lines"] += [heading("This program's requests", ", ".join(counts)), *lines]
         if stale and stale in shown and (stale in kept[-SHOWN_MAX:] or self._age_s(stale) < HEADLINE_S):
             self._explain(stale, row, is_latest=stale in kept[-1:])
 

@@ -38,7 +38,7 @@ def following(value=30, nodes=3, **db):
 
 
 def row(view):
-    view.pause()
+    view._show_now()
     return view.picture["table"]["rows"]["database"]
 
 
@@ -87,7 +87,7 @@ def test_a_load_pushes_out_neither_a_stale_read_nor_a_waiting_request():
         for _ in range(100):
             cluster.db.get_sync("bank", "bob", via=other)
         assert texts(view) == ["get → 30, stale", "get … waits 0 s", "get → 31", "get → 31"]
-        assert "103 in all, 1 stale" in [line.get("note") for line in row(view)["lines"]]
+        assert "4 of 103 shown, 1 stale" in [line.get("note") for line in row(view)["lines"]]
 
 
 RECORD = {"owner": "Bob", "balance": 30}
@@ -312,3 +312,25 @@ def test_a_view_that_follows_keys_leaves_the_hash_unchanged(seed):
 
     policy = list(POLICIES)[seed % 3]
     assert run_clients(seed, policy, watch)[1] == run_clients(seed, policy, lambda *_: nullcontext())[1]
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_transaction_on_the_callers_loop_shows_its_read_and_its_end():
+    async def refuse(t):
+        raise ValueError(await t.get("bank", "bob"))
+
+    async def double(t):
+        t.set("bank", "bob", 2 * await t.get("bank", "bob"))
+
+    async def program(db):
+        await db.transact(double)
+        with pytest.raises(ValueError, match="60"):
+            await db.transact(refuse)
+
+    with gs.launch(1) as cluster, closing(cluster.view()) as view:
+        cluster.db.create_container_sync("bank")
+        cluster.db.set_sync("bank", "bob", 30)
+        view.follow("bob")
+        asyncio.run(program(cluster.db))
+        assert texts(view) == ["T1 get → 30", "T1 set 60 → committed", "T2 get → 60", "T2 end → ValueError"]
