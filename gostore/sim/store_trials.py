@@ -22,7 +22,6 @@ import msgpack
 
 from gostore.check import check as check_run
 from gostore.check.custom_model import is_custom_model
-from gostore.check.result import inconclusive
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
 from gostore.core.plural import plural
@@ -60,8 +59,8 @@ _PLAIN_CHECK: Final = (
 _RECOVERY: Final = "recovery after the faults"
 
 
-class _Stalled(Exception):
-    """The test or the store does not come to an end after the faults."""
+class _Inconclusive(Exception):
+    """The test or the store does not come to an end after the faults, or the model cannot judge the calls."""
 
 
 class RunToken(NamedTuple):
@@ -167,7 +166,7 @@ class StoreTrialRunner(TrialRunner):
         try:
             await cluster.wait_settled()
         except Timeout as error:
-            raise _Stalled(error.message) from None
+            raise _Inconclusive(error.message) from None
         await cluster.sleep(RESTART_PAUSE_S_MAX)  # Each task that is restarted gets a turn in the settled cluster.
         trial.aims = [*moments, *_replies(trial)]
         trial.service_steps = _busy_steps(moments, trial.duration_s)
@@ -185,16 +184,15 @@ class StoreTrialRunner(TrialRunner):
             return None
         if inspect.isroutine(self._check) or isinstance(self._check, partial):
             return self._check_services(cluster)
-        if len(cluster.history) or not (calls := self._program.db_history.finish()):
+        has_own_calls = any(call.is_of_workload for call in self._program.log.calls)
+        if len(cluster.history) or not has_own_calls or not (calls := self._program.db_history.finish()):
             return check_run(cluster, self._check)
         if gap := self._program.db_history.gap:
-            return inconclusive(f"a model cannot judge {gap}; assert in `async def check(cluster)` instead")
+            raise _Inconclusive(f"a model cannot judge {gap}; assert in `async def check(cluster)` instead")
         if isinstance(self._check, str) and self._check not in _DB_MODELS:
-            return inconclusive(f"check={self._check!r} cannot judge calls of db; use one of {', '.join(_DB_MODELS)}")
+            raise _Inconclusive(f"check={self._check!r} cannot judge calls of db; use one of {', '.join(_DB_MODELS)}")
         if self._check != "transactions" and any(call.kind == "transaction" for call in calls):
-            return inconclusive(
-                'the calls of db include more than reads and writes of whole objects; use check="transactions"'
-            )
+            raise _Inconclusive('db has had more than reads and writes of whole objects; use check="transactions"')
         return check_run(calls, self._check)
 
     def _check_services(self, cluster: SimCluster) -> object:
@@ -223,7 +221,7 @@ class StoreTrialRunner(TrialRunner):
             trial.fail(NO_EXCEPTION, assertion)
         elif isinstance(error, PolicyError):  # the exception of a remote function
             trial.fail(NO_EXCEPTION, error.message)
-        elif isinstance(error, _Stalled):
+        elif isinstance(error, _Inconclusive):
             trial.error = None
             trial.is_stalled = True
             trial.reason = str(error)
@@ -285,7 +283,7 @@ async def _in_time(what: str, patience_s: float) -> AsyncIterator[None]:
     except TimeoutError:
         if not limit.expired():
             raise
-        raise _Stalled(f"{what} has not ended after {patience_s:.0f} s without faults") from None
+        raise _Inconclusive(f"{what} has not ended after {patience_s:.0f} s without faults") from None
 
 
 def _error_of_every_call(trial: Trial) -> str:

@@ -482,13 +482,19 @@ def test_a_model_says_what_it_cannot_judge():
         async with cluster.db.lock("a"):
             await asyncio.gather(cluster.db.transact(double), cluster.db.transact(double))
 
+    async def write_in_setup(cluster):
+        await create(cluster)
+        await raises(cluster)
+
     async def with_lease(cluster):
         await raises(cluster)
         await cluster.db.set("c", "k", 1, lease=await cluster.db.lease(1))
 
-    assert search(transact, "transactions", schedule=[fault("timeout", "nowhere", "commit")])
+    assert search(transact, "transactions", schedule=[])
     assert 'check="transactions"' in search(transact, "register", schedule=[]).reason
-    assert "use one of" in search(raises, "queue", schedule=[]).reason
+    assert "use one of" in (result := search(raises, "queue", seeds=50)).reason
+    assert result.checked.seen["seeds"] == 1
+    assert search(lambda cluster: cluster.sleep(1), "register", setup=write_in_setup, schedule=[]).reason
     assert "a write with a lease" in search(with_lease, "register", schedule=[]).reason
 
 
