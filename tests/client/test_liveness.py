@@ -11,11 +11,10 @@ from gostore.comm import Endpoint
 from gostore.core.errors import UnknownFunction
 from gostore.services.db import state_machine
 from tests.support import liveness
-from tests.support.checked_load import CheckedLoad
+from tests.support.checked_load import CALLS, CheckedLoad
 
 QUICK = [("kill", 3), ("link", 3), ("mute", 3), ("onepeer", 5)]
 ROWS = [(name, nodes) for name in liveness.FAULTS for nodes in (3, 5)]
-CALLS = ("get", "add", "transaction", "read", "write", "append")
 
 
 @pytest.mark.parametrize(
@@ -25,7 +24,7 @@ CALLS = ("get", "add", "transaction", "read", "write", "append")
 def test_every_call_keeps_its_bound_and_takes_effect_once(fault, nodes, seconds):
     bound_s = liveness.FAULTS[fault][0]
     # Slower links make the calls fewer, and so the test cheaper. They only make the bound harder to keep.
-    load = liveness.simulate(fault, nodes, 1, seconds, CALLS, latency=0.005 if bound_s <= 2 else 0.01)
+    load = liveness.simulate(fault, nodes, 1, seconds, latency=0.005 if bound_s <= 2 else 0.01)
     assert load.errors + load.wrong_effects + liveness.too_slow(load, bound_s) == []
     assert load.took_s.keys() >= set(CALLS)
 
@@ -34,7 +33,7 @@ def test_every_call_keeps_its_bound_and_takes_effect_once(fault, nodes, seconds)
 @pytest.mark.parametrize("fault", ["kill", "isolate", "link"])
 def test_every_call_fails_over_on_real_processes(fault):
     """Other tests share the machine, so the bound is five times that of ``liveness --real``."""
-    load = liveness.launch(fault, 5, 1, 6, CALLS)
+    load = liveness.launch(fault, 5, 1, 6)
     assert load.errors + load.wrong_effects + liveness.too_slow(load, 5 * liveness.FAULTS[fault][0]) == []
 
 
