@@ -21,6 +21,8 @@ DIRECTORIES = 8
 KEYS = 16
 FILE_BYTES = 9000
 CONTENDERS = 2
+STOCK = 32
+"""The files that wait to be deleted at the start, so that the deletions do not stall with the writes at a fault."""
 PAUSE_AFTER_ERROR_S = 0.1
 WATCH_TIMEOUT_S = 30.0
 
@@ -204,6 +206,7 @@ class CheckedLoad:
         for directory in self.directories:
             await self._write_random(f"{directory}/r")
             await self.fs.write(f"{directory}/tally", b"")
+        self._deletable += await asyncio.gather(*(self._create(self._write_random) for _ in range(STOCK)))
         async with self.db.lock(self.name):  # The first lock creates a container.
             pass
 
