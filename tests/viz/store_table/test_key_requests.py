@@ -296,6 +296,7 @@ def test_no_linearizable_read_is_marked_and_the_checker_confirms_every_mark(poli
     history, reads, marked = marks_of(seed, policy)
     record_property("figures", (len(reads), len(marked)))
     assert len(reads) > 50
+    assert all(read.operation.nodes for read in reads)
     assert marked == [] if policy == "raft" else all(confirmed(history, reads, read) for read in marked)
     assert marked or (policy, seed) != ("quorum", 1)
 
