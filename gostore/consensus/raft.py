@@ -556,6 +556,9 @@ class Raft:
             granted = vote.term > self.term and up_to_date
             # A grant carries the proposed term. A refusal carries this replica's, from which the candidate may learn.
             self._send(source, VoteReply(vote.term if granted else self.term, granted, pre=True))
+            # Two simultaneous pre-votes would both succeed and then split the vote, so the higher name withdraws.
+            if granted and self.role == PRECANDIDATE and source < self.name and self._tunables.may_elect_early:
+                self._become_follower(self.term, None, now_s)
             return
         if vote.term > self.term:
             self._become_follower(vote.term, None, now_s)

@@ -61,7 +61,11 @@ class RaftTunables:
     With a small value, several followers become candidates at once and split the vote (Raft, 9.3).
     """
     may_elect_early: bool = True
-    """Whether a leader that has been declared offline is replaced before the election timeout has expired."""
+    """Whether elections take two shortcuts that the Raft paper lacks.
+
+    A leader that has been declared offline is replaced before the election timeout has expired, and one of two
+    simultaneous pre-votes is withdrawn.
+    """
     append_size_bytes_max: int = 256 * KIB
     """Maximum total payload of one append message. A single larger entry is sent alone."""
     append_entries_max: int = 1024

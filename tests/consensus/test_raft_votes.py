@@ -77,6 +77,24 @@ def test_a_candidate_asks_and_counts_itself_when_its_vote_is_on_the_medium() -> 
     assert bench.raft.role == LEADER
 
 
+@pytest.mark.parametrize(
+    ("rival", "last", "may_elect_early", "role"),
+    [
+        ("n0", Point(1, 1), True, FOLLOWER),
+        ("n2", Point(1, 1), True, CANDIDATE),
+        ("n0", ORIGIN, True, CANDIDATE),  # A rival with an older log cannot win.
+        ("n0", Point(1, 1), False, CANDIDATE),
+    ],
+)
+def test_of_two_simultaneous_pre_votes_one_is_withdrawn(rival, last, may_elect_early, role):
+    bench = Bench([1], term=1, configuration=Configuration(("n0", "n1", "n2")), may_elect_early=may_elect_early)
+    bench.raft.campaign(NOW)
+    bench.take()
+    bench.receive(rival, Vote(2, last, pre=True))
+    bench.receive(rival, VoteReply(2, True, pre=True))
+    assert bench.raft.role == role
+
+
 def test_one_alone_leads_when_its_vote_is_on_the_medium() -> None:
     bench = Bench(configuration=Configuration(("n1",)))
     bench.raft.campaign(NOW)
