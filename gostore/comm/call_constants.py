@@ -39,7 +39,7 @@ OVERLOAD_BACKOFF_S: Final = (0.1, 2.0)
 # Conflicts
 
 CONFLICT_PAUSE_S: Final = (0.01, 0.25)
-"""The bounds of the pause after a first conflict. Within them, it is about as long as the colliding attempts."""
+"""The bounds of the unit of pauses after conflicts. Within them, it is as long as the colliding attempts."""
 
 TRANSACT_PAUSE_S_MAX: Final = 1.0
 """The longest pause of ``transact``. A longer one saves a few contended calls, but sleeps on after the rivals stop."""
@@ -106,6 +106,9 @@ GROWTH: Final = 3
 
 CAUTIOUS_GROWTH: Final = 0.25
 """The same once the window has been halved, because the store's capacity is then known to be near."""
+
+GROWTH_TIME_SHARE: Final = 0.1
+"""A success that has needed this share of its timeout enlarges no window, because the next round could time out."""
 
 OVERDUE_S: Final = 1.0
 """The time after which an unserved lane counts as stalled. An election usually ends sooner."""

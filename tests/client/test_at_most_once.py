@@ -332,6 +332,7 @@ def test_a_node_of_an_earlier_release_gets_a_trial_read_and_no_repeat(loses_repl
         connection = cluster._connected()
         send = connection._send
         served = []
+        status = await cluster.call("n1", "admin", "status")
 
         async def as_earlier_release(node, service, function, *args, **options):
             if function == "rename" and len(args) > 4:
@@ -343,9 +344,47 @@ def test_a_node_of_an_earlier_release_gets_a_trial_read_and_no_repeat(loses_repl
             return reply
 
         connection._send = as_earlier_release
+        connection.learn({key: value for key, value in status.items() if key != "numbers_mutations"})
         (result,) = await asyncio.gather(MUTATIONS["move"](cluster), return_exceptions=True)
         assert [function for function in served if function != "route"] == ["exists", "rename"]
         assert isinstance(result, Timeout if loses_reply else dict)
+
+    on_a_store(scenario)
+
+
+@pytest.mark.parametrize("name", ["move", "run across shards", "add"])
+def test_a_mutation_fails_definitely_while_most_nodes_are_isolated(name):
+    async def scenario(cluster):
+        await cluster.faults.partition(["n1"], ["n2"], ["n3"])
+        await cluster.sleep(3)
+        with pytest.raises(GoStoreError) as caught:
+            await MUTATIONS[name](cluster)
+        assert caught.value.definite
+
+    on_a_store(scenario)
+
+
+def test_a_repeated_mkdir_does_not_set_its_mode_again():
+    async def scenario(cluster):
+        lose_reply(cluster, lambda: cluster.call("n1", "fs", "update", "/e", "", {"mode": 0o711}))
+        await cluster.fs.mkdir("/e", mode=0o700)
+        return (await cluster.fs.header("/e"))["mode"]
+
+    assert on_a_store(scenario) == 0o711
+
+
+def test_a_deletion_below_a_renamed_directory_goes_on_after_a_lost_reply(monkeypatch):
+    monkeypatch.setattr(removal, "REMOVE_PAGE", 2)
+
+    async def scenario(cluster):
+        await cluster.fs.write_many([(f"/d/sub/{number}", b"x") for number in range(9)])
+        for name in "uvw":  # The directory is not in the home shard of all these names.
+            await cluster.fs.copy("/d/sub", "/d/tree", recursive=True)
+            await cluster.fs.move("/d", f"/{name}")
+            lose_reply(cluster)
+            await cluster.fs.delete(f"/{name}/tree", recursive=True)
+            await cluster.fs.move(f"/{name}", "/d")
+            assert not await cluster.fs.exists("/d/tree")
 
     on_a_store(scenario)
 

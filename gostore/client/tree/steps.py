@@ -10,32 +10,44 @@ from contextlib import aclosing, contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
 from gostore.client.transfer.bounded_tasks import map_as_completed
-from gostore.client.transfer.upload import FileWriter, Header, write_options
+from gostore.client.transfer.upload import Header, write_options
 from gostore.core.errors import GoStoreError, NotADirectory, NotFound, PreconditionFailed
 
 if TYPE_CHECKING:
     from gostore.client.file_operations import FileOperations
 
 TREE_TIMEOUT_S: Final = 3600.0
-"""The time in seconds that a node of an earlier release gets for a whole tree."""
+"""The seconds that one attempt may take: a deletion must descend to the leaves, and an earlier release does it all."""
 
 COPIES_IN_FLIGHT: Final = 16
+"""The number of entries that are copied at a time, as in the other bulk operations."""
+
+REPLACEMENTS_MAX: Final = 4
+"""How often a tree may be replaced between the reading of its etag and the first step of its deletion."""
 
 
-async def delete_entry(writer: FileWriter, path: str, recursive: bool, if_match: str, via: str | None) -> int:
-    """Delete a file or a directory, and return the number of deleted entries."""
+async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | None) -> int:
+    """Delete the tree that is now at ``path``, and return the number of deleted entries.
+
+    Each step is conditional on the tree's etag, so that none deletes another tree that has replaced it.
+    """
 
     async def step(etag: str) -> Header:
-        long_s = TREE_TIMEOUT_S if recursive else 0.0
-        options = write_options(if_match=etag)
-        return dict(await writer.change(path, "delete", path, recursive, options, via=via, long_s=long_s))
+        args = (path, True, write_options(if_match=etag))
+        return dict(await fs._writer.change(path, "delete", *args, via=via, tree_s=TREE_TIMEOUT_S, is_long=True))
 
-    report = await step(if_match)
+    for attempt in range(1, REPLACEMENTS_MAX + 1):
+        etag = (await fs._ask("header", path))["etag"] if if_match in ("", "*") else if_match
+        try:
+            report = await step(etag)
+            break
+        except PreconditionFailed:
+            if etag == if_match or attempt == REPLACEMENTS_MAX:
+                raise
     entries: int = report["entries"]
-    # The etag keeps the later steps from a tree that has replaced this one, after another client has removed it.
-    with _partly_done(), suppress(NotFound, NotADirectory, PreconditionFailed):
+    with _partly_done(), suppress(NotFound, NotADirectory, PreconditionFailed):  # These say that the tree is gone.
         while "remaining" in report:
-            report = await step(report["remaining"])
+            report = await step(etag)
             entries += report["entries"]
     return entries
 
@@ -45,8 +57,8 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
     unlisted: list[tuple[str, str]] = []
 
     async def step(paths: tuple[str, str]) -> Header:
-        long_s = TREE_TIMEOUT_S if recursive else 0.0
-        header = dict(await fs._writer.change(paths[1], "duplicate", *paths, recursive, overwrite, long_s=long_s))
+        tree_s = TREE_TIMEOUT_S if recursive else 0.0
+        header = dict(await fs._writer.change(paths[1], "duplicate", *paths, recursive, overwrite, tree_s=tree_s))
         if header.pop("remaining", False):
             unlisted.append(paths)
         return header

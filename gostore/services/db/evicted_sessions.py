@@ -8,7 +8,7 @@ finding into the request id before it logs it, so replicas of every release reac
 A snapshot says only that sessions were evicted, and not which. A replica that has loaded one therefore trusts no retry
 from before the loading. It can tell, because sequence numbers are timestamps (:class:`.RequestIds`). Two cases thus
 depend on time, and both need an eviction, a snapshot and its loading within one call: the retry of a client whose clock
-is ahead by more than that call has lasted, and a first attempt that arrives after its own retry.
+is ahead of the leader's by more than that call has lasted, and a first attempt that arrives after its own retry.
 """
 
 from __future__ import annotations

@@ -312,7 +312,7 @@ class FileSystem:
         finally:
             if removed.chunks:
                 self.collector.want()
-        self.counts["deletes"] += not removed.remaining
+        self.counts["deletes"] += not removed.is_partial
         self._env.events.publish("fs_delete", path=path, entries=removed.entries)
         return removed
 

@@ -36,7 +36,7 @@ class EntryChange:
     async def run(self, what: str, change: Callable[..., Awaitable[Header]]) -> dict[str, Any]:
         """Return the reply to a change whose result is the entry's new header. ``change`` gets the ``request``."""
         if await self.has_committed(what):
-            return self.reply((await self._existing_header(0)).to_wire())
+            return self.reply((await self.committed_header()).to_wire())
         return self.reply((await change(request=self.request)).to_wire())
 
     async def has_committed(self, what: str) -> bool:
@@ -54,36 +54,18 @@ class EntryChange:
         better = None if self.request is None else self.request.better
         return result if better is None else {**result, "log": better}
 
-    async def header_before(self) -> Header:
-        """Return the header that the committed change has replaced."""
-        return await self._existing_header(-1)
-
-    async def header_after(self) -> Header | None:
-        """Return the header that the committed change has left, or None if it has deleted the entry."""
-        header, _ = await self._entry_at(0)
-        return header
-
-    async def _existing_header(self, offset: int) -> Header:
+    async def committed_header(self, *, before: bool = False) -> Header:
+        """Return the header that the committed change has written, or with ``before`` the one that it has replaced."""
         assert self.request is not None, "only a repeat reads an earlier result"
-        header, version = await self._entry_at(0)
-        if version != self.request.committed:  # The path now leads to another directory.
-            raise lost_result(self._what)
-        if offset:
-            header, _ = await self._entry_at(offset)
-        if header is None:
-            raise lost_result(self._what)
-        return header
-
-    async def _entry_at(self, offset: int) -> tuple[Header | None, int]:
-        """Return the entry's header and version at the log index of the commit plus ``offset``."""
-        assert self.request is not None, "only a repeat reads an earlier result"
+        log, index = self.request.log, self.request.committed
         with suppress(*_CHANGED_SINCE):
             key = entry_key(await self._tree.directory(self._names[:-1]), self._names[-1])
-            snapshot = {self.request.log: self.request.committed + offset}
-            stored = await self._tree.kv.get(ENTRIES, key, snapshot=snapshot)
-            if stored.shard == self.request.log:  # The commit's index in another shard is unknown.
-                header = Header.from_value(paths.join(self._names), stored.value) if stored.found else None
-                return header, stored.version
+            stored = await self._tree.kv.get(ENTRIES, key, snapshot={log: index})
+            # The commit's index in another shard is unknown, and the path may lead to another directory by now.
+            if (stored.shard, stored.version) == (log, index):
+                if before:
+                    stored = await self._tree.kv.get(ENTRIES, key, snapshot={log: index - 1})
+                return Header.from_value(paths.join(self._names), stored.value)
         raise lost_result(self._what)
 
 
