@@ -5,7 +5,7 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from gostore.check.history import History, Operation
 from gostore.check.store_calls import VERSIONS
@@ -165,7 +165,7 @@ class _StoreRecording:
             operation.result = _fingerprint(found.value)
         else:
             operation = self._attempt_of(arguments["snapshot"])
-            found = await send()
+            found = cast("VersionedValue", await send())
             self._states.add((found.shard, found.index))
         operation.argument[VERSIONS]["reads"].append([name, found.version])
         return found
