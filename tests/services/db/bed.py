@@ -40,6 +40,9 @@ class Membership:
     def report(self, error: BaseException) -> None:
         raise error
 
+    def suspected(self) -> tuple[str, ...]:
+        return ()
+
     def become(self, view: View) -> None:
         old, self.view = self.view, view
         self.watchers.notify(old, view, changes_between(old, view))
