@@ -136,6 +136,12 @@ async def idle_failover(cluster, value):
     return await failover(cluster, value, idle_s=1.0)
 
 
+async def writes_after_crash(cluster, value):
+    """Without a leader, the client takes the nodes in turn, and only some are replicas. So time two whole rounds."""
+    await cluster.faults.kill(await find_leader(cluster))
+    return {"write_s": await time_calls(cluster, lambda n: cluster.db.set("t", "k", n), 8)}
+
+
 async def kill_non_master(cluster):
     master = await cluster.cls.master()
     victim = next(name for name in reversed(list(cluster.nodes)) if name != master)
@@ -318,7 +324,7 @@ STUDIES = {
     "failover/idle": Study(TIMEOUTS_S, idle_failover, setting=ELECTION_TIMEOUT, theory={"gap_s": first_election_s}),
     "failover/regions": Study(DELAYS_S, failover, delay, options=REGIONS),
     "failover/primary_backup": Study(DELAYS_S, failover, delay, options=PRIMARY_BACKUP),
-    "failover/quorum": Study(DELAYS_S, failover, delay, options=QUORUM),
+    "failover/quorum": Study(DELAYS_S, writes_after_crash, delay, options=QUORUM),
     "detection/delay": Study(DELAYS_S, detection, delay, with_latency),
     "detection/loss": Study(LOSSES, detection, loss),
     "detection/disk": Study(SYNCS_S, detection, slow_disks),
