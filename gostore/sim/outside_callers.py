@@ -5,7 +5,7 @@ ended. With n polling callers, n calls thus cost n² turns. In a large group, on
 sleep until their tasks have ended.
 
 A small group keeps polling. The turns decide which caller continues first when two tasks end in the same instant, so
-the runs of existing seeds depend on them.
+the runs of existing seeds depend on them. In a large group, callers continue in the order in which their tasks end.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ class Settling:
         self._ended: set[str] = set()  # the kinds of the events that have ended a fault which is not forgotten yet
         self._slowed: dict[tuple[str, str], float] = {}  # the seconds of each slow disk or busy CPU, by (kind, node)
         self._known_down: set[str] = set()  # the nodes that have been down since the cluster last settled
-        self._warm_containers: list[str] = []  # those of the last complete warm-up
+        self._warm_containers: dict[str, str] = {}  # those of the last complete warm-up, with their physical names
         self._warm_processes: dict[str, int] = {}  # the incarnations of its nodes
 
     def note_fault(self, kind: str, arguments: Mapping[str, Any]) -> None:
@@ -67,47 +67,55 @@ class Settling:
         self._known_down = _down(cluster)
         if is_recovering:
             return
-        if self._is_forgetting_due(cluster):
+        if self._ended:
             await self._forget(cluster)
             condition = _instability(cluster, with_handovers=True)
             await cluster.wait_until(condition, UNSETTLED, max(deadline_s - loop.time(), WAIT_STATUS_TIMEOUT_S_MAX))
-        await self._warm_up(cluster)
-
-    def _is_forgetting_due(self, cluster: Testbed) -> bool:
-        """Return whether a fault has ended. Not if a disk or CPU is as slow as before, which no ping would show."""
-        slowed_kinds = {kind for kind, node in self._slowed if node in cluster.nodes}
-        return bool(self._ended) and slowed_kinds <= self._ended
+        _warn_of(await self._warm_up(cluster), "its first calls may be slower than later ones")
 
     async def _forget(self, cluster: Testbed) -> None:
         ended = self._ended
         self._ended = set()
         self._warm_processes = {}  # A fault may have closed connections and moved leaders.
+        self._slowed = {(kind, node): wait_s for (kind, node), wait_s in self._slowed.items() if node in cluster.nodes}
+        # No ping shows that a disk or a CPU is as slow as before, so the nodes must then keep their timeouts.
+        keeps_pace = any(kind not in ended for kind, _ in self._slowed)
         has_lagged = not ended.isdisjoint(("busy", "resume"))
         running = cluster._answering_nodes()
-        replies = await cluster._ask_nodes(running, "forget_faults", WAIT_STATUS_TIMEOUT_S_MAX, has_lagged)
+        replies = await cluster._ask_nodes(running, "forget_faults", WAIT_STATUS_TIMEOUT_S_MAX, has_lagged, keeps_pace)
         connection = cluster._connected()
         connection.endpoint.pace.forget(asyncio.get_running_loop().time())
-        for name in running:
+        for name in cluster._answering_nodes():
             connection.records.pop(name, None)
         if failures := _failures(replies):
             self._ended |= ended
-            text = f"{failures[0]}, so its timeouts may still reflect earlier faults; call wait_settled again"
-            warnings.warn(text, MeasurementWarning, stacklevel=1)
+            _warn_of(failures, "its timeouts may still reflect earlier faults")
 
-    async def _warm_up(self, cluster: Testbed, *, only_new: bool = False) -> None:
-        """Make all processes look up the containers, if these have changed or, without ``only_new``, the nodes have."""
+    async def _warm_up(self, cluster: Testbed, *, only_new: bool = False) -> list[str]:
+        """Make all processes look up the containers, if these have changed or, without ``only_new``, the nodes have.
+
+        Return the failures.
+        """
         reports = successful_statuses(await cluster._ask_all("local_containers", WAIT_STATUS_TIMEOUT_S_MAX))
-        containers = sorted({name for report in reports.values() for name in report["containers"]})
+        containers = dict(sorted(item for report in reports.values() for item in report["containers"].items()))
         processes = {node: report["incarnation"] for node, report in reports.items()}
         is_warm = containers == self._warm_containers and (only_new or processes == self._warm_processes)
         if is_warm or not containers:
-            return
-        routes = cluster._connected().routes
+            return []
+        connection = cluster._connected()
         nodes = cluster._ask_nodes(list(reports), "warm_up", WARM_UP_TIMEOUT_S, containers)
-        replies, _ = await asyncio.gather(nodes, routes.load(containers))
-        if not _failures(replies):
+        replies, _ = await asyncio.gather(nodes, connection.routes.load(list(containers)))
+        connection.restart_rotation()  # A failover is quicker through a replica, so the node whose turn it is matters.
+        failures = _failures(replies)
+        if not failures:
             self._warm_containers = containers
             self._warm_processes = processes
+        return failures
+
+
+def _warn_of(failures: list[str], effect: str) -> None:
+    if failures:
+        warnings.warn(f"{failures[0]}, so {effect}; call wait_settled again", MeasurementWarning, stacklevel=1)
 
 
 def _down(cluster: Testbed) -> set[str]:

@@ -320,8 +320,13 @@ STUDIES = {
     "throughput/disk": Study((0.002, 0.05, 0.4), throughput, slow_disks),
     "failover/delay": Study(DELAYS_S, failover, delay, with_latency),
     "failover/disk": Study(SYNCS_S, failover, slow_disks),
-    "failover/timeout": Study(TIMEOUTS_S, failover, setting=ELECTION_TIMEOUT, theory={"gap_s": first_election_s}),
-    "failover/idle": Study(TIMEOUTS_S, idle_failover, setting=ELECTION_TIMEOUT, theory={"gap_s": first_election_s}),
+    "failover/timeout": Study(  # A node without a replica would wait for the old leader for at least a second.
+        TIMEOUTS_S, failover, setting=ELECTION_TIMEOUT, theory={"gap_s": first_election_s}, nodes=3
+    ),
+    "failover/idle": Study(  # The first suspicion starts the timers.
+        TIMEOUTS_S, idle_failover, setting=ELECTION_TIMEOUT,
+        theory={"gap_s": lambda timeout_s: 2.1 * 0.2 + first_election_s(timeout_s)},
+    ),
     "failover/regions": Study(DELAYS_S, failover, delay, options=REGIONS),
     "failover/primary_backup": Study(DELAYS_S, failover, delay, options=PRIMARY_BACKUP),
     "failover/quorum": Study(DELAYS_S, writes_after_crash, delay, options=QUORUM),

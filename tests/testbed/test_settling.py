@@ -93,9 +93,10 @@ def test_a_node_that_stays_down_does_not_prevent_forgetting():
         assert max(delays_s(cluster)) < 0.01
 
 
-@pytest.mark.parametrize("has_lease", [False, True])
-def test_each_of_six_trials_measures_a_failover(has_lease):
+@pytest.mark.parametrize(("has_lease", "sync_s"), [(False, 0), (True, 0.01)])
+def test_each_of_six_trials_measures_a_failover(has_lease, sync_s):
     with simulated() as cluster:
+        slow_down(cluster, "slow_disk", sync_s)
         cluster.db.create_container_sync("c")
         if has_lease:
             cluster.db.lease_sync(1000)
@@ -178,6 +179,20 @@ def test_first_calls_take_the_round_trips_of_later_ones(replication):
         for name in cluster.nodes:
             first_s, later_s = (cluster.run(durations_s(cluster, name, number)) for number in range(2))
             assert first_s < later_s + 0.05, name
+
+
+def test_a_container_that_was_created_again_is_warm():
+    with simulated(4, latency=0.02) as cluster:
+        trials_s = []
+        for _ in range(2):
+            cluster.db.create_container_sync("c")
+            cluster.wait_settled_sync()
+            began_s = cluster.time_s
+            for name in cluster.nodes:
+                cluster.db.set_sync("c", "k", 1, via=name)
+            trials_s.append(cluster.time_s - began_s)
+            cluster.db.drop_container_sync("c")
+    assert trials_s[1] == pytest.approx(trials_s[0], abs=0.02)
 
 
 def test_waiting_creates_no_container_and_sends_nothing_the_second_time():

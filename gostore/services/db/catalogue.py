@@ -307,14 +307,16 @@ class Catalogue:
             start = page.next_start
         return containers
 
-    async def load(self, names: Iterable[str]) -> None:
-        """Cache the records of those containers that exist, unless they are cached already."""
+    async def load(self, physical_names: Mapping[str, str]) -> None:
+        """Look up each of these containers, unless its cached record has the given physical name."""
 
         async def resolve(name: str) -> None:
-            with suppress(NotFound):
-                await self._resolve(name)
+            known = self.known(name)
+            if known is None or known.physical != physical_names[name]:
+                with suppress(NotFound):  # It is being dropped.
+                    await self._resolve_anew(name)
 
-        await self._router.each(names, resolve)
+        await self._router.each(physical_names, resolve)
 
     def known(self, name: str) -> Container | None:
         """Return this node's cached record of the container (key-value collection) with this name, or None."""

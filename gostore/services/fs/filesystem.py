@@ -165,7 +165,7 @@ class FileSystem:
             self._env.tasks.start(loop.run(), name=f"fs {name}")
         self._look_around(self._cls.view)
 
-    async def warm_up(self, containers: Sequence[str]) -> None:
+    async def warm_up(self, containers: Mapping[str, str]) -> None:
         """Prepare this node for its first use of the file system, if ``containers`` shows that it exists."""
         if ENTRIES in containers:
             await self.tree.warm_up()
