@@ -14,6 +14,9 @@ behind a failure, and an isolated node's view lags without limit. So a view may 
 * *An offline node's disk* is given up after the running nodes have shown that they hold its chunks and can commit in
   every shard without it (:func:`guard_removal`). Python and the command line ask for this last proof unless the user
   accepts the loss. The bare RPC ``cls.remove`` does not.
+
+Two kinds of replica cannot give this proof, and are taken at their word: nodes of earlier releases, and shards with a
+replication policy other than Raft.
 """
 
 from __future__ import annotations
@@ -120,10 +123,10 @@ class _GuardedRemoval:
         member = status["members"].get(self._name, {})
         if member.get("state") != "offline":
             return "", f"{status['name']} does not see it as offline yet"
-        if obstacle := await self._find_obstacle():
+        if obstacle := await self._find_obstacle(status["members"]):
             await asyncio.sleep(min(self._now_s() - began_s, ANSWER_S))  # The checks compete with the repair.
             return state, obstacle
-        # The master refuses if the node has returned since this incarnation, because it may then hold new data.
+        # The master refuses if the node is back, or has been since this incarnation, because it may hold new data.
         with suppress(Fenced):
             await self._connection.call("cls", "retire", self._name, member["incarnation"], timeout_s=ANSWER_S)
         return "", "the master has not confirmed its departure"
@@ -139,84 +142,69 @@ class _GuardedRemoval:
         state: str = status["members"].get(name, {"state": "left"})["state"]
         if state == "offline" and status.get("fixed_replicas"):
             raise BadRequest(
-                f"{name} may hold a replica of your log, which cannot move: start it, or upgrade the nodes"
+                f"{name} may hold a replica of your log, which cannot move: start it, or upgrade the nodes. "
+                f"Nothing was erased, and {name} is not leaving"
             )
         if state not in ("offline", "left"):
             await connection.call_node(name, "cls", "remove", name, timeout_s=ANSWER_S)
         return state
 
-    async def _find_obstacle(self) -> str:
+    async def _find_obstacle(self, members: Mapping[str, Any]) -> str:
         """Return what must happen before the offline node's disk can be given up, or "" if nothing must.
 
         Raises ``BadRequest`` if waiting cannot help.
         """
+        is_repaired = await self._can_chunks_spare(members)  # After a yes, no node counts the offline node's copies.
+        shards = (await self._connection.call("db", "shards")).value
         try:
-            shards = await self._fetch_shards()
+            _require_quorums(shards)
             # No copy on any offline node counts, so two concurrent removals cannot rely on each other's node.
-            chunks = await self._check_chunks()
-            is_complete = not (chunks["lost"] or chunks.get("unreachable"))
-            files = [] if is_complete else (await self._connection.call("fs", "lost", True)).value
+            files = (await self._connection.call("fs", "lost", True)).value
         except (Unavailable, Timeout) as error:
             if self._now_s() < self._patient_until_s:
                 return error.message
             await self._consult_disks(f"data that cannot be checked now ({error.message})")
-            return ""  # Without a quorum, nothing can replace the node.
-        if files:
-            await self._consult_disks(files[0]["path"] + (f" and {len(files) - 1} more" if len(files) > 1 else ""))
-        self._patient_until_s = self._now_s() + ELECTION_WAIT_S
-        if not (is_complete or files) or self._is_copying(chunks):
+        else:
+            self._patient_until_s = self._now_s() + ELECTION_WAIT_S
+            if files:
+                await self._consult_disks(files[0]["path"] + (f" and {len(files) - 1} more" if len(files) > 1 else ""))
+        if not is_repaired:
             return "the other nodes are still copying its chunks; `gostore status` shows what hinders them"
-        if any(map(self._is_replacing, shards)) or not await self._can_shards_spare(shards):
+        served = [shard for shard in shards if shard["primary"] is not None]  # No other shard can replace the node.
+        if any(map(self._is_replacing, served)) or not await self._can_shards_spare(served):
             return "the other nodes are still taking over its shards; `gostore status` shows what hinders them"
         return ""
 
-    async def _fetch_shards(self) -> list[dict[str, Any]]:
-        """Return the status of every shard. Raises ``Unavailable`` if a shard may need an offline node."""
-        shards: list[dict[str, Any]] = (await self._connection.call("db", "shards")).value
-        for shard in shards:
-            # A leaderless shard, which states its write quorum, survives on one replica. Any other needs its majority.
-            if shard["primary"] is None and not ("write_quorum" in shard and shard.get("holders")):
-                raise Unavailable(f"shard {shard['shard']} has no quorum")
-        return shards
-
-    async def _check_chunks(self) -> Mapping[str, Any]:
-        """Return the report of ``fs.check``, if possible from a node that has no cut link to another."""
-        for first in (None, *self._connection.members):
-            chunks: dict[str, Any] = (await self._connection.call("fs", "check", first=first)).value
-            if not chunks.get("cut_link"):
-                break
-        return chunks
-
-    def _is_copying(self, chunks: Mapping[str, Any]) -> bool:
-        """Return whether a report of ``fs.check`` shows missing copies, or has counted those of the offline node."""
-        corrupt = max(0, chunks.get("unreachable", 0) - chunks["lost"])  # Without an intact copy, none can be made.
-        return chunks["under_replicated"] > corrupt or self._name not in chunks.get("away", [self._name])
+    async def _can_chunks_spare(self, members: Mapping[str, Any]) -> bool:
+        """Have each running node confirm that its chunks have all their copies without the offline node."""
+        running = [node for node, member in members.items() if member["state"] not in ("offline", "left")]
+        incarnation = members[self._name]["incarnation"]
+        return all(await asyncio.gather(*(self._spares(node, "fs", incarnation, ANSWER_S) for node in running)))
 
     def _is_replacing(self, shard: Mapping[str, Any]) -> bool:
         """Return whether a shard reports that another node has yet to take the offline node's place."""
         if _uses_raft(shard):
             return self._name in (*shard["replicas"], *shard["outgoing"]) and self._name not in shard["planned"]
         # The other policies drop an offline node at once, and copy afterwards.
-        return shard["primary"] is not None and self._name not in shard["replicas"] and not shard["settled"]
+        return self._name not in shard["replicas"] and not shard["settled"]
 
     async def _can_shards_spare(self, shards: Sequence[Mapping[str, Any]]) -> bool:
         """Have the leader of each Raft shard prove that the shard can commit without the offline node."""
         numbers_by_leader: dict[str, list[int]] = {}
         for shard in filter(_uses_raft, shards):
             numbers_by_leader.setdefault(shard["primary"], []).append(shard["shard"])
+        proofs = (self._spares(leader, "db", numbers, PROOF_WAIT_S) for leader, numbers in numbers_by_leader.items())
+        return all(await asyncio.gather(*proofs))
 
-        async def ask(leader: str, numbers: list[int]) -> bool:
-            try:
-                reply = await self._connection.call_node(
-                    leader, "db", "spares", self._name, numbers, timeout_s=PROOF_WAIT_S
-                )
-            except UnknownFunction:  # A leader of an earlier release has no better proof than its report.
-                return True
-            except _UNANSWERED:
-                return False
-            return bool(reply.value)
-
-        return all(await asyncio.gather(*(ask(*item) for item in numbers_by_leader.items())))
+    async def _spares(self, node: str, service: str, argument: object, timeout_s: float) -> bool:
+        """Return whether a service at ``node`` has shown that it does without the offline node."""
+        try:
+            reply = await self._connection.call_node(node, service, "spares", self._name, argument, timeout_s=timeout_s)
+        except UnknownFunction:  # A node of an earlier release has no better proof than its reports.
+            return True
+        except _UNANSWERED:
+            return False
+        return bool(reply.value)
 
     async def _consult_disks(self, at_risk: str) -> None:
         """Refuse the removal, unless the other disks, running or not, make up for the offline node's."""
@@ -227,6 +215,14 @@ class _GuardedRemoval:
             "`gostore status` exits with 0; or accept the loss with --accept-lost-files (in Python, "
             f"accept_lost_files=True). Nothing was erased, and {self._name} is not leaving"
         )
+
+
+def _require_quorums(shards: Sequence[Mapping[str, Any]]) -> None:
+    """Raise ``Unavailable`` if a shard may need an offline node."""
+    for shard in shards:
+        # A leaderless shard, which states its write quorum, survives on one replica. Any other needs its majority.
+        if shard["primary"] is None and not ("write_quorum" in shard and shard.get("holders")):
+            raise Unavailable(f"shard {shard['shard']} has no quorum")
 
 
 def _uses_raft(shard: Mapping[str, Any]) -> bool:

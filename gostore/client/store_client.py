@@ -81,9 +81,8 @@ class AdminHandle(SyncTwins):
             node: The name of the node.
             accept_lost_files: Remove an offline node of a store even if files or shards may be lost with its disk.
         """
-        if not accept_lost_files:
-            await guard_removal(self._connection(), node)
-        await retire(self._connection(), node)
+        remove = retire if accept_lost_files else guard_removal
+        await remove(self._connection(), node)
 
     remove_sync = sync_twin(remove)
 

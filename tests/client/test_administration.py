@@ -29,7 +29,7 @@ def final_answer_from_an_outdated_view():
 def disk_erased_before_its_replacement():
     return patch.multiple(
         _GuardedRemoval,
-        _is_copying=lambda self, chunks: False,
+        _can_chunks_spare=AsyncMock(return_value=True),
         _is_replacing=lambda self, shard: False,
         _can_shards_spare=AsyncMock(return_value=True),
     )
@@ -48,10 +48,12 @@ FIXED_SAMPLE = [
     *(str(case) for case in sample(12) if case.seed < AGED),
 ]
 
+SLOW_CASES = ["remove_quorum/4/3/other/lose_disk/bystander/1/106"]  # Two replicas catch up over slow links at once.
+
 SLICES = 401  # odd, so that each slice has fresh and aged stores
 
 
-@pytest.mark.parametrize("case", FIXED_SAMPLE)
+@pytest.mark.parametrize("case", [*FIXED_SAMPLE, *(pytest.param(case, marks=pytest.mark.slow) for case in SLOW_CASES)])
 def test_an_operation_loses_nothing_that_its_fault_alone_would_keep(case):
     assert judge(parse(case))["findings"] == {}
 

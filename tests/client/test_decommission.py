@@ -12,6 +12,7 @@ import gostore as gs
 from gostore.cli import main
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable
 from gostore.services.db.service import DbService
+from gostore.services.fs.service import FsService
 from gostore.services.membership.service import MembershipService
 
 FILES = {f"/{number}": bytes([number]) * 9000 for number in range(12)}
@@ -20,11 +21,12 @@ ONE_COPY = {"db": {"shards": 1}, "ring": {"replicas": 1}}
 
 @pytest.fixture(params=["current", "earlier"])
 def release(request, monkeypatch):
-    """Run the test also with nodes that lack ``cls.drain``, ``cls.latest`` and ``db.spares``."""
+    """Run the test also with nodes that lack ``cls.drain``, ``cls.latest``, ``db.spares`` and ``fs.spares``."""
     if request.param == "earlier":
         monkeypatch.delattr(MembershipService, "drain")
         monkeypatch.delattr(MembershipService, "latest")
         monkeypatch.delattr(DbService, "spares")
+        monkeypatch.delattr(FsService, "spares")
 
 
 def node_with_only_chunks(cluster):
@@ -236,6 +238,38 @@ def test_a_file_that_is_lost_already_does_not_hasten_a_removal():
         assert crashed not in cluster.db.shards_sync()[0]["replicas"]
 
 
+def test_a_crashed_node_is_removed_although_new_chunks_always_lack_a_copy():
+    async def write(cluster, writer):
+        for number in range(10_000):
+            await cluster.fs.write(f"/{writer}", b"%d %d " % (writer, number) * 15_000)
+
+    async def scenario(cluster):
+        await cluster.fs.write("/a", FILES["/1"])
+        await cluster.faults.kill("n4")
+        await cluster.wait_settled()
+        await cluster.faults.slow_disk("n3", 0.3)
+        writers = [asyncio.ensure_future(write(cluster, writer)) for writer in range(6)]
+        await asyncio.sleep(1)
+        assert (await cluster.fs.check())["under_replicated"]
+        await asyncio.wait_for(cluster.remove_node("n4"), 10)
+        for writer in writers:
+            writer.cancel()
+
+    with gs.simulate(4, seed=1, db={"shards": 2}, latency=0.02, hashed=False) as cluster:
+        cluster.run(scenario(cluster))
+
+
+def test_a_shard_without_a_quorum_does_not_hasten_a_removal_in_the_others(monkeypatch):
+    monkeypatch.setattr("gostore.client.decommission.ELECTION_WAIT_S", 0)
+    with gs.simulate(5, seed=1, db={"shards": 6}, hashed=False) as cluster:
+        crashed, _ = kill_a_quorum(cluster)
+        cluster.faults.delay_sync(0.1)
+        cluster.remove_node_sync(crashed)
+        served = [shard for shard in cluster.db.shards_sync() if shard["primary"]]
+        assert served
+        assert not [shard for shard in served if crashed in shard["replicas"]]
+
+
 def masters_of(cluster):
     changes = [event.data for event in cluster.events if event.kind == "raft_configuration"]
     return [change for change in changes if change["group"] == "masters"][-1]
@@ -356,6 +390,7 @@ def test_a_mirror_deletes_nothing_during_a_removal_and_a_lost_disk(replication, 
             await asyncio.sleep(0.5)
         await cluster.faults.restart("n3")
         await removal
+        await cluster.wait_settled()
         assert (await cluster.fs.sync_down("/data", tmp_path, delete=True))["same"] == len(FILES)
 
     with gs.simulate(3, seed=1, db={"shards": 2, "replication": replication}, hashed=False) as cluster:

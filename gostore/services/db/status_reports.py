@@ -73,8 +73,8 @@ class ReportingShardHost(ShardHost):
                 self._env.log.info("shard %d may still need %s: %s", number, name, error.message)
                 return False
 
-        led = [shard.number for shard in self._shards if isinstance(shard.replication, RaftReplication)]
-        if not all(number in led for number in numbers):
+        with_raft = [shard.number for shard in self._shards if isinstance(shard.replication, RaftReplication)]
+        if not all(number in with_raft for number in numbers):
             raise BadRequest(f"numbers = {numbers!r:.60}: expected the numbers of shards that use Raft")
         return all(await gather_tasks(self._env, "db-spare", map(ask, numbers)))
 

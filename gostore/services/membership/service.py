@@ -392,12 +392,14 @@ class MembershipService:
     async def _refresh(self) -> None:
         """Install the latest membership view, which the master confirms. Raises :class:`Unavailable`."""
         master = self._state.acting_master() or self.name
-        ask = partial(self.endpoint.call, master, "cls", timeout_s=decommission.ANSWER_S)
+        ask = partial(self.endpoint.call, master, "cls")
         try:
             try:
                 reply = await ask("latest")
             except UnknownFunction:  # An earlier release has no read barrier for its view.
                 reply = await ask("state", 0)
+                if reply.value["master"] != master:
+                    raise Unavailable(f"{master} is not the master") from None
         except GoStoreError as error:
             raise Unavailable(f"the master has not confirmed {self.name}'s list of members: {error.message}") from None
         if reply.value["view"] is None:

@@ -137,9 +137,9 @@ class LocalChunks:
     def pin(self, key: str) -> bool:
         """Stamp a chunk as in use, so that removals that began their checks earlier spare it.
 
-        Returns False if the chunk is not held here.
+        Returns False if the chunk is not held here, or if this node is about to leave.
         """
-        if not self.has(key):
+        if not self.has(key) or self.is_closed():
             return False
         self._touch(key)
         return True

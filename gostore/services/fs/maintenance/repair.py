@@ -132,6 +132,7 @@ class Repair:
         self._replicas = replicas
         self._in_flight_max = in_flight_max
         self._pending: dict[str, None] = {}
+        self._backlog: set[str] = set()  # the chunks held at the latest view change that an owner has yet to confirm
         self._wake = asyncio.Event()
         self._busy = False
         self._examined: tuple[int, int] = (-1, 0)
@@ -155,6 +156,17 @@ class Repair:
         pending = len(self._pending) + self._healer.pending
         busy = self._busy or self._wake.is_set() or self._examined != self._cls.view.version
         return RepairStatus(not busy and not pending, pending, self._missing, self._copied)
+
+    def has_replaced(self, name: str, incarnation: int) -> bool:
+        """Return whether all owners have confirmed the chunks that were here when a member had gone offline.
+
+        Later chunks were never on that member's disk. They do not count, because under load some always lack a copy.
+        """
+        view = self._cls.view
+        member = view.members.get(name)
+        if member is None or (member.state, member.incarnation) != (NodeState.OFFLINE, incarnation):
+            return False
+        return self._examined == view.version and self._backlog.isdisjoint(self._pending)
 
     def view_changed(self) -> None:
         """Schedule a check of all chunks held here, because a new membership view may have changed their owners."""
@@ -206,6 +218,7 @@ class Repair:
                 started_version = view.version
                 self._copied = self._copied_bytes = 0
                 self._pending = dict.fromkeys(self._holder.keys())
+                self._backlog = set(self._pending)
             try:
                 await self._pass(view, number)
                 self._examined = view.version
@@ -247,6 +260,7 @@ class Repair:
                     jobs += [(key, owner) for owner in copies.lacking]
                 if copies.silent or (copies.lacking and not lost):
                     continue
+                self._backlog.discard(key)
                 if self._peers.name in copies.owners:
                     self._pending.pop(key, None)
                 elif copies.agreed:
