@@ -353,3 +353,20 @@ def test_transfers_share_the_syncs_that_delete_their_records():
     pairs = [(f"a{n}", f"b{n}") for n in range(60) if shard_of(f"a{n}", None, 16) != shard_of(f"b{n}", None, 16)]
     with gs.simulate(3, seed=1) as cluster:
         cluster.run(scenario())
+
+
+def test_a_full_batch_of_records_is_deleted_without_a_wait(monkeypatch):
+    monkeypatch.setattr(coordinator, "FORGOTTEN_MAX", 4)
+    monkeypatch.setattr(coordinator, "FORGET_INTERVAL_S", 1000.0)
+
+    async def scenario():
+        await cluster.db.create_container("t")
+        for number in range(20):
+            async with cluster.db.transaction() as t:
+                for part in range(8):
+                    t.set("t", f"{number}-{part}", 1)
+        await cluster.sleep(1)
+        assert (await cluster.totals())["db"]["coordinated"] < 2 * 4, "each shard keeps less than a batch"
+
+    with gs.simulate(1, seed=1, db={"shards": 2}) as cluster:
+        cluster.run(scenario())
