@@ -17,8 +17,8 @@ class _LazySSLContext(ssl.SSLContext):
     """An ``SSLContext`` that loads the default certificates on first use and then turns into an ordinary context."""
 
     def _read(self) -> ssl.SSLContext:
+        self.load_default_certs()  # first, so that no other thread finds an ordinary context without certificates
         self.__class__ = ssl.SSLContext  # type: ignore[assignment]
-        self.load_default_certs()
         return self
 
     def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:

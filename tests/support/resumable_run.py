@@ -11,6 +11,7 @@ import hashlib
 import json
 import sys
 from collections import Counter
+from importlib import metadata
 from pathlib import Path
 
 import pytest
@@ -36,7 +37,8 @@ def pytest_configure(config):
 
 
 def source_version(root):
-    digest = hashlib.sha256()
+    packages = sorted(f"{package.name} {package.version}" for package in metadata.distributions())
+    digest = hashlib.sha256(repr((sys.version, packages)).encode())
     for path in sorted(path for pattern in SOURCE for path in root.glob(pattern)):
         if path.is_file() and CACHES.isdisjoint(path.parts):
             digest.update(path.relative_to(root).as_posix().encode() + hashlib.sha256(path.read_bytes()).digest())
