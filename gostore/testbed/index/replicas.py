@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from gostore.core.hlc import stamp_wall_ms
 from gostore.core.replica_reports import ReplicaReport, ReportedEntry
 from gostore.core.value_text import Fields, record_text
 from gostore.testbed.index.queries import StoreIndex, reachability
 from gostore.testbed.index.reader import ClusterIndex
 from gostore.testbed.index.records import KeyPlace
 
+TRANSIT_S: Final = 0.1
+"""The time within which a leaderless replica gets a write, unless it misses the write."""
 VERSIONS_MAX: Final = 16
 """A field of a record counts as changing if it differs between this many of the latest versions that were seen."""
 
@@ -87,8 +90,12 @@ def _compare_values(
         written = values[newest].version or progress[newest]
         term = reports[newest].term_at(written)
         away = {node["name"] for node in snapshot["nodes"] if node["state"] != "online" or reachability(node) != "up"}
-        lossy = [link for link in snapshot.get("links", ()) if link.get("blocked") or link.get("drop")]
-        away.update(link["to"] for link in lossy if link["from"] == newest)
+        cut = [link for link in snapshot.get("links", ()) if link.get("blocked") or link.get("drop") == 1]
+        away.update(link["to"] for link in cut if link["from"] == newest)
+        if shard in leaderless:  # Nobody sends a write again at once, and its version tells its age.
+            delay_s = max((link.get("delay_s") or 0.0 for link in snapshot.get("links", ())), default=0.0)
+            age_s = snapshot["time_s"] - (stamp_wall_ms(written) - snapshot["started_ms"]) / 1000
+            away.update(behind if age_s > delay_s + TRANSIT_S else ())
         for node in sorted(away):
             has_entry = node in reports and term is not None and reports[node].term_at(written) == term
             if not has_entry and (node in behind or node not in reports):

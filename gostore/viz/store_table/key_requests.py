@@ -12,17 +12,17 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from gostore.core.errors import GoStoreError
-from gostore.core.keyvalue import OPERATIONS, Path, PointRead, Value, VersionedValue, Write
+from gostore.core.keyvalue import OPERATIONS, Path, PointRead, Value, VersionedValue
 from gostore.core.limits import WIDEST
 from gostore.core.packing import pack
 from gostore.core.transaction_blocks import named_objects
-from gostore.core.values import MISSING, add_at, delete_at, get_at, set_at, unpack, without_numpy
+from gostore.core.values import MISSING, add_at, delete_at, get_at, private_copy, set_at, unpack, without_numpy
 
 if TYPE_CHECKING:
     from gostore.client.operations import Operation, Proceed
@@ -37,15 +37,24 @@ Place = tuple[str, str]
 """A container and a key."""
 
 
+class Change(NamedTuple):
+    """One write to a key. ``packed`` is its value, if it has one."""
+
+    verb: str
+    path: Path
+    packed: bytes | None
+
+
 @dataclass(slots=True, eq=False)
 class KeyRequest:
-    """What one operation does to one key. ``packed`` is the value that it writes or has read, if there is one."""
+    """What one operation does to one key. A read has a ``path``, and its ``answer`` unless that is absent."""
 
     operation: Operation
     place: Place
     verb: str
     path: Path = ()
-    packed: bytes | None = None
+    answer: bytes | None = None
+    changes: Sequence[Change] = ()
     transaction: int = 0
     """The number of its transaction, or 0."""
     number: int = 0
@@ -110,28 +119,28 @@ class KeyRequests:
             return [KeyRequest(operation, place, "get", tuple(arguments.get("path", ())))]
         if operation.name in _PLAIN_WRITES and place in self.shards:
             value = arguments.get("value", arguments.get("amount"))
-            return [_write(operation, place, _PLAIN_WRITES[operation.name], arguments.get("path", ()), value)]
+            change = _change(_PLAIN_WRITES[operation.name], arguments.get("path", ()), value)
+            return [KeyRequest(operation, place, "write", changes=[change])]
         if operation.name == "db.run":
             places = dict.fromkeys(named_objects(arguments["block"].to_wire()))
             return [KeyRequest(operation, place, "run a block") for place in places if place in self.shards]
         if operation.name != "kv.commit":
             return []
-        last: dict[Place, Write | None] = {one[:2]: None for one in arguments["reads"] if isinstance(one, PointRead)}
-        last |= {(write.container, write.key): write for write in arguments["writes"]}
-        return [
-            _write(operation, place, write.operation, write.path, write.value)
-            if write
-            else KeyRequest(operation, place, "commit")
-            for place, write in last.items()
-            if place in self.shards
-        ]
+        read = [one[:2] for one in arguments["reads"] if isinstance(one, PointRead)]
+        changes: dict[Place, list[Change]] = {place: [] for place in read if place in self.shards}
+        for write in arguments["writes"]:
+            if (place := (write.container, write.key)) in self.shards:
+                changes.setdefault(place, []).append(_change(write.operation, write.path, write.value))
+        return [KeyRequest(operation, one, "write" if own else "commit", changes=own) for one, own in changes.items()]
 
     def _end_transaction(self, operation: Operation, error: BaseException | None) -> None:
         """Note the end of a transaction that has read a followed key, if it has sent no commit."""
         if operation.name not in _TRANSACTION_ENDS:
             return
-        own = [one for one in list(self.latest) if one.transaction and _belongs_to(one.operation, operation)]
-        if own and (read := own[-1]).verb == "get":
+        kept = [one for one in reversed(list(self.latest)) if one.transaction]
+        number = next((one.transaction for one in kept if _belongs_to(one.operation, operation)), None)
+        read = next((one for one in kept if one.transaction == number), None)
+        if read is not None and read.verb == "get":
             ending = KeyRequest(read.operation, read.place, "end", transaction=read.transaction)
             self._end([self._keep(ending)], None, error)
 
@@ -140,7 +149,7 @@ class KeyRequests:
         request.number, request.begun_ms = self.count, self._wall_ms()
         self.latest.append(request)
         self.waiting[request] = None
-        if request.verb in OPERATIONS:
+        if request.changes:
             self._writes.append(request)
         self._on_change()
         return request
@@ -162,34 +171,37 @@ class KeyRequests:
 
     def _judge(self, read: KeyRequest, found: VersionedValue) -> None:
         """Keep the answer of a read, and mark it if it is stale."""
-        read.packed = pack(found.value) if found.found else None
+        read.answer = pack(found.value) if found.found else None
         if found.shard in (read.operation.arguments.get("snapshot") or ()):  # A transaction keeps its snapshot.
             return
         seen = found.version or found.index  # An absent key has no version, but the shard's state has an index.
         writes = [write for write in self._writes if write.place == read.place]
         later = [write for write in writes if write.versions.get(found.shard, 0) > seen and write.precedes(read)]
-        missed = next((write for write in reversed(later) if _would_change(write, read)), None)
-        if missed is None:
+        if not later:
             return
-        # A client cannot tell an old value from the same value, written again.
-        for write in writes:
-            has_failed = write.error and write.is_definite
-            replaces = write.verb != "add" and read.path[: len(write.path)] == write.path
-            if replaces and not has_failed and not write.precedes(missed) and not _would_change(write, read):
-                return
-        read.missed = missed
+        later.sort(key=lambda write: write.versions[found.shard])
+        answer = found.value if found.found else None
+        root = private_copy(answer)
+        for step in reversed(read.path) if found.found else ():  # The rest of the object is unknown.
+            root = {step: root} if isinstance(step, str) else [*[None] * step, root]
+        due = _after(later, root)
+        # A client cannot tell an old value from the same value, restored by these writes or by a concurrent one.
+        concurrent = [one for one in writes if not (one.error and one.is_definite) and not one.precedes(later[-1])]
+        states = [due, *(_after([write], private_copy(due)) for write in concurrent)]
+        if any(_answer_in(state, read.path) == answer for state in states):
+            return
+        read.missed = later[-1]
         self.stale = read
         self.stale_count += 1
 
 
-def _write(operation: Operation, place: Place, verb: str, path: Path, value: Value) -> KeyRequest:
-    request = KeyRequest(operation, place, verb, tuple(path))
-    with contextlib.suppress(
-        GoStoreError, TypeError, ValueError, OverflowError
-    ):  # The write fails for the same reason.
+def _change(verb: str, path: Path, value: Value) -> Change:
+    packed = None
+    # The write itself fails for the same reason.
+    with contextlib.suppress(GoStoreError, TypeError, ValueError, OverflowError):
         WIDEST.size_of(value)
-        request.packed = None if verb == "delete" else pack(without_numpy(value))
-    return request
+        packed = None if verb == "delete" else pack(without_numpy(value))
+    return Change(verb, tuple(path), packed)
 
 
 def _belongs_to(inner: Operation, ending: Operation) -> bool:
@@ -198,19 +210,21 @@ def _belongs_to(inner: Operation, ending: Operation) -> bool:
     return inner.parent is not None and inner.parent.handle is ending.handle
 
 
-def _would_change(write: KeyRequest, read: KeyRequest) -> bool:
-    """Return whether the read would have another answer after the write. As for ``db.get``, absent equals None."""
+def _after(writes: Sequence[KeyRequest], root: Value) -> Value:
+    """Apply the writes to an object, in place, and return it. A write that does not fit the object is left out."""
+    for verb, path, packed in (change for write in writes for change in write.changes):
+        with contextlib.suppress(GoStoreError, TypeError):
+            if packed is None:
+                root = delete_at(root, path)
+            else:
+                root = (set_at if verb == "set" else add_at)(root, path, unpack(packed))
+    return root
 
-    def value_of(request: KeyRequest) -> Value:
-        return None if request.packed is None else unpack(request.packed)
 
+def _answer_in(root: Value, path: Path) -> Value:
+    """Return what ``db.get`` answers, for which absent equals None."""
     try:
-        root = set_at(None, read.path, value_of(read))
-        if write.verb == "delete":
-            root = delete_at(root, write.path)
-        else:
-            root = (set_at if write.verb == "set" else add_at)(root, write.path, value_of(write))
-        answer = get_at(root, read.path)
-    except (GoStoreError, TypeError):  # The write does not fit the value that was read.
-        return True
-    return bool((None if answer is MISSING else answer) != value_of(read))
+        answer = get_at(root, path)
+    except GoStoreError as error:
+        return error
+    return None if answer is MISSING else answer

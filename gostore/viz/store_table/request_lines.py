@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from gostore.core.keyvalue import OPERATIONS
+from gostore.core.keyvalue import Path
 from gostore.core.value_text import Fields, describe_value, dotted, record_text
 from gostore.protocol.values import short
 from gostore.viz.cluster.recent_events import format_clock
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 SHOWN_MAX: Final = 4
 """A lost update has two reads and two writes."""
+CHANGES_MAX: Final = 2
+PINNED_S: Final = 60.0
 HEADLINE_S: Final = 5.0
 """For how long a stale read is the headline. It stays while it is the latest request, and its replica is stale."""
 
@@ -42,7 +44,7 @@ class RequestLines:
         kept = [one for one in list(self._requests.latest) if one.place in self._versions]
         stale = self._requests.stale
         # Newer requests push out neither the latest stale read, nor the request that has waited longest.
-        pinned = [stale] if stale and stale.place in self._versions else []
+        pinned = [stale] if stale and stale.place in self._versions and self._age_s(stale) < PINNED_S else []
         pinned += [one for one in list(self._requests.waiting) if one.place in self._versions][:1]
         shown = list(dict.fromkeys([*pinned, *reversed(kept)]))[:SHOWN_MAX]
         if not shown:
@@ -57,7 +59,9 @@ class RequestLines:
     def _explain(self, read: KeyRequest, row: Row, *, is_latest: bool) -> None:
         assert read.missed is not None
         node = read.operation.nodes[-1]
-        words = f'A stale read: {node} answered {self._value(read)} after "{self._text(read.missed)}" was acknowledged.'
+        words = (
+            f'A stale read: {node} answered {self._answer(read)} after "{self._text(read.missed)}" was acknowledged.'
+        )
         is_stale = any(line["kind"] == "value" and line["notes"].get(node) == "stale" for line in row["lines"])
         if self._age_s(read) >= HEADLINE_S and not (is_latest and is_stale):
             row["news"] = row["news"] or words
@@ -76,15 +80,20 @@ class RequestLines:
     def _age_s(self, request: KeyRequest) -> float:
         return float(max(self._picture["time_s"] - (request.begun_ms - self._started_ms) / 1000, 0.0))
 
-    def _value(self, request: KeyRequest) -> str:
-        if request.packed is None:
-            return "absent"
-        return record_text(*describe_value(request.packed), () if request.path else self._versions[request.place])
+    def _value(self, request: KeyRequest, path: Path, packed: bytes | None, absent: str = "") -> str:
+        versions = () if path else self._versions[request.place]
+        return absent if packed is None else record_text(*describe_value(packed), versions)
+
+    def _answer(self, read: KeyRequest) -> str:
+        return self._value(read, read.path, read.answer, "absent")
 
     def _text(self, request: KeyRequest) -> str:
         key = [short(request.place[1], NAME_MAX)] if len(self._versions) > 1 else []
-        value = self._value(request) if request.verb != "get" and request.packed else ""
-        return " ".join(filter(None, [request.verb, dotted([*key, *request.path]), value]))
+        parts = [
+            " ".join(filter(None, [verb, dotted([*key, *path]), self._value(request, path, packed)]))
+            for verb, path, packed in request.changes[:CHANGES_MAX] or [(request.verb, request.path, None)]
+        ]
+        return ", ".join(parts + ["…"] * (len(request.changes) > CHANGES_MAX))
 
     def _line(self, request: KeyRequest) -> Line:
         if request.ended_after is None:
@@ -92,15 +101,15 @@ class RequestLines:
         elif request.error:
             outcome, look = f"→ {request.error}{'' if request.is_definite else ', maybe done'}", "failed"
         elif request.missed is not None:
-            outcome, look = f"→ {self._value(request)}, stale", "stale"
+            outcome, look = f"→ {self._answer(request)}, stale", "stale"
         elif request.verb == "get":
-            outcome, look = f"→ {self._value(request)}", "answered"
+            outcome, look = f"→ {self._answer(request)}", "answered"
         else:
-            is_committed = request.transaction and request.verb in OPERATIONS
+            is_committed = request.transaction and request.changes
             outcome, look = "→ committed" if is_committed else "→ ok", "answered"
         text = f"T{request.transaction} {self._text(request)}" if request.transaction else self._text(request)
         label = format_clock((request.begun_ms - self._started_ms) / 1000, digits=2)
         if not (nodes := request.operation.nodes[-1:]):
-            return heading(label, f"not sent: {text} {outcome}", is_troubled=True)
+            return heading(label, f"not sent: {text} {outcome}", is_troubled=look == "failed")
         cells, notes = dict.fromkeys(nodes, text), dict.fromkeys(nodes, outcome)
         return {"kind": "request", "label": label, "cells": cells, "notes": notes, "look": look}

@@ -229,6 +229,17 @@ def test_a_replica_that_was_away_is_stale_until_it_has_caught_up(fault, remedy):
         assert set(lines(view, "value")[0]["notes"].values()) == {"lags"}
 
 
+def test_a_leaderless_replica_is_stale_also_if_the_key_is_followed_after_the_fault():
+    with following(replication="quorum") as (cluster, view):
+        view.show_nothing()
+        cluster.faults.isolate_sync("n3")
+        cluster.db.set_sync("demo", "x", 3, via="n1")
+        cluster.sleep_sync(0.2)
+        cluster.faults.heal_sync()
+        view.follow("x")
+        assert lines(view, "value")[0]["notes"] == {"n3": "stale"}
+
+
 def account(balance):
     return {"active": True, "age": 31, "owner": "Alice", "city": "Rome", "wallet": {"balance": balance}}
 

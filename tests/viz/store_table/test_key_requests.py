@@ -90,7 +90,7 @@ def test_a_load_pushes_out_neither_a_stale_read_nor_a_waiting_request():
         assert "4 of 103 shown, 1 stale" in [line.get("note") for line in row(view)["lines"]]
 
 
-RECORD = {"owner": "Bob", "balance": 30}
+RECORD = {"owner": "Bob", "balance": 30, "cards": [1, 2, 3]}
 
 
 @pytest.mark.parametrize(
@@ -104,6 +104,9 @@ RECORD = {"owner": "Bob", "balance": 30}
         ("add", [0, "balance"], [], False),
         ("add", [1, "balance"], [], True),
         ("delete", ["age"], [], False),
+        ("set", [9, "cards", 2], ["cards", 2], True),
+        ("set", [9, "cards", 2], ["cards", 1], False),
+        ("set", [9, "cards", 2], ["cards", 10**9], False),
         ("delete", [], ["balance"], True),
     ],
 )
@@ -114,6 +117,23 @@ def test_a_read_is_stale_only_if_the_missed_write_changes_its_answer(verb, argum
         answer = cluster.db.get_sync("bank", "bob", *path, via=follower, consistency="stale")
         assert (answer != cluster.db.get_sync("bank", "bob", *path, via=leader)) == is_stale
         assert texts(view)[1].endswith("stale") == is_stale
+
+
+@pytest.mark.parametrize("back", [-10, -9])
+def test_missed_writes_that_cancel_out_leave_a_read_unmarked(back):
+    def transfer(t):
+        t.get_sync("bank", "bob")
+        t.add("bank", "bob", 10)
+        t.add("bank", "bob", back)
+
+    with following() as (cluster, view, leader, follower):
+        cluster.faults.isolate_sync(follower)
+        cluster.db.add_sync("bank", "bob", 1, via=leader)
+        cluster.db.add_sync("bank", "bob", -1, via=leader)
+        cluster.db.transact_sync(transfer, via=leader)
+        cluster.db.get_sync("bank", "bob", via=follower, consistency="stale")
+        answer = "get → 30" if back == -10 else "get → 30, stale"
+        assert texts(view) == ["add -1 → ok", "T1 get → 30", f"T1 add 10, add {back} → committed", answer]
 
 
 def test_transactions_show_their_reads_and_outcomes():
