@@ -101,6 +101,7 @@ class Watch(SyncTwins):
             raise BadRequest(f"watch: timeout_s must be above 0, got {timeout_s}")
         self._runner = runner
         self._connection = connection
+        self.container = container
         self._what = (container, key, prefix)
         self._start = Start.parse(since)
         self._timeout_s = timeout_s

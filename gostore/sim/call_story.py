@@ -78,7 +78,7 @@ class StoryReport:
                 yield "", "", "", f"({plural(left_out, 'row')} left out)", "", ""
                 left_out = 0
             result = f"{row.result} ({count:,} times)".strip() if count > 1 else row.result
-            place = row.lines[0].place if row.lines else ""
+            place = " from ".join(line.place for line in row.lines[:2])
             yield f"{row.time_s - self.began_s:.3f}", row.client, place, row.text, result, row.fault
 
 
@@ -99,13 +99,16 @@ def _without_repeats(rows: Iterable[StoryRow]) -> dict[StoryRow, int]:
 
 
 def _most_telling(rows: Sequence[StoryRow], count: int) -> list[StoryRow]:
-    """Return the rows that are nearest to a fault or the end. Those after a fault, and its client's, seem nearer."""
+    """Return the rows that are nearest to a fault or the end. Those that are related to a fault count as nearer."""
     faults = [(index, row) for index, row in enumerate(rows) if row.fault]
 
     def distance(index: int) -> float:
         def from_fault(position: int, fault: StoryRow) -> float:
             rows_apart = index - position if index >= position else 2 * (position - index)
-            return rows_apart / 2 if fault.client == rows[index].client else rows_apart
+            row = rows[index]
+            if row.lines and fault.lines and row.lines[0].function == fault.lines[0].function:
+                return rows_apart / 8  # It shows what the same code does without the fault.
+            return rows_apart / 2 if row.client == fault.client else rows_apart
 
         return min([2 * (len(rows) - 1 - index), *(from_fault(*fault) for fault in faults)])
 

@@ -17,7 +17,7 @@ _POSITIONAL: Final = ("container", "key", "value", "amount", "prefix", "name", "
 
 _SHORT: Final = reprlib.Repr()
 _SHORT.maxlevel = 3
-_SHORT.maxstring = _SHORT.maxother = 50
+_SHORT.maxstring = _SHORT.maxother = 80
 
 
 def call_name(operation: Operation) -> str:
@@ -37,7 +37,9 @@ def describe_call(operation: Operation, classes: ClassTable) -> str:
         return f"{describe_arguments(f'{service}.{function}', args, keywords)} at {arguments['to']}"
     if operation.name == "kv.commit":
         return f"commit {', '.join(map(_write, arguments['writes'])):.200}".strip()
-    if operation.name.startswith(("lock.", "lease.", "watch.")):
+    if operation.name.startswith("watch."):
+        return describe_arguments(operation.name, [operation.handle.container], {})
+    if operation.name.startswith(("lock.", "lease.")):
         return f"{operation.name} {operation.handle!r}"
     args = [value for name, value in arguments.items() if name in _POSITIONAL]
     if isinstance(arguments.get("path"), tuple):  # the path within an object

@@ -112,4 +112,4 @@ class StoreSearchResult(FaultSearchResult):
         verdict, _, details = escape("\n".join(self._headline())).partition("\n")
         story = self._story_report().html() if self._tells_story else ""
         closing = escape("\n".join(self._closing_lines()))
-        return f"<p><b>{verdict}</b></p><pre>{details}</pre>{story}<pre>{closing}</pre>"
+        return f"<p><b>{verdict}</b></p><pre>{details}</pre>{story}<pre>{closing}</pre>".replace("<pre></pre>", "")
