@@ -106,7 +106,7 @@ RECORD = {"owner": "Bob", "balance": 30, "cards": [1, 2, 3]}
         ("delete", ["age"], [], False),
         ("set", [9, "cards", 2], ["cards", 2], True),
         ("set", [9, "cards", 2], ["cards", 1], False),
-        ("set", [9, "cards", 2], ["cards", 10**9], False),
+        ("set", [9, "cards", 2], ["cards", 60_000], False),
         ("delete", [], ["balance"], True),
     ],
 )
