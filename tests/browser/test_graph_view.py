@@ -94,7 +94,7 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     cells = [START.format(nodes=nodes), *(f"view = cluster.view({graph}); view" for graph in kinds.values())]
     cells[1] = "view = cluster.view('ring'); view.follow('/film'); view"
     cells += [KILL, "await cluster.add_node()\nawait cluster.wait_settled()"]
-    cells += ["cluster.view(lambda cluster: {}['<b>'])", "await cluster.stop()"]
+    cells += ["cluster.view(lambda cluster: {}['<b>'])"]
     lab.write(f"live{nodes}.ipynb", cells)
     metrics = {"width": 1366, "height": 768, "deviceScaleFactor": 1, "mobile": False}
     chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
@@ -163,8 +163,13 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     tools.wait_for("the error", lambda: "KeyError in line 1: '<b>'" in text_of(view_of("Graph"), ".gs-legend"))
     press(ring, ".gs-close-view")
     tools.wait_for("an empty dock", lambda: not page.find("[data-layout=beside]"))
-    page.run_to_end(8)
     set_theme("Light")
     assert {name: found for name, found in faults.items() if found} == {}
     assert not page.errors()
     assert not tools.errors_of(chromium)
+
+    lab.end_kernel(lab.kernel_of(f"live{nodes}.ipynb"))
+    page.script("arguments[0].scrollIntoView()", page.cell(3))
+    tools.wait_for(
+        "a graph that no longer looks live", lambda: "no update" in text_of(view_of("gossip"), ".gs-status"), 60
+    )

@@ -12,10 +12,11 @@ A picture of a store shows one moment: it is drawn from one whole poll of the in
 poll. A simulated store stands still meanwhile, and pauses for pictures while a call advances it
 (:mod:`gostore.viz.live.simulated_moments`).
 
-A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which the first thread advances. The third
-attribute, ``walkthrough``, holds a write or a rumour that is being followed (:mod:`gostore.viz.live.following`). For
-a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes' states to the picture. For the store,
-:mod:`gostore.viz.live.store_following` adds the table.
+A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which its views share, and the first thread
+advances. The third attribute, ``walkthrough``, holds a write or a rumour that is being followed
+(:mod:`gostore.viz.live.following`). For a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes'
+states to the picture. For the store, :mod:`gostore.viz.live.store_following` adds the table. A live graph
+(:mod:`gostore.viz.live.live_graph`) draws its own picture at the same moments.
 """
 
 from __future__ import annotations

@@ -332,7 +332,9 @@ def film_of(view: ClusterView, *, checks_figures: bool = True) -> Film:
 class GraphView(PictureView):
     """A view of any networkx graph, drawn like a cluster. Assign :attr:`graph` to draw another or a changed graph.
 
-    ``cluster.view("ring")`` and ``cluster.view(function)`` return one that follows the cluster.
+    ``cluster.view("ring")`` and ``cluster.view(function)`` return one that follows the cluster, and marks what
+    changes. It also has the methods ``play``, ``pause``, ``step``, ``follow`` and ``follow_rumour`` of a
+    :class:`ClusterView`.
 
     Args:
         graph: The networkx graph. :func:`gostore.viz.cluster.view_model.graph_picture` lists the attributes that are
