@@ -315,7 +315,7 @@ def film_live_view(target: Path) -> None:
 
 
 def film_join_as_graphs(width: int, height: int) -> list[Image.Image]:
-    """Return the frames of two graphs side by side, while a node joins: copies move, and then its rumour is played."""
+    """Return the frames of two graphs side by side, while a node joins: copies move, and its rumour is played."""
     with gs.simulate(5, seed=1, db={"shards": 4}) as cluster:
         write_sample_files(cluster)
         views = [cluster.view(kind) for kind in ("replicas", "gossip")]
@@ -330,19 +330,20 @@ def film_join_as_graphs(width: int, height: int) -> list[Image.Image]:
         for view in views:
             view.close()
     moments = [list(same)[-1] for _, same in groupby(moments, key=lambda pictures: pictures[0]["links"])]
-    columns = []
+    joined = next(index for index, (_, gossip) in enumerate(moments) if gossip["news"] == moments[-1][1]["news"])
+    moments += moments[-1:] * (joined + len(rumour["steps"]) - len(moments))
+    columns: list[list[Image.Image]] = [[], []]
     for number, traits in enumerate(first):
         # The view leaves this much of a window's height to JupyterLab.
-        with open_page(script(), style(), traits | {"walkthrough": {}}, width // 2, height + 146, 1) as page:
+        with open_page(script(), style(), traits | {"walkthrough": {}}, width // 2, height + 154, 1) as page:
             page.driver.execute_script("window.setInterval = () => 0")  # The rumour advances only on request.
-            images = page.images([(0, [{"traits": {"picture": one[number]}}]) for one in moments], "body")
-            page.advance(0, [{"traits": {"walkthrough": rumour}}] if number else [])
-            for _ in rumour["steps"]:
-                page.driver.execute_script("document.getAnimations().forEach((one) => one.finish())")
-                images.append(page.image("body", margin_px=4))
-                if number:
+            for index, pictures in enumerate(moments):
+                begun = {"walkthrough": rumour} if number and index == joined else {}
+                page.advance(0, [{"traits": {"picture": pictures[number], **begun}}])
+                if number and index > joined:
                     page.click(".gs-walk-next")
-        columns.append([image.crop((0, 0, width // 2, height)) for image in images])
+                page.driver.execute_script("document.getAnimations().forEach((one) => one.finish())")
+                columns[number].append(page.image().crop((0, 0, width // 2, height)))
     return [side_by_side(images) for images in zip(*columns, strict=True)]
 
 

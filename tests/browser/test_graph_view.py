@@ -101,7 +101,6 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     page = tools.Page(chromium, lab, f"live{nodes}.ipynb")
     page.run_to_end(0, 180)
     tools.errors_of(chromium)
-    faults = {}
 
     def view_of(kind):
         return tools.wait_for(kind, lambda: page.script(VIEW, kind), 90)
@@ -120,7 +119,7 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
         tools.wait_for("the theme", lambda: page.script(is_set, f"JupyterLab {name}"))
 
     def photograph(view, name):
-        faults[name] = page.script(LEGIBILITY, None, view)
+        assert page.script(LEGIBILITY, None, view) == [], name
         chromium.save_screenshot(str(tmp_path / f"{name}.png"))
 
     def look(scene, headline, layouts):
@@ -164,7 +163,6 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     press(ring, ".gs-close-view")
     tools.wait_for("an empty dock", lambda: not page.find("[data-layout=beside]"))
     set_theme("Light")
-    assert {name: found for name, found in faults.items() if found} == {}
     assert not page.errors()
     assert not tools.errors_of(chromium)
 

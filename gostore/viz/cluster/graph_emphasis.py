@@ -65,6 +65,7 @@ def thin_out_beliefs(picture: Picture, *, has_news: bool) -> Picture:
             links.append(link | {"usual": is_true})
     drawn = {link["color"] for link in links if not link.get("usual")}
     legend = [entry for entry in picture["legend"] if entry[1] in drawn]
+    legend += [["grey: has not heard yet", "none", "words"]] if has_news else []
     return picture | {
         "nodes": [node | {"state": ""} if node["state"] == "online" else node for node in picture["nodes"]],
         "links": links,

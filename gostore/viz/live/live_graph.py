@@ -23,6 +23,7 @@ import traitlets
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, TooLarge
 from gostore.core.events import CALLBACK_TRIGGERS, Event
+from gostore.core.plural import plural
 from gostore.core.view_arguments import UPDATE_S
 from gostore.sim.base import SimulatedCluster
 from gostore.sim.outside_reader import OutsideReader
@@ -75,6 +76,7 @@ class LiveGraphView(GraphView, LiveViewController):
     """The progress of a simulation at the latest update."""
     _rested_s = -math.inf
     _saved: Picture | None = None
+    _news: Rumour | None = None
     _played: Rumour | None = None
     """The latest rumour that the view has begun to play by itself."""
 
@@ -303,7 +305,8 @@ class LiveGraphView(GraphView, LiveViewController):
         if self._kind == "replicas" and graph.graph.get("store_graph") == "replicas":
             picture = fold_shards(picture, graph)
         elif self._kind == "gossip" and graph.graph.get("store_graph") == "gossip":
-            picture = self._with_news(thin_out_beliefs(picture, has_news=self._news() is not None))
+            self._news = self._news_in(graph)
+            picture = self._with_news(thin_out_beliefs(picture, has_news=self._news is not None))
         elif self._marks and graph.graph.get("store_graph") == "ring":
             picture = add_keys(picture, graph, self._marks)
         self._marked = picture, _graph_ring(graph)
@@ -354,20 +357,22 @@ class LiveGraphView(GraphView, LiveViewController):
 
     # -- the rumour of the gossip, and the key or file on the ring
 
-    def _news(self) -> Rumour | None:
-        """Return the latest rumour, unless a later fault has made it old news."""
+    def _news_in(self, graph: nx.Graph) -> Rumour | None:
+        """Return the graph's rumour, unless a later fault, start or rumour has made it old news."""
         rumour = None if self._store is None else self._store.activity.rumour()
-        fault = self._past.last("fault")
-        return None if rumour is None or (fault and fault.stamp > rumour.arrivals[0].event.stamp) else rumour
+        if rumour is None or rumour.news != graph.graph.get("news"):
+            return None
+        causes = filter(None, map(self._past.last, ("fault", "node_started")))
+        return None if any(cause.stamp > rumour.arrivals[0].event.stamp for cause in causes) else rumour
 
     def _with_news(self, picture: Picture) -> Picture:
-        if (rumour := self._news()) is None:
-            return picture
+        if (rumour := self._news) is None:
+            return picture | {"facts": [plural(len(picture["nodes"]), "node")]}
         more = f"{rumour.caption(rumour.arrivals[0])} {rumour.summary}"
         return picture | {"story": picture["story"] | {"more": more}}
 
     def _play_rumour(self) -> None:
-        rumour = self._news() if self._kind == "gossip" else None
+        rumour = self._news
         if rumour is None and self._played is not None:
             self._close_walkthrough()
         elif rumour is not None and (self._played is None or self._played.epoch != rumour.epoch):
