@@ -7,8 +7,9 @@ In a schedule, such a fault is a :class:`~gostore.faults.Step` whose times count
 ``Step(0, 0.3, "call_timeout", {"function": "acquire", "call": "db.set", "number": 2})``. The address has no line
 number, so that it survives edits of the program.
 
-Two rules keep the faults true. A node rejects a request once it has seen a later one of the same connection, so a late
-write arrives before its connection's next write. A caller that stalls does not renew its leases either.
+A shard rejects a request once it has seen a later one of the same connection, and so does a service's node. A late
+write therefore arrives before its connection's next write. That leaves out the real case of a write that is overtaken
+by one to another shard. A caller that stalls does not renew its leases either.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ _SINGLE_REQUESTS: Final = (
 )
 """The writes that one request completes. Only they can take effect after their caller has given up."""
 
-_ONLY: Final = {
+_FAULTS_BY_CALL: Final = {
     "lock.acquire": (SLOW, CRASH, REFUSAL),  # One that fails leaves the queue, so it has no effect.
     "lock.release": (TIMEOUT, SLOW, CRASH),  # It always ends the renewal.
     "lease.grant": (SLOW, CRASH, REFUSAL),
@@ -133,7 +134,7 @@ class CallFaults:
     def _possible_faults(self, call: Call, operation: Operation) -> tuple[str, ...]:
         arguments = operation.arguments
         only_reads = operation.is_read or (call.name == "commit" and not arguments["writes"])
-        possible = list(_ONLY.get(call.name, (SLOW, CRASH, REFUSAL) if only_reads else CALL_FAULTS))
+        possible = list(_FAULTS_BY_CALL.get(call.name, (SLOW, CRASH, REFUSAL) if only_reads else CALL_FAULTS))
         is_complete = isinstance(arguments.get("content", ""), str | bytes) and not arguments.get("recursive")
         if LATE in possible and not (call.name in _SINGLE_REQUESTS and is_complete):
             possible.remove(LATE)

@@ -28,6 +28,7 @@ from gostore.sim.user_lines import Line, LineFinder, is_user_frame
 from gostore.usercode.module_origin import is_library_file
 from gostore.usercode.runtime.error_reports import describe_user_error
 from gostore.usercode.runtime.output_capture import current_output
+from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS
 
 if TYPE_CHECKING:
     from gostore.sim.cluster import SimCluster
@@ -69,6 +70,7 @@ class Call(StoryRow):
     process: str
     """The service's node, or else the task that the workload has started. Their leases stall together."""
     is_of_workload: bool = False
+    is_read: bool = False
     has_succeeded: bool = False
     error: str = ""
     possible_faults: tuple[str, ...] = ()
@@ -129,7 +131,8 @@ class CallLog:
             self._task_numbers[coroutine.__name__] += 1
             name = f"{coroutine.__name__} {self._task_numbers[coroutine.__name__]}"
             client = _Client(name, name) if client is None else _Client(f"{client.process}/{name}", client.process)
-        self._clients[task] = client
+        if self.phase != "check":  # The check's errors are no consequence of an injected error.
+            self._clients[task] = client
         return task
 
     def _client_of(self, task: object) -> _Client | None:
@@ -180,7 +183,9 @@ class CallLog:
         text = describe_call(operation, classes)
         call = Call(sim.now, client.name, text, lines, "never ends", name=name, number=number, process=client.process)
         call.is_of_workload = self.phase == "workload" and client.process not in self._cluster.nodes
-        self._clients.setdefault(asyncio.current_task(), None)  # A service reports a dead task only after a while.
+        call.is_read = operation.is_read
+        if self.phase != "check":
+            self._clients.setdefault(asyncio.current_task(), None)  # A service reports a dead task only after a while.
         self.rows.append(call)
         self.running[operation] = call
         try:
@@ -234,7 +239,8 @@ class OutputTap:
         if scheduler is None or current_output.get() is not None:  # another thread, or a service
             return self._stream.write(text)
         *lines, self._unfinished = (self._unfinished + text).split("\n")
-        self._log.rows += [StoryRow(scheduler.now, self._log.current_client().name, f"prints: {one}") for one in lines]
+        client = self._log.current_client().name
+        self._log.rows += [StoryRow(scheduler.now, client, f"prints: {line[:NOTE_CHARACTERS]}") for line in lines]
         return self._stream.write(text) if self._is_shown else len(text)
 
     def __getattr__(self, name: str) -> Any:

@@ -34,7 +34,7 @@ COMBINED_SHARE: Final = 0.3
 """The share of the runs with faults of nodes that are repeated with faults at calls."""
 
 CALLS_PER_RUN: Final = 4
-"""The most calls that get a run's new fault. More find a bug sooner, and shrinking removes those that it needs not."""
+"""The most calls that get a run's new fault. More find a bug sooner, and shrinking removes the surplus."""
 
 FOLLOWING_CALLS: Final = 12
 """How many calls after a fault are candidates for the second one of a pair."""
@@ -62,13 +62,13 @@ class _Targets(NamedTuple):
 
 
 class CallSearch:
-    """Performs the runs with faults at calls. Only the nodes ``crashable`` may crash."""
+    """Performs the runs with faults at calls."""
 
     def __init__(self, trials: StoreTrialRunner) -> None:
         self._trials = trials
         self._tried: Counter[tuple[Any, str]] = Counter()
         """How many runs have aimed each kind of fault at each site, over all seeds."""
-        self._hopeless: set[tuple[Any, str]] = set()
+        self._unhandled: set[tuple[Any, str]] = set()
         """The sites and kinds whose error the program does not handle."""
         self._sites: dict[Any, _Targets] = {}
         self._aftermaths: list[_Targets] = []
@@ -79,7 +79,7 @@ class CallSearch:
         self._rng = Random(0)
 
     def after_calm_run(self, calm: Trial, crashable: Collection[str]) -> Iterator[Trial]:
-        """Begin a seed, and yield the runs that the module's docstring numbers from 1 to 3."""
+        """Begin a seed, and yield its runs of the kinds 1 to 3. Only the nodes ``crashable`` may crash."""
         self._seed = calm.seed
         self._rng = Random(f"faults at calls {calm.seed}")
         self._crashable = crashable
@@ -134,7 +134,7 @@ class CallSearch:
             calls = [call for call in calls if is_alone and call.crashing_node in self._crashable]
         if word in (TIMEOUT, CRASH):
             calls = [call for call in calls if call.has_succeeded]
-        return [call for call in calls if (call.site, word) not in self._hopeless]
+        return [call for call in calls if (call.site, word) not in self._unhandled]
 
     def _choices(self) -> list[tuple[Any, str]]:
         """Return each site with each of its possible faults: the writes first, whose faults reveal the most bugs."""
@@ -160,7 +160,7 @@ class CallSearch:
         run = self._run(targets, word, in_turn[:count], first_duration=self._tried[site, word])
         self._tried[site, word] += 1
         if run.program.log.unhandled and word in (REFUSAL, TIMEOUT, LATE):
-            self._hopeless.add((site, word))
+            self._unhandled.add((site, word))
         return run
 
     def _at_some_of(self, targets: _Targets) -> Iterator[Trial]:

@@ -10,7 +10,7 @@ from typing import Final
 
 from gostore.core.plural import plural
 from gostore.sim.call_faults import CALL_FAULTS
-from gostore.sim.call_log import StoryRow
+from gostore.sim.call_log import Call, StoryRow
 from gostore.sim.fault_search_result import Trial
 from gostore.sim.user_lines import Line
 
@@ -68,7 +68,7 @@ class StoryReport:
 
     def _table(self, rows_max: int) -> Iterator[tuple[str, ...]]:
         counts = _without_repeats(self.rows)
-        kept = set(_most_telling(list(counts), rows_max))
+        kept = set(_rows_near_faults(list(counts), rows_max))
         left_out = 0
         for row, count in counts.items():
             if row not in kept:
@@ -87,7 +87,8 @@ def _without_repeats(rows: Iterable[StoryRow]) -> dict[StoryRow, int]:
     counts: dict[StoryRow, int] = {}
     recent: defaultdict[str, list[StoryRow]] = defaultdict(list)
     for row in rows:
-        if row.fault:  # The calls after a fault are news, even if they look like earlier ones.
+        # The calls after a fault or a write are news, even if they look like earlier ones.
+        if row.fault or (isinstance(row, Call) and row.has_succeeded and not row.is_read):
             recent.clear()
         content = row.text, row.lines, row.result, row.fault
         candidates = recent[row.client][-LOOP_ROWS_MAX:]
@@ -98,7 +99,7 @@ def _without_repeats(rows: Iterable[StoryRow]) -> dict[StoryRow, int]:
     return counts
 
 
-def _most_telling(rows: Sequence[StoryRow], count: int) -> list[StoryRow]:
+def _rows_near_faults(rows: Sequence[StoryRow], count: int) -> list[StoryRow]:
     """Return the rows that are nearest to a fault or the end. Those that are related to a fault count as nearer."""
     faults = [(index, row) for index, row in enumerate(rows) if row.fault]
 
@@ -121,11 +122,17 @@ class CallCoverage:
 
     faults: dict[Line, set[str]] = field(default_factory=dict)
     unhandled: dict[Line, str] = field(default_factory=dict)
+    failing: dict[Line, str] = field(default_factory=dict)
+    """The lines whose calls all fail in the run without faults, with the first error."""
 
     def add(self, run: Trial) -> None:
         for call in run.program.log.calls:
             if call.possible_faults:
                 self.faults.setdefault(call.lines[0], set())
+        if not run.schedule:
+            calls = [call for call in run.program.log.calls if call.possible_faults]
+            working = {call.lines[0] for call in calls if not call.error}
+            self.failing = {call.lines[0]: call.error for call in calls[::-1] if call.lines[0] not in working}
         for call, word in run.program.faults.injected:
             self.faults[call.lines[0]].add(word)
 
@@ -135,6 +142,8 @@ class CallCoverage:
         for line, words in self.faults.items():
             kinds = ", ".join(word.removeprefix("call_") for word in CALL_FAULTS if word in words)
             yield f"  {line}  [{kinds or 'none'}]"
+            if line in self.failing:
+                yield f"    Even without faults, each of its calls raises {self.failing[line]}"
 
     def describe_unhandled(self) -> Iterator[str]:
         if self.unhandled:

@@ -127,6 +127,8 @@ class _Search:
         self._calls = calls
         self._limit_s = limit_s
         self._began_s = time.monotonic()
+        if limit_s < math.inf:
+            trials.is_time_over = lambda: self._left_s() <= 0
         self._crashes: Counter[_CrashChoice] = Counter()
         """How often each choice has been tried, over all seeds and weighted by ``_CRASH_WEIGHTS``."""
         self._stalls: Counter[Hashable] = Counter()
@@ -293,6 +295,7 @@ class _Search:
     def _shrink(self, failed: Trial) -> Trial:
         """Return a run with fewer faults that has the same symptom. It is inconclusive if it does not repeat."""
         smallest = failed
+        self._trials.is_time_over = None  # A run that is cut off would look like one that passes.
 
         def fails(steps: list[Any]) -> bool | None:
             nonlocal smallest
@@ -510,7 +513,7 @@ def _search_store(
         schedule = runner.replayed.schedule
     search = _Search(runner, limit_s, CallSearch(runner) if faults is None else None)
     result = search.over_seeds(seeds, DEFAULT_PROFILE if faults is None else faults, max_down, schedule)
-    return runner.with_replay(result, is_replay=schedule is not None and len(seeds) == 1)
+    return runner.with_replay(result, is_scheduled=schedule is not None)
 
 
 _REMEDIES: Final = {
@@ -560,8 +563,8 @@ def search_faults(
         schedule: The only faults that each seed runs, which replays a result.
         setup: For the store, an ``async`` function of the cluster that runs before the workload and the faults.
         replay: For the store, the ``token`` of a result. Only its run is performed, whatever ``seeds`` and ``faults``.
-        limit_s: The real time after which no further run begins, even if seeds are left. A failure may be shrunk for
-            half as long again.
+        limit_s: The real time after which the search stops, even if seeds are left. A run of a protocol or of hosts is
+            completed first, and a failure may be shrunk for half as long again.
         **options: Further arguments for the simulation, such as ``nodes``, ``services`` or ``policies``.
 
     Returns:

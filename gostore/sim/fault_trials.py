@@ -55,6 +55,8 @@ class TrialRunner:
         self._workload = workload
         self._check = check
         self._specs = specs
+        self.is_time_over: Callable[[], bool] | None = None
+        """If the search has a time limit, whether it is over. A run of the store then ends early."""
         self.seen = {"seeds": 0, "runs": 0, "faults": 0, "inconclusive runs": 0}
         """The totals over all runs, which the result reports."""
         self.properties = dict.fromkeys(_property_names(specs, workload))

@@ -34,8 +34,9 @@ from gostore.sim.call_story import CallCoverage
 from gostore.sim.cluster import SimCluster
 from gostore.sim.fault_search_result import FaultSearchResult, Moment, Trial
 from gostore.sim.fault_trials import NO_EXCEPTION, TrialRunner, Workload, run_workload
-from gostore.sim.faulty_run import PATIENCE_S, FaultyRun
+from gostore.sim.faulty_run import PATIENCE_S, FaultyRun, RunEnded
 from gostore.sim.observed_program import ObservedProgram
+from gostore.sim.outside_reader import OutsideReader
 from gostore.sim.store_search_result import StoreSearchResult
 from gostore.sim.user_lines import LineFinder
 from gostore.usercode.runtime.error_reports import describe_user_error
@@ -47,6 +48,9 @@ CALM_S_MAX: Final = 1_000.0
 
 _BEFORE_S: Final = 1e-6
 """A fault comes this much before the callback at which it is aimed, so that the callback does not run."""
+
+_LIMIT_CHECK_S: Final = 2.0
+"""The virtual time between two looks at the time limit, which do not change the run."""
 
 _DB_MODELS: Final = ("register", "key_value", "transactions")
 """The built-in models that can judge the calls of ``db``."""
@@ -192,7 +196,9 @@ class StoreTrialRunner(TrialRunner):
         if isinstance(self._check, str) and self._check not in _DB_MODELS:
             raise _Inconclusive(f"check={self._check!r} cannot judge calls of db; use one of {', '.join(_DB_MODELS)}")
         if self._check != "transactions" and any(call.kind == "transaction" for call in calls):
-            raise _Inconclusive('db has had more than reads and writes of whole objects; use check="transactions"')
+            raise _Inconclusive(
+                'this model cannot judge transactions, add, paths or if_version; use check="transactions"'
+            )
         return check_run(calls, self._check)
 
     def _check_services(self, cluster: SimCluster) -> object:
@@ -206,8 +212,23 @@ class StoreTrialRunner(TrialRunner):
             raise
 
     def _perform(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
-        super()._perform(trial, watchers)
         cluster = trial.cluster
+        reader = OutsideReader(cluster)
+
+        def end_if_time_is_over() -> None:
+            if self.is_time_over is not None:
+                if self.is_time_over():
+                    trial.discard(
+                        f"limit_s was over after {cluster.sim.now:.0f} s of a run; raise it, or shorten the test"
+                    )
+                    raise RunEnded
+                reader.observe_in(_LIMIT_CHECK_S, end_if_time_is_over)
+
+        reader.observe_in(_LIMIT_CHECK_S, end_if_time_is_over)
+        try:
+            super()._perform(trial, watchers)
+        finally:
+            reader.observers.pop(end_if_time_is_over, None)
         error = trial.error
         trial.program.log.note_dead_clients(error)
         if not trial.has_recovered:
@@ -242,7 +263,7 @@ class StoreTrialRunner(TrialRunner):
             line, error = next(iter(unhandled.items()))
             trial.discard(f"the program does not handle an injected error at {line.place}: {error}")
 
-    def with_replay(self, result: FaultSearchResult, *, is_replay: bool) -> StoreSearchResult:
+    def with_replay(self, result: FaultSearchResult, *, is_scheduled: bool) -> StoreSearchResult:
         """Return the result of the search with the means to repeat its run."""
         values = {field.name: getattr(result, field.name) for field in fields(result)}
         notes = []
@@ -251,10 +272,15 @@ class StoreTrialRunner(TrialRunner):
                 f"Note: the test has handled an exception of a remote function: {self._suppressed.splitlines()[0]}"
             )
         faults = result._run.program.faults
-        if is_replay and (missed := len(faults.planned) - len(faults.injected)):
-            notes.append(f"Note: {plural(missed, 'fault')} found no such call in this program; search again.")
+        if result and is_scheduled and (missed := len(faults.planned) - len(faults.injected)):
+            problem = f"{plural(missed, 'fault')} found no such call in this program; search again"
+            if any(self._coverage.faults.values()):
+                notes.append(f"Note: {problem}.")
+            else:
+                values["reason"] = problem
         if result and notes:
             values["checked"] = replace(result.checked, bounds={**result.checked.bounds, CAVEATS: notes})
+        is_replay = is_scheduled and result.checked.bounds["seeds"] == 1
         begin_again = partial(self._begin, result.seed, result.schedule)
         return StoreSearchResult(**values, _begin_again=begin_again, call_coverage=self._coverage, _is_replay=is_replay)
 

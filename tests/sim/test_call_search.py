@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import random
+import re
 import secrets
 import uuid
 from contextlib import suppress
@@ -156,6 +157,32 @@ def test_a_slow_holder_loses_its_lock_to_another_client(is_fenced):
     assert bool(search(workload, schedule=[fault("slow", "increase", "db.get", lasting_s=8.0)])) == is_fenced
 
 
+@pytest.mark.parametrize("call", ["lock.acquire", "lock.release"])
+def test_a_slow_call_of_a_lock_that_is_cancelled_frees_the_lock(call):
+    async def hold(cluster):
+        await raises(cluster)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(2), cluster.db.lock("a"):
+                pass
+
+    assert search(hold, take_lock, schedule=[fault("slow", "hold", call, lasting_s=5.0)])
+
+
+async def take_lock(cluster):
+    await cluster.db.lock("a").acquire(timeout_s=15)
+
+
+def test_an_error_of_the_check_is_a_violation_after_a_fault_at_a_call():
+    async def leak(cluster):
+        lock = cluster.kept = cluster.db.lock("a")
+        with suppress(gs.GoStoreError):
+            await lock.acquire()
+            await cluster.db.set("c", "k", 1)
+            await lock.release()
+
+    assert "the check gets" in search(leak, take_lock, schedule=[fault("refused", "leak", "db.set")]).violation
+
+
 class Transfers:
     @gs.remote
     async def pay(self):
@@ -249,7 +276,8 @@ def test_a_replay_says_so_if_its_fault_finds_no_call(found):
     async def set_one(cluster):
         await cluster.db.set("c", "k", 1)
 
-    assert "1 fault found no such call" in search(set_one, is_one, replay=found.token).summary
+    assert "1 fault found no such call" in search(set_one, is_one, replay=found.token).reason
+    assert "no such call" in search(set_one, is_one, schedule=found.schedule, seeds=2).reason
 
 
 def test_the_view_names_the_fault_when_it_occurs(found):
@@ -261,6 +289,27 @@ def test_the_view_names_the_fault_when_it_occurs(found):
         assert view._source.db.get_sync("c", "k") == 2
     finally:
         view.close()
+
+
+def test_a_story_counts_repeated_reads_but_keeps_the_order_around_writes():
+    async def write(cluster):
+        for value in (1, 2, 1):
+            await cluster.db.transact(lambda t, value=value: t.set("c", "k", value))
+            for _ in range(2):
+                await cluster.db.get("c", "k")
+
+    report = repr(search(write, schedule=[]))
+    assert re.findall(r"returns (\d) \(2 times\)", report) == ["1", "2", "1"]
+    assert report.count("commit set") == 3
+
+
+def test_the_coverage_names_a_line_that_fails_even_without_faults():
+    async def misspell(cluster):
+        await raises(cluster)
+        with suppress(gs.GoStoreError):
+            await cluster.db.get("d", "k")
+
+    assert "each of its calls raises NotFound" in repr(search(misspell, faults="none"))
 
 
 def test_a_long_story_keeps_the_fault_and_the_end():
@@ -531,6 +580,12 @@ def test_limit_s_ends_the_search_and_its_progress_is_shown(monkeypatch, schedule
 
 
 def test_a_limit_that_leaves_no_run_with_faults_is_inconclusive():
-    assert "before a run with faults" in search(set_until_acknowledged, limit_s=1e-9).reason
+    async def endless(cluster):
+        while True:
+            await cluster.sleep(1)
+
+    result = search(endless, limit_s=1e-9)
+    assert "limit_s was over" in result.reason
+    assert result.cluster.sim.now < 10
     with pytest.raises(ConfigError, match="limit_s"):
         search(set_until_acknowledged, limit_s=0)

@@ -92,7 +92,6 @@ class _Contender(SyncTwins):
     def _key(self, token: int) -> str:
         return f"{self._prefix}{token:020d}"
 
-    @observed("lock.acquire", is_read=False)
     async def _acquire(self, value: Value, timeout_s: float | None) -> int:
         if timeout_s is not None and not (isinstance(timeout_s, int | float) and timeout_s >= 0):
             raise BadRequest(f"timeout_s = {timeout_s!r:.60}: expected None, or a number of seconds from 0")
@@ -111,6 +110,7 @@ class _Contender(SyncTwins):
         dropped_holders.register(self._key(token), self, lease)
         return token
 
+    @observed("lock.acquire", is_read=False)
     async def _contend(self, lease: Lease, lost: Lease | None, value: Value, timeout_s: float) -> int:
         """Join the queue and wait for its head, all within one deadline. ``lost`` is this object's previous lease."""
         loop = asyncio.get_running_loop()
@@ -177,14 +177,17 @@ class _Contender(SyncTwins):
             raise BadRequest(f"this object does not hold the {self._title}")
         return self.lease
 
-    @observed("lock.release", is_read=False)
     async def _release(self) -> None:
         lease = self._held_lease()
         try:
-            await self.check()
+            await self._check_and_revoke(lease)
         except (Exception, asyncio.CancelledError):
             await self._give_up()
             raise
+
+    @observed("lock.release", is_read=False)
+    async def _check_and_revoke(self, lease: Lease) -> None:
+        await self.check()
         self.lease = None
         with suppress(LeaseExpired):  # It was held until the check.
             await lease.revoke()
