@@ -2,7 +2,8 @@
 
 Pictures can follow each other within milliseconds, so the difference from the previous one would only flash. A picture
 is therefore compared with the last one before the present *episode*, which begins with a fault, the start or the
-departure of a node, or the first change after a quiet time. The marks stay until the next episode.
+departure of a node, or the first change after a quiet time. The marks stay until the next episode. A user's graph may
+never rest, so its marks also begin anew when one of its parts changes a second time.
 
 Only pictures are compared, so a user's function gets marks too, and the graphs themselves stay as they are.
 """
@@ -11,7 +12,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from gostore.core.plural import plural
@@ -24,12 +25,14 @@ from gostore.viz.palette import GONE, MARKER
 QUIET_S: Final = 10.0
 NAMED_MAX: Final = 3
 """A sentence only counts more vertices or edges than this."""
+MOVED_ARC_PX: Final = 16
 GONE_MAX: Final = 100
 """If more vertices are gone, they are only counted."""
 COVERED: Final = 0.5
 """A vertex that is gone is not drawn if another is nearer than this, divided by the root of their number."""
 
 _CONDITIONS: Final = {"down": "down", "failed": "down", "paused": "paused"}
+_LINK_FAULTS: Final = ("blocked", "drop", "delay_s")
 _KEYS: Final = {"ring": ("changed owner", ""), "replicas": ("new", "given up")}
 """The legend's words for what is new, and for what is gone."""
 
@@ -87,9 +90,8 @@ class GraphChanges:
         return self._with_marks(picture, before, now, nodes, links) | {"story": story}
 
     def _links_by_key(self, links: list[Part], *, is_directed: bool) -> dict[Any, Part]:
-        if (
-            self._kind == "ring"
-        ):  # An arc belongs to the token at its end, so the half of a split arc that stays is old.
+        # An arc belongs to the token at its end, so the half of a split arc that stays is old.
+        if self._kind == "ring":
             return {link["b"]: link for link in links}
         counts: Counter[tuple[str, ...]] = Counter()
         keyed = {}
@@ -107,6 +109,8 @@ class GraphChanges:
         if causes != self._causes or (looks != self._looks and time_s - self._changed_s > QUIET_S):
             self._before = self._latest
             self._moved = set()
+        elif not self._kind and self._before and self._latest and _changes_again(self._before, self._latest, now):
+            self._before = replace(self._before, nodes=self._latest.nodes, links=self._latest.links)
         if (looks, causes) != (self._looks, self._causes):
             self._changed_s = time_s
         copied, self.copied = self.copied, set()
@@ -136,9 +140,8 @@ class GraphChanges:
 
         def is_covered(ghost: Part) -> bool:
             spot = ghost["x"], ghost["y"]
-            near = (
-                COVERED / math.sqrt(len(now.nodes) + 1) / (3 if "r" in ghost else 1)
-            )  # A store's graph has small discs.
+            # A store's graph has small discs.
+            near = COVERED / math.sqrt(len(now.nodes) + 1) / (3 if "r" in ghost else 1)
             return any(math.dist(spot, (node["x"], node["y"])) < near for node in picture["nodes"])
 
         def is_given_up(link: Part) -> bool:
@@ -148,7 +151,7 @@ class GraphChanges:
         vertices = marked(before.nodes, now.nodes, nodes)
         edges = marked(before.links, now.links, links)
         if self._kind == "ring":
-            edges = [link | {"width": 16} if link.get("change") == "new" else link for link in edges]
+            edges = [link | {"width": MOVED_ARC_PX} if link.get("change") == "new" else link for link in edges]
         else:
             gone = [node for node in vertices if node.get("change") == "gone"]
             vertices = [node for node in vertices if node.get("change") != "gone"]
@@ -176,8 +179,10 @@ class GraphChanges:
         counts = {"chunk": len(self._moved)}
         if self._kind == "replicas":
             copied = {now.links[key]["a"] for key, change in links.items() if change == "new" and key[1] in now.states}
-            kinds = Counter(dict(now.nodes[name]["facts"])["kind"] for name in copied if name in before.nodes)
-            counts = {"chunk": kinds["chunk"], "shard": kinds["shard"]}
+            data = [dict(now.nodes[name]["facts"]) for name in copied if name in before.nodes]
+            # A node that returns may have kept its chunks, which then do not move.
+            counts["chunk"] = sum(facts.get("chunk") in self._moved for facts in data)
+            counts["shard"] = sum(facts["kind"] == "shard" for facts in data)
         clauses = []
         if taken:
             clauses.append(f"{'it takes' if len(taken) == 1 else 'they take'} {100 * sum(taken):.0f} % of the ring")
@@ -185,9 +190,9 @@ class GraphChanges:
             clauses.append(
                 f"the others take {'its' if len(left) == 1 else 'their'} {100 * sum(left):.0f} % of the ring"
             )
-        if data := [plural(count, noun) for noun, count in counts.items() if count]:
+        if amounts := [plural(count, noun) for noun, count in counts.items() if count]:
             ending = "s" if sum(counts.values()) == 1 else ""
-            clauses.append(f"{names_of(data)} {f'move{ending}' if taken else f'get{ending} a new copy'}")
+            clauses.append(f"{names_of(amounts)} {f'move{ending}' if taken else f'get{ending} a new copy'}")
         return f"{', and '.join(clauses).capitalize()}." if clauses else ""
 
     def _describe_parts(self, before: _Moment, now: _Moment, nodes: dict[Any, str], links: dict[Any, str]) -> str:
@@ -219,11 +224,22 @@ def _look(part: Part) -> list[Any]:
     return [part["color"], part["look"], part.get("state"), part.get("dashed")]
 
 
+def _changes_again(before: _Moment, latest: _Moment, now: _Moment) -> bool:
+    """Return whether a vertex or edge that has changed in this episode changes a second time."""
+    for versions in ((before.nodes, latest.nodes, now.nodes), (before.links, latest.links, now.links)):
+        for key in versions[1] | versions[2]:
+            first, second, third = (_look(parts[key]) if key in parts else None for parts in versions)
+            if first != second != third:
+                return True
+    return False
+
+
 def _causes_of(cluster: DisplayState) -> object:
     """Return a value that changes with each fault, start and departure, but not with their consequences."""
     present = {name: state for name, state in cluster.states.items() if state not in ("leaving", "stopped")}
-    faults = [[link.get(key) for key in ("blocked", "drop", "delay_s")] for link in cluster.snapshot.get("links", ())]
-    return {name: _CONDITIONS.get(state) for name, state in present.items()}, list(filter(any, faults))
+    links = [[link.get(key) for key in ("from", "to", *_LINK_FAULTS)] for link in cluster.snapshot.get("links", ())]
+    faults = [link for link in links if any(link[-len(_LINK_FAULTS) :])]
+    return {name: _CONDITIONS.get(state) for name, state in present.items()}, faults
 
 
 def _describe_members(before: _Moment, now: _Moment) -> str:

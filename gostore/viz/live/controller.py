@@ -214,9 +214,13 @@ class LiveViewController(StoreFollowing, Filming):
             self._clock.lock = self._store.polling  # An observer of the picture holds this, and may pause the clock.
         if self._protocol is not None and self._protocol.control is not None:
             self._clock = SimulationClock(self._sleep, self._is_cell_active, self._advance_in_slow_motion)
-            if len(self._snapshot["nodes"]) <= AUTO_NODES_MAX or not self._protocol.motion()["timers"]:
-                self._clock.set_speed(AUTO)
         self._share_clock()
+        if (clock := self._clock) is None or self._protocol is None or self._protocol.control is None:
+            return
+        # A graph that was opened earlier could not choose this speed, but its user may have chosen another.
+        is_chosen = clock.playing or clock.state.speed != 1 or any(view._protocol for view in self._siblings())
+        if not is_chosen and (len(self._snapshot["nodes"]) <= AUTO_NODES_MAX or not self._protocol.motion()["timers"]):
+            clock.set_speed(AUTO)
 
     def _siblings(self) -> list[LiveViewController]:
         """Return the other views that show the same cluster, oldest first."""
@@ -226,7 +230,7 @@ class LiveViewController(StoreFollowing, Filming):
         """Adopt the clock of the other views of the shown simulation. The first view keeps its own settings."""
         if self._clock is not None and isinstance(self._source, SimulatedCluster):
             # The end of a rerun switches the view under the clock's lock, so that must not be the rerun's own.
-            is_own_run = self._navigator is not None and self._navigator.original is not self._source
+            is_own_run = self._navigator is not None and self._navigator.original is not cast("Any", self._source)
             lock = threading.RLock() if is_own_run else OutsideReader(self._source).lock
             own = dataclasses.replace(self._clock.state, lock=lock)
             self._clock.state = next((clock.state for view in self._siblings() if (clock := view._clock)), own)

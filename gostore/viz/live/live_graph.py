@@ -97,8 +97,11 @@ class LiveGraphView(GraphView, LiveViewController):
         self._is_simulated = isinstance(cluster, SimulatedCluster)
         # With the simulation's own lock, there are no two locks that threads could take in different orders.
         self._updating = OutsideReader(cluster).lock if self._is_simulated else threading.RLock()
+        self._source = cluster
         super().__init__(nx.Graph(), layout=layout, dock=dock)
-        self._prepare(cluster, UPDATE_S)
+
+    def _begin(self) -> None:
+        self._prepare(self._source, UPDATE_S)
         self._snapshots = pump_of_view(
             self._refresh, interval_s=self._poll_s, rest_s=min(self._poll_s, SNAPSHOT_REST_S), name="gostore-view-graph"
         )
@@ -310,9 +313,7 @@ class LiveGraphView(GraphView, LiveViewController):
         elif self._marks and graph.graph.get("store_graph") == "ring":
             picture = add_keys(picture, graph, self._marks)
         self._marked = picture, _graph_ring(graph)
-        if self._moment is None:  # A page may mount the view before any later picture has arrived.
-            self.picture, self.ring = self._marked
-        else:
+        if self._moment is not None:
             self._publish_picture()
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
@@ -394,12 +395,19 @@ class LiveGraphView(GraphView, LiveViewController):
     follow_write = follow_transaction = follow_repair = _refuse_replay
 
     def _select(self, selection: Selection) -> None:
+        if selection.text:
+            self._check_ring(is_node=selection.container is None and selection.text in cast("Any", self._source).nodes)
         self._selection = selection
         self._draw_snapshot(POLL_S)
 
+    def _check_ring(self, *, is_node: bool = False) -> None:
+        if is_node or self.graph.graph.get("store_graph") != "ring":
+            self._locator = None
+            raise NotSupported('a graph follows only keys and files, on the ring; use cluster.view() or view("ring")')
+
     def _set_mark(self, mark: Mark | None) -> None:
-        self._mark = mark
         if mark is not None:
+            self._check_ring()
             self._draw_snapshot(POLL_S)
 
     def _followed_marks(self) -> list[Mark]:

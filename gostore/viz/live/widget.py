@@ -364,8 +364,12 @@ class GraphView(PictureView):
         self._colors = ValueColors()
         self._title = title
         self.graph = graph
+        self._begin()
         super().__init__(docking={"wanted": bool(dock), "since_s": time.time()})
         self.on_msg(lambda _, content, __: self._receive(content))
+
+    def _begin(self) -> None:
+        """Hook that may draw another first picture, with which the widget then opens."""
 
     def __repr__(self) -> str:
         return f"<GraphView of {plural(len(self.graph), 'node')}>"

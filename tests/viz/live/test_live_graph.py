@@ -271,6 +271,35 @@ def test_a_users_graph_is_compared_with_the_one_before_a_quiet_time(cluster, sho
     assert view.picture["story"]["head"] == "d and c–d are new."
 
 
+def test_a_graph_that_never_rests_has_its_latest_change_marked(cluster, show):
+    graph = nx.cycle_graph("abc")
+    nx.set_node_attributes(graph, {name: name == "a" for name in graph}, "color")
+    view = show(cluster, lambda _: graph)
+    for giver, holder in pairwise("abcab"):
+        nx.set_node_attributes(graph, {giver: False, holder: True}, "color")
+        view.refresh()
+        assert marked(view, "nodes", "changed") == {giver, holder}
+
+
+def test_a_chunk_that_was_on_a_restarted_nodes_disk_does_not_move(cluster, show):
+    cluster.fs.write_sync("/a", bytes(20_000))
+    cluster.wait_settled_sync()
+    holder = cluster.locate_file_sync("/a")["chunks"][0]["held"][0]
+    view = show(cluster, "replicas")
+    for act, has_moved in ((cluster.faults.kill_sync, True), (cluster.faults.restart_sync, False)):
+        act(holder)
+        cluster.wait_settled_sync()
+        view.refresh()
+        assert ("1 chunk" in view.picture["story"]["more"]) == has_moved
+
+
+def test_a_protocols_view_starts_at_the_speed_auto_after_a_graph_too(show):
+    with gs.simulate(Echo, 3) as cluster:
+        show(cluster, lambda _: nx.Graph())
+        with closing(cluster.view()) as view:
+            assert view.picture["clock"]["speed"] == "auto"
+
+
 def test_the_gossip_plays_each_new_rumour_and_draws_only_wrong_beliefs(cluster, show):
     def unusual():
         links = [link for link in view.picture["links"] if not (link.get("usual") or link.get("is_news"))]
@@ -313,9 +342,11 @@ def test_the_ring_shows_what_it_or_the_stores_view_follows(cluster, show):
     assert pointed_at() == [list(cluster.locate_sync("any")["owners"])]
     ring.show_nothing()
     assert pointed_at() == []
-    for replay in (ring.follow_rumour, ring.follow_write, ring.follow_repair):
+    gossip = show(cluster, "gossip")
+    elsewhere = [lambda: ring.follow("n1"), lambda: gossip.follow("bob"), lambda: gossip.show_file("/film")]
+    for refused in (ring.follow_rumour, ring.follow_write, ring.follow_repair, *elsewhere):
         with pytest.raises(NotSupported):
-            replay()
+            refused()
 
 
 @pytest.mark.parametrize("arguments", [(3,), (Echo, 3)])
@@ -435,7 +466,7 @@ def test_a_page_can_draw_the_state_with_which_the_widget_opens(cluster, show, mo
     states = []
     monkeypatch.setattr(live_graph.LiveGraphView, "open", lambda view: states.append((view.picture, view.ring)))
     show(cluster, "ring")
-    assert [("nodes" in picture, "arcs" in ring) for picture, ring in states] == [(True, True)]
+    assert [(picture["title"], "arcs" in ring) for picture, ring in states] == [("ring", True)]
 
 
 def test_unusable_arguments_are_refused(cluster):
