@@ -242,7 +242,7 @@ def test_a_removal_whose_node_is_silent_ends_with_an_error_and_can_be_repeated()
         async with gs.simulate(3, seed=3) as cluster:
             await cluster.fs.write("/tree/d/f", b"1")
             await cluster.nodes["n2"].pause()
-            with pytest.raises(Timeout, match="delete on n2: no answer"):
+            with pytest.raises(Timeout, match=r"n2 stopped answering during fs\.delete"):
                 await cluster.fs.delete("/tree", recursive=True, via="n2")
             await cluster.fs.delete("/tree", recursive=True)
             assert not await cluster.fs.exists("/tree")

@@ -44,6 +44,9 @@ class Shard:
             self.coordinator.notice(command[0], command[1], outcome)
         return outcome
 
+    def vetted(self, request: Any) -> Any:
+        return request
+
     async def log_limit(self, deadline_s: float) -> None:
         pass
 
