@@ -102,7 +102,7 @@ def test_a_first_use_during_an_outage_creates_no_second_file_system():
     with simulate(9, "quorum", shards=1) as cluster:
         cluster.wait_settled_sync()
         cluster.fs.write_sync("/before", b"1", via="n1")
-        cluster.wait_settled_sync()
+        assert not cluster.running()["n2"].fs.tree._ready  # Another wait_settled would warm it up.
         away = cluster.db.shards_sync()[0]["replicas"]
         for node in away:
             cluster.faults.kill_sync(node)
