@@ -8,8 +8,6 @@ from contextlib import suppress
 
 import gostore as gs
 
-LATER_SEEDS = 2
-
 
 @gs.service("bank")
 class Bank:
@@ -33,7 +31,7 @@ async def workload(cluster):
 
 
 def measure(faults):
-    """Return the CPU seconds of the first seed, and the mean of the later ones."""
+    """Return the CPU seconds of the first seed and of the second."""
     began_s = {}
 
     async def setup(cluster):
@@ -42,10 +40,10 @@ def measure(faults):
 
     cpu_s = time.process_time  # A simulation replaces the function of that name by a virtual clock.
     options = {"setup": setup, "services": [Bank], "db": {"shards": 2}}
-    assert gs.search_faults(3, workload, faults=faults, seeds=1 + LATER_SEEDS, **options)
-    return began_s[1] - began_s[0], (cpu_s() - began_s[1]) / LATER_SEEDS
+    assert gs.search_faults(3, workload, faults=faults, seeds=2, **options)
+    return began_s[1] - began_s[0], cpu_s() - began_s[1]
 
 
 if __name__ == "__main__":
     for faults in (None, "swarm"):
-        print("faults={}: first seed {:.1f} CPU s, later seeds {:.1f} CPU s each".format(faults, *measure(faults)))
+        print("faults={}: first seed {:.1f} CPU s, second seed {:.1f} CPU s".format(faults, *measure(faults)))
