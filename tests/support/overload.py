@@ -10,6 +10,7 @@ import gostore as gs
 from gostore.client.connection import Connection
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
+from gostore.comm.call_constants import REMEMBER_S
 from gostore.core.errors import Timeout, Unavailable
 from gostore.sim.loop import Processor
 
@@ -46,7 +47,8 @@ def get(client, number):
 
 
 def mixed(client, number):
-    return (get if number % 3 else put)(client, number)
+    """The gets read what a put has written. Cheap misses would inflate the peak, which is measured first."""
+    return get(client, max(number - number % 3 - 96, 0)) if number % 3 else put(client, number)
 
 
 def write_file(client, number):
@@ -131,6 +133,10 @@ def simulate_overload(load, times, connections, seed):
 
     async def scenario():
         clients = await connect(cluster, connections)
+        if call is mixed:  # Gets of missing keys are cheaper, which would inflate the peak.
+            for first in range(0, 500, 50):
+                await asyncio.gather(*(put(clients[0], number) for number in range(first, first + 50)))
+            await asyncio.sleep(REMEMBER_S + 1)
         before = await epochs(cluster)
         peak = max([await peak_rate(clients, call, 2, tasks) for tasks in (16, 64)])
         served = await served_rate(clients, call, times * peak, 16 if call is mixed else 24)
