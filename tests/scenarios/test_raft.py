@@ -63,7 +63,10 @@ from gostore.consensus.messages import (
 from gostore.core.errors import GoStoreError
 from tests.support.chance import Steady
 
-TUNABLES = RaftTunables(election_timeout_s=1.0, heartbeat_s=0.25, retry_s=0.4, quiet_after_s=math.inf)
+# The scenarios follow the paper's elections, including its split votes.
+TUNABLES = RaftTunables(
+    election_timeout_s=1.0, heartbeat_s=0.25, retry_s=0.4, quiet_after_s=math.inf, may_elect_early=False
+)
 
 
 def place(point: Point) -> str:
