@@ -392,7 +392,7 @@ class Leadership:
         progress.round = max(progress.round, message.round)
         # It answered a later heartbeat, but not the append.
         if progress.probe_lost(message.round) and not progress.is_delayed(self._tunables):
-            progress.probe_again()
+            progress.resend(progress.heard_s, self._tunables)
         if self._reads:
             self._confirm_reads()
         # A reply to an earlier round does not count, because the follower may have been woken since.
@@ -676,7 +676,7 @@ class Leadership:
         elif transfer is not None and now_s >= transfer.sent_s + self._tunables.retry_s:
             transfer.sent_s = -math.inf  # the next flush sends the chunk again
         elif progress.overdue(now_s, self._tunables):
-            progress.probe_again()
+            progress.resend(now_s, self._tunables, is_silent=self._is_silent(progress, now_s))
 
     def _drop_leaving(self, now_s: float) -> None:
         """Stop tracking the removed followers that were told of their removal, or whose time to learn of it is over."""

@@ -19,6 +19,9 @@ from gostore.consensus.tunables import RaftTunables
 LARGE_SIZE_BYTES: Final = 2048
 """The size from which an append to another host certainly travels by TCP, which resends it by itself."""
 
+DOUBLINGS_MAX: Final = 4
+"""How often the wait before the resend of such an append doubles."""
+
 PROBE: Final = "probe"
 REPLICATE: Final = "replicate"
 SNAPSHOT: Final = "snapshot"
@@ -59,8 +62,8 @@ class Progress:
     """
 
     __slots__ = (
-        "_inflight", "_inflight_size", "_sent_round", "heard_s", "leave_s", "leaving", "match", "next", "owed", "quiet",
-        "replica", "round", "sent_s", "snapshot_s", "state", "told", "transfer",
+        "_inflight", "_inflight_size", "_resends", "_sent_round", "heard_s", "leave_s", "leaving", "match", "next",
+        "owed", "quiet", "replica", "round", "sent_s", "snapshot_s", "state", "told", "transfer",
     )  # fmt: skip
 
     def __init__(self, next_index: int, now_s: float, replica: str = "") -> None:
@@ -80,6 +83,7 @@ class Progress:
         self.transfer: Transfer | None = None
         self._inflight: deque[tuple[int, int]] = deque()  # (last index, bytes) of each unacknowledged append
         self._inflight_size = 0
+        self._resends = 0  # the recent resends of large appends to a follower that answers
         self._sent_round = 0
 
     def statistics(self) -> dict[str, Any]:
@@ -128,6 +132,7 @@ class Progress:
         if match <= self.match:
             return False
         self.match = match
+        self._resends = max(self._resends - 1, 0)
         return True
 
     def _caught_up_with_snapshot(self, match: int) -> bool:
@@ -154,6 +159,16 @@ class Progress:
         """Return whether the messages in flight are still crossing a slow link, so that a resend would only follow."""
         is_large = self.transfer is not None or self._inflight_size >= LARGE_SIZE_BYTES
         return is_large and tunables.is_link_slow(self.replica)
+
+    def resend(self, now_s: float, tunables: RaftTunables, *, is_silent: bool = False) -> None:
+        """Arrange to resend the appends in flight. Large ones back off, because their copies would fill a slow link."""
+        if is_silent or self._inflight_size < LARGE_SIZE_BYTES:
+            self._resends = 0
+        elif now_s < self.sent_s + tunables.retry_s * (2**self._resends - 1):
+            return
+        else:
+            self._resends = min(self._resends + 1, DOUBLINGS_MAX)
+        self.probe_again()
 
     def probe_again(self) -> None:
         self._enter(PROBE, self.match + 1 if self.state == REPLICATE else self.next)

@@ -19,6 +19,7 @@ from gostore.consensus.messages import (
     Heartbeat,
     HeartbeatReply,
 )
+from gostore.consensus.progress import Progress
 from gostore.core.errors import NotOwner, TooLarge, Unavailable
 
 from .bench import NOW, TUNABLES, Bench, entry, kinds
@@ -268,3 +269,18 @@ def test_followers_that_fall_silent_are_asked_for_a_whole_time_out_before_the_le
     asked = [asked_next(bench, ()) for _ in range(6)]
     assert asked.count(["n2", "n3"]) == TUNABLES.election_timeout_s / TUNABLES.heartbeat_s
     assert bench.raft.role != LEADER
+
+
+def test_the_resends_of_a_large_append_back_off_while_the_follower_answers():
+    progress = Progress(1, 0.0)
+    resent_s = []
+    for step in range(400):
+        now_s = step * TUNABLES.retry_s / 10
+        if progress.may_send(TUNABLES):
+            progress.sent(5, 100_000, step, now_s)
+            resent_s.append(now_s)
+        elif progress.overdue(now_s, TUNABLES):
+            progress.resend(now_s, TUNABLES)
+    assert 4 <= len(resent_s) <= 6, "without the backoff, there would be about 36"
+    progress.resend(now_s, TUNABLES, is_silent=True)
+    assert progress.may_send(TUNABLES), "a follower that returns gets its entries at once"
