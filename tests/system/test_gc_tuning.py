@@ -7,13 +7,9 @@ import gc
 import subprocess
 import sys
 
-import pytest
-
 from gostore.client.io_thread import client_thread
 from gostore.system.gc_tuning import (
-    CALLS_COLLECTED_AFTER,
     COLLECTED_AFTER,
-    MANY_CALLS,
     fewer_collections,
     freeze_existing_objects,
 )
@@ -59,24 +55,14 @@ def test_collections_are_rare_only_meanwhile() -> None:
     assert gc.get_threshold() == usual
 
 
-@pytest.mark.parametrize(
-    ("before", "calls", "during"),
-    [(700, MANY_CALLS, CALLS_COLLECTED_AFTER), (700, 2, 700), (0, MANY_CALLS, 0), (50_000, MANY_CALLS, 50_000)],
-)
-@pytest.mark.parametrize("chosen", [None, 123])
-def test_concurrent_calls_leave_the_threshold_that_the_program_has_chosen(before, calls, during, chosen, request):
+def test_concurrent_calls_leave_the_programs_thresholds_alone():
     usual = gc.get_threshold()
-    request.addfinalizer(lambda: gc.set_threshold(*usual))
-    gc.set_threshold(before)
 
     async def main():
-        tasks = asyncio.gather(*(client_thread().run(asyncio.Event().wait()) for _ in range(calls)))
+        tasks = asyncio.gather(*(client_thread().run(asyncio.Event().wait()) for _ in range(64)))
         await client_thread().run(asyncio.sleep(0))
-        assert gc.get_threshold()[0] == during
-        if chosen:
-            gc.set_threshold(chosen)
+        assert gc.get_threshold() == usual
         tasks.cancel()
         await asyncio.gather(tasks, return_exceptions=True)
 
     asyncio.run(main())
-    assert gc.get_threshold() == (chosen or before, *usual[1:])

@@ -91,7 +91,7 @@ class RequestLines:
         key = [short(request.place[1], NAME_MAX)] if len(self._versions) > 1 else []
         parts = [
             " ".join(filter(None, [verb, dotted([*key, *path]), self._value(request, path, packed)]))
-            for verb, path, packed in request.changes[:CHANGES_MAX] or [(request.verb, request.path, None)]
+            for verb, path, packed in tuple(request.changes[:CHANGES_MAX]) or ((request.verb, request.path, None),)
         ]
         return ", ".join(parts + ["…"] * (len(request.changes) > CHANGES_MAX))
 
