@@ -50,7 +50,7 @@ A simulation uses one to lift its restrictions.
 
 def imported(name: str) -> types.ModuleType:
     """Return the real module ``name``, importing it if necessary, rather than a node's substitute (as for ``time``)."""
-    if name not in sys.modules:
+    if sys.modules.get(name) is None:  # An entry of None blocks a module, and its import raises ImportError.
         with contextlib.ExitStack() as stack:
             for enter in on_first_import:
                 stack.enter_context(enter())
