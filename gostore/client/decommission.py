@@ -85,12 +85,14 @@ async def _poll(
     """
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + timeout_s
-    state, obstacle = "", _HANDING_OVER
+    state = ""
+    obstacle = _HANDING_OVER
     while loop.time() < deadline_s:
         try:
             state, obstacle = await advance(max(ANSWER_S, deadline_s - loop.time()))
         except _UNANSWERED as error:
-            state, obstacle = "", error.message
+            state = ""
+            obstacle = error.message
         if state == "left":
             connection.members.pop(name, None)  # Otherwise the next calls would wait for it.
             return
@@ -133,7 +135,8 @@ class _GuardedRemoval:
 
     async def _drain(self, timeout_s: float) -> str:
         """Ask the node to leave and return its state. Unlike ``cls.remove``, this never expels one that has failed."""
-        connection, name = self._connection, self._name
+        connection = self._connection
+        name = self._name
         try:
             return str((await connection.call("cls", "drain", name, timeout_s=timeout_s)).value)
         except UnknownFunction:  # An earlier release has answered. Ask the node itself, which cannot expel itself.

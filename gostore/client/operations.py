@@ -129,7 +129,8 @@ class ObservedHandle(SyncTwins):
     def _coroutine_of(
         self, method: Callable[..., Coroutine[Any, Any, Any]], args: Sequence[Any], keywords: Mapping[str, Any]
     ) -> Coroutine[Any, Any, Any]:
-        for value in (*args, *keywords.values()) if keywords else args:
+        values = (*args, *keywords.values()) if keywords else args
+        for value in values:
             # An index of offsets in an array gives such numbers.
             if type(value) not in _USUAL_TYPES and type(value).__module__ == "numpy":
                 args = [without_numpy(one, 0) for one in args]
