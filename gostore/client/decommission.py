@@ -27,7 +27,8 @@ from contextlib import suppress
 from typing import Any, Final
 
 from gostore.client.connection import Connection
-from gostore.core.errors import BadRequest, Fenced, Forgotten, Timeout, Unavailable, UnknownFunction, Unreachable
+from gostore.comm.flow_control import UNANSWERED
+from gostore.core.errors import BadRequest, Fenced, Timeout, Unavailable, UnknownFunction
 
 LOOK_S: Final = 0.2
 """The interval at which to poll whether a node that is being removed has left, in seconds."""
@@ -42,8 +43,6 @@ PROOF_WAIT_S: Final = 10.0
 
 ELECTION_WAIT_S: Final = 10.0
 """Seconds for which the guard waits for shards to elect leaders, before it refuses a removal."""
-
-_UNANSWERED: Final = (Unavailable, Unreachable, Timeout, Forgotten)
 
 _HANDING_OVER: Final = "it is still handing over its data; if other nodes are offline, start them or remove them first"
 
@@ -90,7 +89,7 @@ async def _poll(
     while loop.time() < deadline_s:
         try:
             state, obstacle = await advance(max(ANSWER_S, deadline_s - loop.time()))
-        except _UNANSWERED as error:
+        except UNANSWERED as error:
             state = ""
             obstacle = error.message
         if state == "left":
@@ -205,7 +204,7 @@ class _GuardedRemoval:
             reply = await self._connection.call_node(node, service, "spares", self._name, argument, timeout_s=timeout_s)
         except UnknownFunction:  # A node of an earlier release has no better proof than its reports.
             return True
-        except _UNANSWERED:
+        except UNANSWERED:
             return False
         return bool(reply.value)
 

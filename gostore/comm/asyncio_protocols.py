@@ -197,7 +197,7 @@ class Stream(asyncio.BufferedProtocol):
         self._rest: deque[memoryview] = deque()  # the unwritten parts of the packet that is being paced
         self._full = False
         self._on_closed = closed
-        self._waiters: deque[asyncio.Future[None]] = deque()
+        self._drained = asyncio.Event()
         self._heard = False
         self._given: memoryview
         self.only = False
@@ -230,9 +230,8 @@ class Stream(asyncio.BufferedProtocol):
     async def writable(self) -> None:
         """Wait until this TCP connection's send queue is no longer congested, or the connection is closed."""
         while self.congested and not self.closed:
-            waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-            self._waiters.append(waiter)
-            await waiter
+            self._drained.clear()
+            await self._drained.wait()
 
     def abort(self) -> None:
         """Close the connection immediately and discard the queued packets."""
@@ -311,7 +310,7 @@ class Stream(asyncio.BufferedProtocol):
                 self._sent.add(0, frames)  # Its bytes count slice by slice.
                 self._rest.extend(memoryview(part) for part in parts if part)
         if not self.congested:
-            self._wake()
+            self._drained.set()
 
     def _write_slice(self, transport: asyncio.Transport) -> bool:
         """Write as much of the current packet as the pacer allows. Return False if it must wait."""
@@ -332,19 +331,13 @@ class Stream(asyncio.BufferedProtocol):
         self._pacer.written(size)
         return True
 
-    def _wake(self) -> None:
-        while self._waiters:
-            waiter = self._waiters.popleft()
-            if not waiter.done():
-                waiter.set_result(None)
-
     def _close(self) -> None:
         if not self.closed:
             self.closed = True
             self._queue.clear()
             self._rest.clear()
             self.queued_bytes = 0
-            self._wake()
+            self._drained.set()
             self._on_closed(self)
 
 

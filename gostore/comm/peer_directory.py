@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
-from gostore.comm.peers import Peer, PeerTable
+from gostore.comm.peers import Peer
 from gostore.comm.wire import Identity, Packet
 from gostore.core.address import Address
 from gostore.core.errors import Unavailable, Unreachable
@@ -37,19 +37,19 @@ class Directory:
         """The peer record of this endpoint itself. Frames to it never touch the network."""
         self._resolver = resolver
         self._peers_max = peers_max
-        self._peers = PeerTable(peers_max)
-        self.others: Mapping[str, Peer] = self._peers.by_name
+        self.others: dict[str, Peer] = {}
+        self._counters = (0, 0)  # the highest numbers of the UDP and TCP packets that forgotten peers have got
         self._reborn = reborn
         self._dismissed = dismissed
 
     def __len__(self) -> int:
-        return len(self._peers)
+        return len(self.others)
 
     def __iter__(self) -> Iterator[Peer]:
-        return iter(self._peers)
+        return iter(tuple(self.others.values()))
 
     def get(self, name: str) -> Peer | None:
-        return self.me if name == self.name else self._peers.by_name.get(name)
+        return self.me if name == self.name else self.others.get(name)
 
     def find(self, name: str) -> Peer:
         """Return the peer called ``name``, looking up its address with the name resolver if it is new.
@@ -76,7 +76,7 @@ class Directory:
         """
         if who.name == self.name:
             return self.me
-        peer = self._peers.by_name.get(who.name)
+        peer = self.others.get(who.name)
         if peer is None:
             peer = self._add(who.name, who.address)
             if peer is None:
@@ -116,15 +116,19 @@ class Directory:
         return peer.address
 
     def forget(self, name: str) -> Peer | None:
-        peer = self._peers.remove(name)
+        peer = self.others.pop(name, None)
         if peer is not None:
+            # If this peer is added again, our counters must not start below what its replay window has seen.
+            self._counters = (max(self._counters[0], peer.datagrams), max(self._counters[1], peer.on_streams))
             self._dismissed(peer)
         return peer
 
     def _add(self, name: str, address: Address) -> Peer | None:
-        peer = self._peers.add(name, address)
-        while self._peers.evicted:
-            self._dismissed(self._peers.evicted.pop())
-        if peer is not None:
-            peer.resolved = self._resolver.address(name)
+        """Add a peer. A full directory evicts the idle peer that was silent longest, or else returns None."""
+        if len(self.others) >= self._peers_max:
+            idle = [peer for peer in self.others.values() if peer.idle]
+            if not idle:
+                return None
+            self.forget(min(idle, key=lambda peer: peer.conversation.heard_s).name)
+        peer = self.others[name] = Peer(name, address, *self._counters, resolved=self._resolver.address(name))
         return peer

@@ -1,9 +1,11 @@
-"""An RPC endpoint's per-peer state, and the bounded table of peers."""
+"""An RPC endpoint's state for each peer."""
 
 from __future__ import annotations
 
+import math
 from collections import deque
-from collections.abc import Iterator, Sized
+from collections.abc import Sized
+from dataclasses import dataclass, field
 from typing import Final
 
 from gostore.comm.asyncio_protocols import Stream
@@ -61,6 +63,7 @@ class WaitingCasts:
         return frame
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Peer:
     """An RPC endpoint's state for one peer: address, sessions, TCP connection, packet counters and replay windows.
 
@@ -69,70 +72,45 @@ class Peer:
     :mod:`gostore.comm.packet_encryption` explains both.
     """
 
-    __slots__ = (
-        "_datagrams",
-        "_greeted",
-        "_on_streams",
-        "_windows",
-        "address",
-        "casts",
-        "conversation",
-        "dialect",
-        "encoded",
-        "founding",
-        "incarnation",
-        "link",
-        "measured",
-        "name",
-        "outbox",
-        "resolved",
-        "room",
-        "session",
-        "stream",
-        "stream_failed_s",
-        "target",
-    )
+    name: str
+    address: Address | None = None
+    datagrams: int = 0  # the number of the last UDP packet that was sent to it
+    on_streams: int = 0  # the same for TCP
+    encoded: bytes = field(init=False)
+    conversation: CalleeState = field(init=False)
+    resolved: Address | None = None  # the address that the resolver returned last
+    measured: Address | None = NOWHERE  # the address for which `room` and `target` were computed
+    room: int = 0  # bytes available for frames in one datagram
+    target: tuple[str, int] | None = None  # UDP destination, if the host is an IP address
+    incarnation: int = 0
+    founding: int = 0  # the founding id in its last hello; see Outbox.founding
+    dialect: int | None = None
+    link: int = 0
+    session: Session | None = None
+    outbox: list[Sized] = field(default_factory=list)  # frames batched in this event loop iteration, from Codec.enclose
+    casts: WaitingCasts = field(default_factory=WaitingCasts)
+    stream: Stream | None = None
+    stream_failed_s: float = -math.inf
+    _windows: tuple[ReplayWindow, ReplayWindow] = field(default_factory=lambda: (ReplayWindow(), ReplayWindow()))
+    _greeted: dict[tuple[int, int], int] = field(default_factory=dict)  # (link, stream bit) -> the last counter
 
-    def __init__(self, name: str, address: Address | None = None, counters: tuple[int, int] = (0, 0)) -> None:
-        self.name = name
-        self.encoded = name.encode()
-        self.address = address
-        self.resolved: Address | None = None  # the address that the resolver returned last
-        self.measured: Address | None = NOWHERE  # the address for which `room` and `target` were computed
-        self.room = 0  # bytes available for frames in one datagram
-        self.target: tuple[str, int] | None = None  # UDP destination, if the host is an IP address
-        self.incarnation = 0
-        self.founding = 0  # the founding id in its last hello; see Outbox.founding
-        self.dialect: int | None = None
-        self.link = 0
-        self.conversation = CalleeState(name)
-        self.session: Session | None = None
-        self.outbox: list[Sized] = []  # frames batched in this event loop iteration, from Codec.enclose
-        self.casts = WaitingCasts()
-        self.stream: Stream | None = None
-        self.stream_failed_s = float("-inf")
-        self._datagrams, self._on_streams = counters
-        self._windows = (ReplayWindow(), ReplayWindow())
-        self._greeted: dict[tuple[int, int], int] = {}  # (link, stream bit) -> the last counter
+    def __post_init__(self) -> None:
+        self.encoded = self.name.encode()
+        self.conversation = CalleeState(self.name)
 
     def next_datagram(self) -> int:
         """Increment and return the counter that numbers the UDP packets sent to this peer."""
-        self._datagrams = counter = self._datagrams + 1
+        self.datagrams = counter = self.datagrams + 1
         return counter
 
     def next_on_stream(self) -> int:
         """Increment and return the packet counter for TCP, with the bit set that distinguishes it from UDP counters."""
-        self._on_streams += 1
-        return self._on_streams | STREAM_BIT
+        self.on_streams += 1
+        return self.on_streams | STREAM_BIT
 
     def overhead(self, sender: Identity) -> int:
         """Return the bytes that a packet from ``sender`` to this peer needs in addition to its RPC messages."""
         return PACKET_HEADER_SIZE_BYTES + len(self.encoded) + len(sender.encoded) + TAG_SIZE_BYTES
-
-    @property
-    def counters(self) -> tuple[int, int]:
-        """The numbers of the last packets sent to this peer, as (UDP, TCP)."""
-        return self._datagrams, self._on_streams
 
     def accept(self, counter: int) -> bool:
         """Record a received packet's number in the anti-replay window.
@@ -176,39 +154,3 @@ class Peer:
         """Whether the peer can be evicted: no call to or from it is in flight."""
         busy = self.conversation.calls or self.outbox or (self.session is not None and self.session.running)
         return not busy
-
-
-class PeerTable:
-    """A table of at most ``peers_max`` peers. When it is full, the idle peer that was silent longest is evicted."""
-
-    def __init__(self, peers_max: int) -> None:
-        self._max = peers_max
-        self.by_name: dict[str, Peer] = {}
-        self._counters = (0, 0)
-        self.evicted: list[Peer] = []
-        """Peers evicted since the driver last emptied this list."""
-
-    def add(self, name: str, address: Address | None) -> Peer | None:
-        """Add and return a new peer. Return None if the table is full and no peer is idle."""
-        if len(self.by_name) >= self._max:
-            idle = [peer for peer in self.by_name.values() if peer.idle]
-            if not idle:
-                return None
-            oldest = min(idle, key=lambda peer: peer.conversation.heard_s)
-            self.remove(oldest.name)
-            self.evicted.append(oldest)
-        peer = self.by_name[name] = Peer(name, address, self._counters)
-        return peer
-
-    def remove(self, name: str) -> Peer | None:
-        peer = self.by_name.pop(name, None)
-        if peer is not None:
-            # If this peer is added again, our counters must not start below what its replay window has seen.
-            self._counters = (max(self._counters[0], peer.counters[0]), max(self._counters[1], peer.counters[1]))
-        return peer
-
-    def __iter__(self) -> Iterator[Peer]:
-        return iter(tuple(self.by_name.values()))
-
-    def __len__(self) -> int:
-        return len(self.by_name)

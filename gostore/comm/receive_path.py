@@ -23,6 +23,7 @@ from gostore.comm.wire import (
     Packet,
     ProtocolError,
 )
+from gostore.config import CommConfig
 from gostore.env import Env
 
 # The progress of a packet that takes longer than this to arrive is reported at this interval, in seconds.
@@ -39,13 +40,12 @@ class Receiver:
     def __init__(
         self,
         env: Env,
+        config: CommConfig,
         codec: Codec,
         links: Links,
         directory: Directory,
         outbox: Outbox,
         deliver: Callable[[Peer, Packet, Frame, bool], None],
-        message_size_bytes_max: int,
-        connections_max: int,
     ) -> None:
         self._env = env
         self._codec = codec
@@ -55,8 +55,8 @@ class Receiver:
         self._by_udp = outbox.counts.received_udp
         self._by_tcp = outbox.counts.received_tcp
         self._deliver = deliver
-        self._size_max = message_size_bytes_max + PACKET_OVERHEAD_BYTES_MAX
-        self._connections_max = connections_max
+        self._size_max = config.message_size_bytes_max + PACKET_OVERHEAD_BYTES_MAX
+        self._connections_max = min(config.peers_max, env.connections_max // 2)  # The REST server gets the other half.
         self._loop = asyncio.get_running_loop()
         self._inbound: dict[InboundConnection, None] = {}
         self._buffers = Buffers()

@@ -8,7 +8,8 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Callable
-from typing import Any
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
 
 from gostore.comm import calls, wire
 from gostore.comm.calls import Caller, CallLimits, OutCall
@@ -17,12 +18,14 @@ from gostore.comm.peers import Peer
 from gostore.comm.send_path import Outbox
 from gostore.comm.service_decorators import Reply
 from gostore.comm.wire import HELLO, POKE, REQUEST, RESPONSE, Frame, Origin, ProtocolError
-from gostore.core.adaptive_timeouts import Pace
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Timeout, error_from_wire
 from gostore.core.events import current_cause
-from gostore.env import Env
+
+if TYPE_CHECKING:
+    from gostore.comm.endpoint import Endpoint
 
 
+@dataclass(slots=True, eq=False)
 class PendingCall:
     """The RPC client's data for a pending call: the message to send, and where its result goes.
 
@@ -30,38 +33,22 @@ class PendingCall:
     the TCP connection that carries the request, and ``error`` is the reason why a redirected request failed.
     """
 
-    __slots__ = ("error", "frame", "future", "origin", "peer", "serial")
-
-    def __init__(self, peer: Peer, frame: Frame, future: asyncio.Future[Any] | None, origin: Origin | None) -> None:
-        self.peer = peer
-        self.frame = frame
-        self.future = future
-        self.origin = origin
-        self.serial = 0
-        self.error: GoStoreError | None = None
+    peer: Peer
+    frame: Frame
+    future: asyncio.Future[Any] | None
+    origin: Origin | None
+    serial: int = 0
+    error: GoStoreError | None = None
 
 
 class RpcClient:
-    """Sends and retries the outgoing calls of one RPC endpoint, and handles their replies.
+    """Sends and retries the outgoing calls of one RPC endpoint, and handles their replies."""
 
-    ``epoch()`` returns the version number of the node's view of the cluster's membership. ``refer`` reports a failed
-    redirect to the original caller.
-    """
-
-    def __init__(
-        self,
-        env: Env,
-        limits: CallLimits,
-        outbox: Outbox,
-        epoch: Callable[[], int],
-        refer: Callable[[Origin, GoStoreError], None],
-        pace: Pace,
-    ) -> None:
-        self.pace = pace
-        self.caller = Caller(limits, env.rng, pace)
+    def __init__(self, endpoint: Endpoint, limits: CallLimits, outbox: Outbox) -> None:
+        self.pace = endpoint.pace
+        self.caller = Caller(limits, endpoint.env.rng, endpoint.pace)
+        self._endpoint = endpoint
         self._outbox = outbox
-        self._epoch = epoch
-        self._refer = refer
         self._loop = asyncio.get_running_loop()
         # The timer serves all calls, so it must not inherit the context (cause, deadline) of the call that set it.
         self._context = contextvars.copy_context()
@@ -132,7 +119,7 @@ class RpcClient:
         if pending.origin is not None:
             if not isinstance(error, Timeout):  # the original caller has the same deadline
                 pending.error = error
-                self._refer(pending.origin, error)
+                self._endpoint._answers.refer(pending.origin, error)
         elif pending.future is not None and not pending.future.done():
             self._outbox.count(f"failed_{error.code}")
             pending.future.set_exception(error)
@@ -140,13 +127,8 @@ class RpcClient:
     def lose(self, lost: list[OutCall], peer: Peer) -> None:
         """Fail calls with ``Forgotten`` (outcome unknown), because the callee restarted or lost its record of them."""
         for call in lost:
-            self.fail(
-                call,
-                Forgotten(
-                    f"{self.describe(call)}: {peer.name} restarted, or forgot this caller; "
-                    "it may have happened, and it is not run again"
-                ),
-            )
+            cause = f"{self.describe(call)}: {peer.name} restarted, or forgot this caller"
+            self.fail(call, Forgotten(f"{cause}; it may have happened, and it is not run again"))
 
     def describe(self, call: OutCall) -> str:
         pending: PendingCall = call.payload
@@ -238,7 +220,7 @@ class RpcClient:
         # may have to cross further slow links, whose progress postpones that retry.
         ends_s = call.ends_s() if call.repeatable and len(frame.body) < PACED_SIZE_BYTES else call.deadline_s
         frame.remaining_ms = max(1, int(min((ends_s - self._loop.time()) * 1000, 0xFFFFFFFF)))
-        frame.epoch = self._epoch()
+        frame.epoch = self._endpoint.epoch
         if call.sends:
             self._outbox.count("retries")
         self.caller.sent(call)

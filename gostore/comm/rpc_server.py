@@ -20,7 +20,6 @@ from gostore.comm.service_decorators import Call
 from gostore.comm.wire import HELLO_ACK, POKE, REFUSED, REQUEST, UNSEEN, WORKING, Frame, Identity, Origin, Packet
 from gostore.core.errors import Forgotten, GoStoreError, InternalError, Unavailable
 from gostore.core.events import EventId
-from gostore.env import Env
 
 if TYPE_CHECKING:
     from gostore.comm.endpoint import Endpoint
@@ -55,24 +54,21 @@ class RpcServer:
 
     def __init__(
         self,
-        env: Env,
-        incarnation: int,
+        endpoint: Endpoint,
         limits: CallLimits,
         outbox: Outbox,
         directory: Directory,
         requests: RpcClient,
         dispatcher: Dispatcher,
-        cast_timeout_s: float,
-        endpoint: Endpoint,
     ) -> None:
         self.callee = Callee(limits)
-        self._name = env.name
-        self._incarnation = incarnation
+        self._name = endpoint.name
+        self._incarnation = endpoint.incarnation
         self._outbox = outbox
         self._directory = directory
         self._requests = requests
         self._dispatcher = dispatcher
-        self._cast_timeout_s = cast_timeout_s
+        self._cast_timeout_s = endpoint.config.timeout_s
         self._loop = asyncio.get_running_loop()
         self._endpoint = endpoint
         dispatcher.bind(endpoint, self._finish, self._redirect, self._room)

@@ -57,6 +57,7 @@ class Redirect(Exception):
         self.to = to
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Call:
     """The context of the request that a handler is serving.
 
@@ -65,19 +66,14 @@ class Call:
     number of the caller's view of the membership, or 0 if it has none.
     """
 
-    __slots__ = ("data", "deadline_s", "endpoint", "epoch", "finished", "is_one_way", "source", "source_address")
-
-    def __init__(
-        self, source: str, source_address: Address, data: bytes, deadline_s: float, endpoint: Endpoint, epoch: int
-    ) -> None:
-        self.source = source
-        self.source_address = source_address
-        self.data = data
-        self.deadline_s = deadline_s
-        self.endpoint = endpoint
-        self.epoch = epoch
-        self.finished = False
-        self.is_one_way = False
+    source: str
+    source_address: Address
+    data: bytes
+    deadline_s: float
+    endpoint: Endpoint
+    epoch: int
+    finished: bool = False
+    is_one_way: bool = False
 
     def redirect(self, to: str) -> NoReturn:
         """Forward the request to the node ``to``, which replies directly to the original caller.

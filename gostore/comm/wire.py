@@ -11,6 +11,7 @@ Sizes are checked before memory is allocated. All invalid input raises :class:`P
 from __future__ import annotations
 
 import struct
+from dataclasses import dataclass
 from typing import Any, Final, Literal
 
 import msgpack
@@ -123,16 +124,14 @@ class Identity:
             raise ProtocolError("malformed") from None
 
 
+@dataclass(slots=True, eq=False)
 class Origin:
     """The original caller of a request and its request id. The reply goes there, even after a redirect."""
 
-    __slots__ = ("address", "id", "incarnation", "name")
-
-    def __init__(self, name: str, incarnation: int, address: Address, request_id: int) -> None:
-        self.name = name
-        self.incarnation = incarnation
-        self.address = address
-        self.id = request_id
+    name: str
+    incarnation: int
+    address: Address
+    id: int
 
     def encode(self) -> bytes:
         return pack([self.name, self.incarnation, self.address.to_wire(), self.id])
@@ -304,6 +303,7 @@ def parse_frames(buffer: bytes | memoryview, start: int, end: int) -> list[Frame
     return frames
 
 
+@dataclass(slots=True, eq=False)
 class Packet:
     """The contents of a packet that has been authenticated and decrypted.
 
@@ -312,26 +312,14 @@ class Packet:
     :mod:`gostore.comm.packet_encryption`.
     """
 
-    __slots__ = ("counter", "dialect", "frames", "incarnation", "link", "receiver", "sender", "session")
-
-    def __init__(
-        self,
-        receiver: bytes,
-        incarnation: int,
-        session: int,
-        counter: int,
-        sender: Identity,
-        frames: list[Frame],
-        link: int = 0,
-    ) -> None:
-        self.receiver = receiver
-        self.incarnation = incarnation
-        self.session = session
-        self.counter = counter
-        self.sender = sender
-        self.frames = frames
-        self.dialect = 0
-        self.link = link
+    receiver: bytes
+    incarnation: int
+    session: int
+    counter: int
+    sender: Identity
+    frames: list[Frame]
+    link: int = 0
+    dialect: int = 0
 
 
 REFUSALS: Final = ("tag", "foreign", "version")

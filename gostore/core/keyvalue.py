@@ -14,7 +14,8 @@ changes nothing. :mod:`gostore.core.optimistic_transaction` keeps these lists fo
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal, NamedTuple, Protocol
 
@@ -210,6 +211,16 @@ class RequestIds:
     def settle(self, request: RequestId) -> None:
         """Mark a request as no longer pending, because its result is known or not needed."""
         self._open.pop(request.sequence, None)
+
+    @contextmanager
+    def pending(self, given: RequestId | None = None) -> Iterator[RequestId]:
+        """Provide a new request id that is settled after the block, or else ``given``, which its owner settles."""
+        request = given or self.new()
+        try:
+            yield request
+        finally:
+            if given is None:
+                self.settle(request)
 
 
 @dataclass(frozen=True, slots=True)

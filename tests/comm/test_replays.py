@@ -39,12 +39,12 @@ def test_a_late_request_for_a_former_life_ends_no_calls(run_net: Run) -> None:
         held = asyncio.ensure_future(a.endpoint.call("b", "echo", "held", "k"))
         await until(lambda: "k" in again.echo.ran)
         known, refused = a.endpoint._directory.find("b"), again.statistic("refused")
-        late = Peer("b", address, known.counters)
+        late = Peer("b", address, known.datagrams, known.on_streams)
         late.link = known.link
         assert known.conversation.session == session  # both lives have counted up to the same
         assert arrives(again, packet(a, late, Frame(REQUEST, 1, b"echo.echo"), incarnation=1, session=session))
         assert again.statistic("refused") == refused + 1
-        known._datagrams, known._on_streams = late.counters
+        known.datagrams, known.on_streams = late.datagrams, late.on_streams
         await a.endpoint.call("b", "echo", "echo", 3)
         again.echo.gate.set()
         assert (await held).value == "k"

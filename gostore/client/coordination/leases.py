@@ -32,11 +32,8 @@ async def call_leases(connection: Connection, function: str, *args: Any, **optio
 
 async def grant_lease(connection: Connection, lease: str, ttl_s: float) -> None:
     """Create the lease with this id. Raises ``Conflict`` if it exists."""
-    request = connection.requests.new()
-    try:
+    with connection.requests.pending() as request:
         await call_leases(connection, "lease_grant", lease, ttl_s, request.to_wire())
-    finally:
-        connection.requests.settle(request)
 
 
 class Lease(SyncTwins):

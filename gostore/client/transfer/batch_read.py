@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterable, Sequence
-from contextlib import aclosing
 from typing import Any, Final, TypeVar
 
 from gostore.client.connection import Connection
 from gostore.client.transfer.batch_write import batch_small_files
-from gostore.client.transfer.bounded_tasks import map_as_completed
+from gostore.client.transfer.bounded_tasks import run_all
 from gostore.client.transfer.upload import Header, stored_path
 
 T = TypeVar("T")
@@ -75,6 +74,4 @@ async def read_each(
         for item, prefetched in zip(group, results, strict=True):
             await use(item, prefetched)
 
-    async with aclosing(map_as_completed(batch_small_files(items, folder_and_size), work, in_flight)) as done:
-        async for _ in done:
-            pass
+    await run_all(batch_small_files(items, folder_and_size), work, in_flight)

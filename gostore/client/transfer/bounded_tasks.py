@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Collection, Coroutine, Iterable
+from contextlib import aclosing
 from itertools import islice
 from typing import Any, TypeVar
 
@@ -66,6 +67,15 @@ async def map_as_completed(
     finally:
         await source.aclose()
         await cancel_and_wait(running)
+
+
+async def run_all(
+    items: Iterable[T] | AsyncGenerator[T, None], work: Callable[[T], Coroutine[Any, Any, object]], in_flight: int
+) -> None:
+    """Run ``work`` on all items like :func:`map_as_completed`, and ignore the results."""
+    async with aclosing(map_as_completed(items, work, in_flight)) as results:
+        async for _ in results:
+            pass
 
 
 async def _yield_each(items: Iterable[T]) -> AsyncGenerator[T, None]:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.transfer.batch_read import Known, read_each
 from gostore.client.transfer.batch_write import SMALL_SIZE_BYTES, SmallFile, batch_small_files
-from gostore.client.transfer.bounded_tasks import map_as_completed
+from gostore.client.transfer.bounded_tasks import run_all
 from gostore.client.transfer.local_files import (
     LINK_TYPE,
     NAME_NOT_ALLOWED,
@@ -143,9 +143,7 @@ async def store_files(
     def folder_and_size(entry: Entry) -> tuple[str, int]:
         return entry.path.rpartition("/")[0], entry.status.st_size
 
-    async with aclosing(map_as_completed(batch_small_files(entries, folder_and_size), store_group, in_flight)) as done:
-        async for _ in done:
-            pass
+    await run_all(batch_small_files(entries, folder_and_size), store_group, in_flight)
     return stored
 
 
@@ -195,9 +193,7 @@ async def make_directories(
             skipped.add(entry.local, error.message)
 
     for _, level in sorted(levels.items()):
-        async with aclosing(map_as_completed(level, make, in_flight)) as done:
-            async for _ in done:
-                pass
+        await run_all(level, make, in_flight)
 
 
 async def get_tree(

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.client.transfer.bounded_tasks import map_as_completed
+from gostore.client.transfer.bounded_tasks import map_as_completed, run_all
 from gostore.client.transfer.local_files import atomic_replace, show
 from gostore.client.tree.listing import ListedEntry
 from gostore.core.errors import BadRequest, NotADirectory, NotFound, NotSupported
@@ -99,6 +99,4 @@ async def restore(fs: FileOperations, base: str, saved: Saved, copied: Collectio
         await fs._writer.change(path, "update", path, values.pop("type", ""), values)
 
     different = [path for path, values in current.items() if values | saved[path] != values]
-    async with aclosing(map_as_completed(different, update, in_flight)) as done:
-        async for _ in done:
-            pass
+    await run_all(different, update, in_flight)

@@ -6,10 +6,10 @@ A node answers a step with the key ``remaining`` if more are needed. One of an e
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterator
-from contextlib import aclosing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
-from gostore.client.transfer.bounded_tasks import map_as_completed
+from gostore.client.transfer.bounded_tasks import run_all
 from gostore.client.transfer.upload import Header, write_options
 from gostore.core.errors import GoStoreError, NotADirectory, NotFound, PreconditionFailed
 
@@ -76,9 +76,7 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
     top = await step((path, target))
     with _partly_done():
         while unlisted:  # The last steps may find further directories.
-            async with aclosing(map_as_completed(listed(), step, COPIES_IN_FLIGHT)) as headers:
-                async for _ in headers:
-                    pass
+            await run_all(listed(), step, COPIES_IN_FLIGHT)
     return top
 
 
