@@ -7,6 +7,7 @@ import pytest
 import gostore as gs
 from gostore.client.coordination import locks
 from gostore.client.transfer.batch_write import SmallFile
+from gostore.comm.calls import Leave
 from gostore.core.errors import GoStoreError, Timeout, Unavailable, UnknownFunction
 from gostore.core.link_fault import LinkFault
 from gostore.core.transaction_blocks import Block
@@ -284,3 +285,21 @@ def test_waiting_file_writes_go_to_a_leader_that_becomes_known_meanwhile(cluster
 
     cluster.run(burst())
     assert len(set(asked[-20:])) == 1
+
+
+def test_a_node_that_has_answered_its_probes_after_a_long_pause_is_left_as_soon_as_before(cluster):
+    async def scenario():
+        connection = cluster._connected()
+        await cluster.faults.pause("n1")
+        waiting = asyncio.ensure_future(connection.call_node("n1", "admin", "ping", leave=Leave.PROBED))
+        await asyncio.sleep(20)
+        await cluster.faults.resume("n1")
+        await waiting
+        await asyncio.sleep(10)
+        await connection.call_node("n1", "admin", "ping")
+        await cluster.faults.pause("n1")
+        async with asyncio.timeout(2):  # of virtual time
+            await connection.call_node("n1", "admin", "ping", leave=Leave.GONE)
+
+    with pytest.raises(Timeout, match="n1 stopped answering"):
+        cluster.run(scenario())

@@ -141,7 +141,8 @@ class _Contender(SyncTwins):
         await self._db.create_container(CONTAINER, separator="/")
 
     async def _join(self, t: TransactionHandle, value: Value) -> int:
-        floor = await t.get(CONTAINER, _FLOOR, default=0)
+        # Within the transaction, this read would make it span two shards. A concurrent restore may come second anyway.
+        floor = await self._db.get(CONTAINER, _FLOOR, default=0)
         token: int = max(floor, await t.get(CONTAINER, self._counter, default=0)) + 1
         t.set(CONTAINER, self._counter, token)
         t.set(CONTAINER, self._key(token), value, lease=self.lease)
