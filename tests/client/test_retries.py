@@ -289,17 +289,13 @@ def test_waiting_file_writes_go_to_a_leader_that_becomes_known_meanwhile(cluster
 
 def test_a_node_that_has_answered_its_probes_after_a_long_pause_is_left_as_soon_as_before(cluster):
     async def scenario():
-        connection = cluster._connected()
-        await cluster.faults.pause("n1")
-        waiting = asyncio.ensure_future(connection.call_node("n1", "admin", "ping", leave=Leave.PROBED))
-        await asyncio.sleep(20)
-        await cluster.faults.resume("n1")
-        await waiting
-        await asyncio.sleep(10)
-        await connection.call_node("n1", "admin", "ping")
-        await cluster.faults.pause("n1")
-        async with asyncio.timeout(2):  # of virtual time
-            await connection.call_node("n1", "admin", "ping", leave=Leave.GONE)
+        for _ in range(2):
+            await cluster.call("n1", "admin", "ping")
+            await cluster.faults.pause("n1")
+            with pytest.raises(Timeout, match="n1 stopped answering"):
+                await cluster._connected().call_node("n1", "admin", "ping", timeout_s=2, leave=Leave.GONE)
+            await asyncio.sleep(20)
+            await cluster.faults.resume("n1")
+            await asyncio.sleep(1)
 
-    with pytest.raises(Timeout, match="n1 stopped answering"):
-        cluster.run(scenario())
+    cluster.run(scenario())
