@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 import traceback
 from collections import Counter
 from contextvars import ContextVar
@@ -157,7 +158,7 @@ class CallLog:
 
     def _callers(self, operation: Operation) -> tuple[Line, ...]:
         """Return the user's lines that have asked for an operation, or none if it is a part of another call."""
-        stack = traceback.walk_stack(inspect.currentframe().f_back)  # type: ignore[union-attr]
+        stack = traceback.walk_stack(sys._getframe(1))
         lines: list[Line] = []
         # Below the coroutines of the present task, the stack belongs to the event loop and to the search.
         for frame, number in takewhile(lambda step: step[0].f_code.co_flags & _AWAITS, stack):
@@ -166,7 +167,8 @@ class CallLog:
             if is_user_frame(frame):
                 lines.append(self.lines.of_frame(frame, number))
         # In `gather(db.get(...), ...)`, a call is a task of its own, and only its coroutine knows who has created it.
-        origin = getattr(asyncio.current_task().get_coro(), "cr_origin", None)  # type: ignore[union-attr]
+        task = asyncio.current_task()
+        origin = getattr(task and task.get_coro(), "cr_origin", None)
         if not lines and origin and not is_library_file(origin[0][0]):
             return (self.lines.at(*origin[0]),)
         if not lines and operation.name == "service.call" and operation.parent is not None:

@@ -165,10 +165,12 @@ class FaultSearchResult(Verdict):
         # A sample proves nothing, so the line does not begin with "Holds".
         return f"No violation in {plural(seen['runs'], 'run')}: {join_properties(self.checked.properties)} ({scope})."
 
-    def _display(self) -> str:
+    def _fault_kinds(self) -> str:
         faults = self.checked.bounds["faults"]
-        kinds = faults if isinstance(faults, str) else ", ".join(faults) or "none"
-        assumptions = [f"the faults are {kinds}.", *self._caveats()]
+        return faults if isinstance(faults, str) else ", ".join(faults) or "none"
+
+    def _display(self) -> str:
+        assumptions = [f"the faults are {self._fault_kinds()}.", *self._caveats()]
         remedy = "Remove the cause that the first line names, or raise seeds=." if self.reason else self._remedy()
         return displayed_verdict([self._verdict_line()], assumptions, [remedy])
 

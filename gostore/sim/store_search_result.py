@@ -13,7 +13,7 @@ from gostore.core.notebook_markup import html_output
 from gostore.sim.call_faults import is_call_fault
 from gostore.sim.call_log import StoryRow
 from gostore.sim.call_story import CallCoverage, StoryReport
-from gostore.sim.fault_search_result import FaultSearchResult
+from gostore.sim.fault_search_result import STOPPED, FaultSearchResult
 from gostore.sim.outside_reader import OutsideReader
 
 if TYPE_CHECKING:
@@ -72,7 +72,11 @@ class StoreSearchResult(FaultSearchResult):
         return view
 
     def _remedy(self) -> str:
-        return "A sample proves nothing; raise seeds=."
+        return f"A sample proves nothing; raise {'limit_s' if STOPPED in self.checked.bounds else 'seeds'}=."
+
+    def _fault_kinds(self) -> str:
+        kinds = super()._fault_kinds()
+        return f"{kinds}, and faults at calls" if any(self.call_coverage.faults.values()) else kinds
 
     @property
     def _tells_story(self) -> bool:
