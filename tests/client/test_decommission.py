@@ -11,6 +11,7 @@ from click.testing import CliRunner
 import gostore as gs
 from gostore.cli import main
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable
+from gostore.services.db.raft import RaftReplication
 from gostore.services.db.service import DbService
 from gostore.services.fs.service import FsService
 from gostore.services.membership.service import MembershipService
@@ -395,6 +396,48 @@ def test_a_mirror_deletes_nothing_during_a_removal_and_a_lost_disk(replication, 
 
     with gs.simulate(3, seed=1, db={"shards": 2, "replication": replication}, hashed=False) as cluster:
         cluster.run(scenario(cluster))
+
+
+class WrappedRaft:
+    """Reports the status of Raft, but is no subclass of it."""
+
+    def __init__(self, group):
+        self.raft = RaftReplication(group)
+
+    async def start(self):
+        await self.raft.start()
+
+    def on_view(self, view):
+        self.raft.on_view(view)
+
+    async def propose(self, payload, deadline_s):
+        return await self.raft.propose(payload, deadline_s)
+
+    async def read_barrier(self, deadline_s):
+        await self.raft.read_barrier(deadline_s)
+
+    async def handle(self, source, message, data):
+        return await self.raft.handle(source, message, data)
+
+    @property
+    def role(self):
+        return self.raft.role
+
+    @property
+    def primary(self):
+        return self.raft.primary
+
+    def status(self):
+        return self.raft.status()
+
+
+def test_a_crashed_node_is_removed_under_a_class_that_wraps_raft():
+    with gs.simulate(4, seed=1, hashed=False, db={"shards": 1}, policies={"replication": WrappedRaft}) as cluster:
+        cluster.fs.write_sync("/a", b"1")
+        node = cluster.locate_file_sync("/a")["leader"]
+        cluster.faults.kill_sync(node)
+        cluster.remove_node_sync(node)
+        assert cluster.fs.read_sync("/a") == b"1"
 
 
 @pytest.mark.slow

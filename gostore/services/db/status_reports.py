@@ -62,20 +62,20 @@ class ReportingShardHost(ShardHost):
         return statuses
 
     async def can_spare(self, name: str, numbers: Sequence[int], deadline_s: float) -> bool:
-        """Return whether these shards, which this node leads with Raft, provably do without an offline node's disk."""
+        """Return whether these shards, which this node leads, provably do without an offline node's disk."""
 
         async def ask(number: int) -> bool:
             replication = self._shards[number].replication
-            assert isinstance(replication, RaftReplication)
+            if not isinstance(replication, RaftReplication):  # A user's class may report the status of a Raft inside.
+                return True
             try:
                 return await replication.can_spare(name, deadline_s)
             except GoStoreError as error:
                 self._env.log.info("shard %d may still need %s: %s", number, name, error.message)
                 return False
 
-        with_raft = [shard.number for shard in self._shards if isinstance(shard.replication, RaftReplication)]
-        if not all(number in with_raft for number in numbers):
-            raise BadRequest(f"numbers = {numbers!r:.60}: expected the numbers of shards that use Raft")
+        if not all(number in range(len(self._shards)) for number in numbers):
+            raise BadRequest(f"numbers = {numbers!r:.60}: expected the numbers of shards")
         return all(await gather_tasks(self._env, "db-spare", map(ask, numbers)))
 
     async def locate(self, number: int) -> dict[str, Any]:
