@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TextIO
 from weakref import WeakKeyDictionary
 
 from gostore.client.operations import Operation, Proceed
+from gostore.core.errors import PreconditionFailed
 from gostore.core.events import Event
 from gostore.services.user.life_cycle import TRANSIENT
 from gostore.sim import determinism_guard
@@ -73,6 +74,8 @@ class Call(StoryRow):
     is_of_workload: bool = False
     is_read: bool = False
     has_succeeded: bool = False
+    has_failed: bool = False
+    """Whether it has raised an error. A condition that does not hold is an answer, which a test may expect."""
     error: str = ""
     possible_faults: tuple[str, ...] = ()
     crashing_node: str = ""
@@ -195,6 +198,7 @@ class CallLog:
         except (Exception, asyncio.CancelledError) as error:
             call.result = f"raises {type(error).__name__}"
             call.error = f"{type(error).__name__}: {getattr(error, 'message', error)}"
+            call.has_failed = not isinstance(error, PreconditionFailed)
             raise
         else:
             call.result = describe_result(operation, result, classes)

@@ -272,7 +272,7 @@ class StoreTrialRunner(TrialRunner):
                 f"Note: the test has handled an exception of a remote function: {self._suppressed.splitlines()[0]}"
             )
         faults = result._run.program.faults
-        if result and is_scheduled and (missed := len(faults.planned) - len(faults.injected)):
+        if result and is_scheduled and (missed := len(faults.planned) - len(faults.begun)):
             problem = f"{plural(missed, 'fault')} found no such call in this program; search again"
             if any(self._coverage.faults.values()):
                 notes.append(f"Note: {problem}.")
@@ -318,7 +318,7 @@ def _error_of_every_call(trial: Trial) -> str:
     if of_services and not any(call.known for call in of_services):
         return str(of_services[0].error)
     own = [call for call in trial.program.log.calls if call.is_of_workload]
-    return f"{own[0].error} ({own[0].lines[0]})" if own and all(call.error for call in own) else ""
+    return f"{own[0].error} ({own[0].lines[0]})" if own and all(call.has_failed for call in own) else ""
 
 
 def _is_starting(cluster: SimCluster) -> bool:

@@ -12,7 +12,7 @@ from random import getrandbits
 import pytest
 
 import gostore as gs
-from gostore.core.errors import BadRequest, ConfigError, Fenced, Timeout, Unavailable
+from gostore.core.errors import BadRequest, ConfigError, Fenced, PreconditionFailed, Timeout, Unavailable
 from gostore.faults import Step
 from gostore.sim.call_faults import CALL_FAULTS, is_call_fault
 from gostore.sim.store_trials import StoreTrialRunner
@@ -280,6 +280,24 @@ def test_a_replay_says_so_if_its_fault_finds_no_call(found):
     assert "no such call" in search(set_one, is_one, schedule=found.schedule, seeds=2).reason
 
 
+def test_a_replay_holds_if_its_fault_finds_a_call_that_outlasts_the_faults():
+    async def wait_for_change(watch):
+        await anext(watch)
+
+    async def start_watching(cluster):
+        watch = cluster.db.watch("c", key="k")
+        await watch.open()
+        tasks.append(asyncio.ensure_future(wait_for_change(watch)))
+
+    async def change(cluster):
+        await cluster.db.set("c", "k", 1)
+        await tasks.pop()
+
+    tasks = []
+    result = search(start_watching, change, schedule=[fault("slow", "wait_for_change", "watch.next")])
+    assert result.outcome == "holds"
+
+
 def test_the_view_names_the_fault_when_it_occurs(found):
     view = found.view()
     try:
@@ -507,6 +525,14 @@ def test_a_workload_whose_calls_all_fail_is_inconclusive_with_the_first_error():
 
     assert "NotFound" in search(misspell).reason
     assert place_of(misspell, "db.get") in search(misspell).reason
+
+
+def test_a_workload_may_expect_that_no_condition_holds():
+    async def overwrite(cluster):
+        with pytest.raises(PreconditionFailed):
+            await cluster.db.set("c", "k", 1, if_version=7)
+
+    assert search(overwrite, faults="none").outcome == "holds"
 
 
 @pytest.mark.parametrize(("consistency", "outcome"), [("linearizable", "holds"), ("stale", "violated")])
