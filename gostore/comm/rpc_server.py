@@ -6,6 +6,7 @@ It performs the effects that :class:`gostore.comm.calls.Callee` decides.
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Final
 
@@ -182,11 +183,9 @@ class RpcServer:
         """Apply backpressure: wait until the TCP connection to the caller is uncongested or the request expires."""
         peer = self._directory.get(job.origin.name)
         if peer is not None and peer.stream is not None and peer.stream.congested:
-            try:
+            with suppress(TimeoutError):
                 async with asyncio.timeout_at(job.deadline_s):
                     await peer.stream.writable()
-            except TimeoutError:
-                pass
 
     def _finish(self, job: Job, answer: Answer) -> None:
         if job.session is not None and self.callee.finish(job.session, job.frame.id, answer, answer.size_bytes):

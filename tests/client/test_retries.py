@@ -8,7 +8,7 @@ import gostore as gs
 from gostore.client.coordination import locks
 from gostore.client.transfer.batch_write import SmallFile
 from gostore.comm.calls import Leave
-from gostore.core.errors import GoStoreError, Timeout, Unavailable, UnknownFunction
+from gostore.core.errors import GoStoreError, PreconditionFailed, Timeout, Unavailable, UnknownFunction
 from gostore.core.link_fault import LinkFault
 from gostore.core.transaction_blocks import Block
 
@@ -299,3 +299,38 @@ def test_a_node_that_has_answered_its_probes_after_a_long_pause_is_left_as_soon_
             await asyncio.sleep(1)
 
     cluster.run(scenario())
+
+
+def test_a_recursive_deletion_at_a_node_that_is_cut_off_ends_within_the_timeout(cluster):
+    cluster.fs.write_sync("/tree/a", b"x")
+    cluster.faults.isolate_sync("n1")
+    with pytest.raises(Timeout):
+        cluster.run(asyncio.wait_for(cluster.fs.delete("/tree", recursive=True, via="n1"), 35))  # of virtual time
+
+
+def test_a_move_is_unavailable_while_all_nodes_answer_but_none_has_a_majority(cluster):
+    cluster.fs.write_sync("/a", b"x")
+    cluster.faults.partition_sync(["n1"], ["n2"], ["n3"])
+    with pytest.raises(Unavailable) as caught:
+        cluster.fs.move_sync("/a", "/b")
+    assert caught.value.definite
+
+
+@pytest.mark.parametrize("survivor", ["n1", "n2", "n3"])
+def test_a_conditional_write_sends_no_commit_after_the_majority_has_been_killed(cluster, survivor):
+    for node in sorted(set(cluster.nodes) - {survivor}):
+        cluster.faults.kill_sync(node)
+        cluster._connected().shun(node)
+    sent = []
+    before_each_request(cluster, lambda node, function: sent.append(function))
+    with pytest.raises(Timeout):
+        cluster.db.set_sync("t", "a/free", 2, if_version=1)
+    assert "get" in sent
+    assert not {"commit", "commits"} & set(sent)
+
+
+def test_a_wrong_version_is_reported_before_an_ended_lease(cluster):
+    lease = cluster.db.lease_sync(5)
+    lease.revoke_sync()
+    with pytest.raises(PreconditionFailed):
+        cluster.db.set_sync("t", "a/free", 2, if_version=0, lease=lease)

@@ -37,7 +37,8 @@ async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | N
         return dict(await fs._writer.change(path, "delete", *args, via=via, tree_s=TREE_TIMEOUT_S, is_long=True))
 
     for attempt in range(1, REPLACEMENTS_MAX + 1):
-        etag = (await fs._ask("header", path))["etag"] if if_match in ("", "*") else if_match
+        with _errors(are_definite=True):  # No step has had an effect.
+            etag = (await fs._ask("header", path))["etag"] if if_match in ("", "*") else if_match
         try:
             report = await step(etag)
             break
@@ -45,7 +46,7 @@ async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | N
             if etag == if_match or attempt == REPLACEMENTS_MAX:
                 raise
     entries: int = report["entries"]
-    with _partly_done(), suppress(NotFound, NotADirectory, PreconditionFailed):  # These say that the tree is gone.
+    with _errors(are_definite=False), suppress(NotFound, NotADirectory, PreconditionFailed):  # The tree is gone.
         while "remaining" in report:
             report = await step(etag)
             entries += report["entries"]
@@ -74,17 +75,17 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
                 start = page["next_start"]
 
     top = await step((path, target))
-    with _partly_done():
+    with _errors(are_definite=False):
         while unlisted:  # The last steps may find further directories.
             await run_all(listed(), step, COPIES_IN_FLIGHT)
     return top
 
 
 @contextmanager
-def _partly_done() -> Iterator[None]:
-    """Make the errors of later steps indefinite, because the first has taken effect."""
+def _errors(*, are_definite: bool) -> Iterator[None]:
+    """Make the errors of a part of a tree call definite, or indefinite once a step has taken effect."""
     try:
         yield
     except GoStoreError as error:
-        error.definite = False
+        error.definite = are_definite
         raise
