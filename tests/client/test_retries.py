@@ -320,7 +320,7 @@ def test_a_move_is_unavailable_while_all_nodes_answer_but_none_has_a_majority(cl
 def test_a_conditional_write_sends_no_commit_after_the_majority_has_been_killed(cluster, survivor):
     for node in sorted(set(cluster.nodes) - {survivor}):
         cluster.faults.kill_sync(node)
-        cluster._connected().shun(node)
+    cluster._connected().is_usable = lambda node: node == survivor  # as a launched cluster tells its client
     sent = []
     before_each_request(cluster, lambda node, function: sent.append(function))
     with pytest.raises(Timeout):
