@@ -14,8 +14,10 @@ from gostore.viz.palette import OKABE_ITO, colors, nth_color
 VALUES_MAX: Final = 10_000
 """Further values are not remembered. They get their colour from a hash."""
 
+_Key = numbers.Real | float | str
+
 _HEX: Final = re.compile(r"#(?:[0-9a-fA-F]{3,4}){1,2}")
-_CSS_NAMES: Final = frozenset("""
+_CSS_NAMES_TEXT: Final = """
     aliceblue antiquewhite aqua aquamarine azure beige bisque black blanchedalmond blue blueviolet brown burlywood
     cadetblue chartreuse chocolate coral cornflowerblue cornsilk crimson cyan darkblue darkcyan darkgoldenrod
     darkgray darkgreen darkgrey darkkhaki darkmagenta darkolivegreen darkorange darkorchid darkred darksalmon
@@ -30,7 +32,8 @@ _CSS_NAMES: Final = frozenset("""
     pink plum powderblue purple rebeccapurple red rosybrown royalblue saddlebrown salmon sandybrown seagreen
     seashell sienna silver skyblue slateblue slategray slategrey snow springgreen steelblue tan teal thistle tomato
     turquoise violet wheat white whitesmoke yellow yellowgreen none
-""".split())  # fmt: skip  # noqa: SIM905
+"""
+_CSS_NAMES: Final = frozenset(_CSS_NAMES_TEXT.split())
 _ALIASES: Final = {
     "b": "blue", "g": "green", "r": "red", "c": "cyan", "m": "magenta", "y": "yellow", "k": "black", "w": "white",
     "transparent": "#00000000",
@@ -45,7 +48,7 @@ class ValueColors:
     """Gives each value that is no colour, such as 3, True or "leader", a colour, which it keeps from then on."""
 
     def __init__(self) -> None:
-        self._colors: dict[float | str, str] = {}
+        self._colors: dict[_Key, str] = {}
 
     def convert(self, values: Sequence[Any], *, colors_missing: bool = False) -> list[str]:
         """Return the CSS colour of each value. A missing one gets "" or, with ``colors_missing``, its own colour."""
@@ -60,14 +63,15 @@ class ValueColors:
             self._colors.setdefault(key, nth_color(len(self._colors)))
         return [color if key is None else self._color_of(key) for key, color in zip(keys, given, strict=True)]
 
-    def _color_of(self, key: float | str) -> str:
+    def _color_of(self, key: _Key) -> str:
         return self._colors.get(key) or nth_color(zlib.crc32(ascii(key).encode()))
 
 
-def _key(value: Any, missing: float | None) -> float | str | None:
+def _key(value: Any, missing: float | None) -> _Key | None:
     """Return what identifies a value: a number, or else its text. None, NaN and "" are ``missing``."""
     if isinstance(value, numbers.Real):
-        return value if value == value else missing  # type: ignore[return-value]  # noqa: PLR0124 - only NaN differs
+        is_exact = isinstance(value, numbers.Rational)  # It may be too large for a float.
+        return value if is_exact or not math.isnan(value) else missing
     return missing if value is None else str(value) or missing
 
 
