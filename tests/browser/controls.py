@@ -57,13 +57,16 @@ class Controls:
         self.driver.execute_script("document.querySelector('.gs-view').scrollIntoView({ block: 'nearest' })")
 
     def photograph(self, scene: str) -> None:
-        if not (folder := os.environ.get("SCREENSHOTS")):
+        if not os.environ.get("SCREENSHOTS"):
             return
-        for dark in (True, False):
-            self.set_theme(dark)
-            self.show()
-            self.wait("the end of all animations", lambda: self.driver.execute_script(AT_REST))
-            self.driver.save_screenshot(str(Path(folder) / f"{self.name}_{scene}_{'dark' if dark else 'light'}.png"))
+        for theme in ("dark", "light"):
+            self.set_theme(theme == "dark")
+            self.come_to_rest()
+            save_screenshot(self.driver, f"{self.name}_{scene}_{theme}")
+
+    def come_to_rest(self) -> None:
+        self.show()
+        self.wait("the end of all animations", lambda: self.driver.execute_script(AT_REST))
 
     def pause(self) -> None:
         self.click(".gs-clock-toggle[data-playing=true]")
@@ -160,6 +163,12 @@ class Controls:
         self.click(".gs-line[data-id='shard 0']")
         self.expect(".gs-detail", "committed")
         self.click(".gs-detail .gs-close")
+
+
+def save_screenshot(driver: Any, name: str) -> None:
+    """Save a picture of the page, if ``SCREENSHOTS`` names a directory."""
+    if folder := os.environ.get("SCREENSHOTS"):
+        driver.save_screenshot(str(Path(folder) / f"{name}.png"))
 
 
 def set_window(driver: Any, width: int, height: int) -> None:

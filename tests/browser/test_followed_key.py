@@ -4,6 +4,7 @@ from contextlib import closing
 
 import pytest
 
+from tests.browser.controls import save_screenshot
 from tests.browser.store_scenes import TRANSFER, StoreNotebook
 from tests.browser.test_protocol_stage import SERIOUS
 from tests.support.extras import axe_source
@@ -131,8 +132,10 @@ def request_scenes(store):
     roles = [cell.text for cell in store.find("[data-kind=role] .gs-slot")]
     nodes = [cell.text for cell in store.find(".gs-columns .gs-slot")]
     old = next(node for node, role in zip(nodes, roles, strict=True) if "primary" in role)
+    # A node that is cut off cannot look up a container, so the primary must have used this one before.
+    ask(store, old, "get")
+    store.expect("[data-look=answered]", "get → 30")
     store.execute(UNTIL_QUIESCENT)
-    store.select(old)
     store.click("[data-act=cut]")
     store.expect(".gs-story", "Network partition")
     ask(store, next(node for node in nodes if node != old), "set 31")
@@ -160,17 +163,31 @@ def request_scenes(store):
     yield "collision"
 
 
+def each_layout(store):
+    """Show the docked view in each layout, and dock it again."""
+    for layout, button in (("docked", "beside"), ("inline", "lecture"), ("lecture", "lecture")):
+        store.come_to_rest()
+        yield layout
+        store.click(f".gs-to-{button}")
+    store.toggle_dock()
+
+
 @pytest.mark.parametrize("nodes", [3, 5, 12])
-def test_requests_are_sent_and_legible_in_every_layout(tools, lab, chromium, nodes):
+def test_requests_are_sent_and_legible_in_each_layout_and_theme(tools, lab, chromium, nodes):
     faults = {}
+    themes = ["light", "dark"]
     with closing(StoreNotebook(tools, lab, chromium, nodes, db={"replication": "primary_backup"})) as store:
         chromium.execute_script(axe_source())
         for scene in request_scenes(store):
-            for layout, button in (("docked", "beside"), ("inline", "lecture"), ("lecture", "lecture")):
-                if found := store.illegible() + chromium.execute_script(SERIOUS):
-                    faults[scene, layout] = found
-                assert store.find(".gs-scroll[hidden]"), f"{scene}, {layout}: requests are scrolled out of sight"
-                store.photograph(f"requests_{scene}_{layout}")
-                store.click(f".gs-to-{button}")
-            store.toggle_dock()
+            for theme in themes:
+                store.set_theme(theme == "dark")
+                for layout in each_layout(store):
+                    found = store.illegible() + chromium.execute_script(SERIOUS)
+                    if not store.find(".gs-scroll[hidden]"):
+                        found.append("requests are scrolled out of sight")
+                    if found:
+                        faults[scene, layout, theme] = found
+                    save_screenshot(chromium, f"requests_{nodes}_{scene}_{layout}_{theme}")
+            themes.reverse()  # A change of the theme is slow.
+        store.set_theme(False)
     assert faults == {}

@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from tests.browser.controls import jupyter_theme, save_screenshot, set_window
+
 CELLS = [
     "import networkx as nx\n"
     "from gostore.viz import GraphView\n"
@@ -68,6 +70,10 @@ LEGIBILITY = Path(__file__).with_name("legibility.js").read_text(encoding="utf-8
 VIEW = (
     "return [...document.querySelectorAll('.gs-view')].find((v) => v.querySelector('h2').textContent === arguments[0])"
 )
+HAS_ARRIVED = "return !arguments[0].getAnimations({ subtree: true }).some((one) => one instanceof CSSTransition)"
+REWIND = (
+    "Object.assign(arguments[0].querySelector('.gs-range'), {value: arguments[1]}).dispatchEvent(new Event('input'))"
+)
 START = """import gostore as gs, networkx as nx
 cluster = await gs.launch({nodes}, timeout_s=120)
 for name in ("data", "essay", "film", "notes/hello.txt", "song"):
@@ -88,19 +94,24 @@ await cluster.wait_settled()"""
 
 
 @pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("nodes", [3, 5, 12])
-def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, tmp_path, nodes):
+def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, request, nodes):
     kinds = {"ring": "'ring'", "replicas": "'replicas'", "gossip": "'gossip'", "sharing": "sharing"}
     cells = [START.format(nodes=nodes), *(f"view = cluster.view({graph}); view" for graph in kinds.values())]
     cells[1] = "view = cluster.view('ring'); view.follow('/film'); view"
     cells += [KILL, "await cluster.add_node()\nawait cluster.wait_settled()"]
     cells += ["cluster.view(lambda cluster: {}['<b>'])"]
     lab.write(f"live{nodes}.ipynb", cells)
-    metrics = {"width": 1366, "height": 768, "deviceScaleFactor": 1, "mobile": False}
-    chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
+    set_window(chromium, 1366, 768)
     page = tools.Page(chromium, lab, f"live{nodes}.ipynb")
+    kernel = lab.kernel_of(page.name)
+    request.addfinalizer(lambda: lab.end_kernel(kernel))
     page.run_to_end(0, 180)
     tools.errors_of(chromium)
+    set_theme = jupyter_theme(tools, chromium)
+    faults = {}
 
     def view_of(kind):
         return tools.wait_for(kind, lambda: page.script(VIEW, kind), 90)
@@ -111,23 +122,18 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     def press(view, selector):
         page.script("arguments[0].querySelector(arguments[1]).click()", view, selector)
 
-    def set_theme(name):
-        page.script("jupyterapp.commands.execute('apputils:change-theme', {theme: arguments[0]})", f"JupyterLab {name}")
-        is_set = (
-            "return document.body.dataset.jpThemeName == arguments[0] && !document.querySelector('#jupyterlab-splash')"
-        )
-        tools.wait_for("the theme", lambda: page.script(is_set, f"JupyterLab {name}"))
-
     def photograph(view, name):
-        assert page.script(LEGIBILITY, None, view) == [], name
-        chromium.save_screenshot(str(tmp_path / f"{name}.png"))
+        tools.wait_for("the end of all transitions", lambda: page.script(HAS_ARRIVED, view))
+        if found := page.script(LEGIBILITY, None, view):
+            faults[name] = found
+        save_screenshot(chromium, f"graphs_{nodes}_{name}")
 
-    def look(scene, headline, layouts):
+    def look(scene, headline):
         for index, kind in enumerate(kinds, 1):
             page.script("arguments[0].scrollIntoView({block: 'end'})", page.cell(index))
             view = view_of(kind)
             tools.wait_for(f"{headline} in {kind}", lambda view=view: headline in text_of(view, ".gs-story b"), 90)
-            for layout in layouts:
+            for layout in ("inline", "beside", "lecture"):
                 if layout != "inline":
                     press(view, f".gs-to-{layout}")
                 photograph(view, f"{scene}-{kind}-{layout}")
@@ -139,22 +145,24 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
                 if layout != "inline":
                     press(view, f".gs-to-{layout}")
 
-    set_theme("Light")
-    for index in range(1, 5):
+    set_theme(False)
+    for index in range(1, 6):
         page.run_to_end(index)
-    page.run_to_end(5)
-    look("kill", "is down", ["inline", "beside"])
+    look("kill-light", "is down")
+    set_theme(True)
+    look("kill-dark", "is down")
     page.run_to_end(6)
-    look("join-light", f"n{nodes + 1} has joined", ["inline", "beside", "lecture"])
-    set_theme("Dark")
-    look("join-dark", f"n{nodes + 1} has joined", ["inline", "beside", "lecture"])
+    look("join-dark", f"n{nodes + 1} has joined")
+    set_theme(False)
+    look("join-light", f"n{nodes + 1} has joined")
 
     ring = view_of("ring")
     press(ring, ".gs-to-beside")
     assert f"join n{nodes + 1}" in text_of(ring, ".gs-labels")
-    page.script(
-        "Object.assign(arguments[0].querySelector('.gs-range'), {value: 0}).dispatchEvent(new Event('input'))", ring
-    )
+    page.script(REWIND, ring, 990)
+    assert text_of(ring, ".gs-caption")
+    photograph(ring, "caption")
+    page.script(REWIND, ring, 0)
     assert "all healthy" in text_of(ring, ".gs-story b")
     assert not ring.find_elements("css selector", ".gs-marker")
     photograph(ring, "rewound")
@@ -162,11 +170,11 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     tools.wait_for("the error", lambda: "KeyError in line 1: '<b>'" in text_of(view_of("Graph"), ".gs-legend"))
     press(ring, ".gs-close-view")
     tools.wait_for("an empty dock", lambda: not page.find("[data-layout=beside]"))
-    set_theme("Light")
+    assert faults == {}
     assert not page.errors()
     assert not tools.errors_of(chromium)
 
-    lab.end_kernel(lab.kernel_of(f"live{nodes}.ipynb"))
+    lab.end_kernel(kernel)
     page.script("arguments[0].scrollIntoView()", page.cell(3))
     tools.wait_for(
         "a graph that no longer looks live", lambda: "no update" in text_of(view_of("gossip"), ".gs-status"), 60
