@@ -46,6 +46,7 @@ if TYPE_CHECKING:
 
 LAYOUTS: Final = ("auto", "ring", "spring", "tree")
 CIRCLE_NODES_MAX: Final = 8
+SPARSE_CIRCLE_NODES_MAX: Final = 24
 NODE_EDGES_MAX: Final = 4000
 """Maximum number of edges drawn for a user's graph. A drawing with more would be unreadable."""
 ASIDE: Final = 0.18
@@ -362,6 +363,12 @@ def check_layout(layout: object) -> None:
         )
 
 
+def fits_circle(graph: nx.Graph) -> bool:
+    """Return whether the layout "auto" is a circle: the graph is small, or has too few edges to give it a shape."""
+    is_sparse = 2 * graph.number_of_edges() < len(graph)
+    return len(graph) <= (SPARSE_CIRCLE_NODES_MAX if is_sparse else CIRCLE_NODES_MAX)
+
+
 def _positions(
     graph: nx.Graph, names: Sequence[Hashable], layout: GraphLayout
 ) -> tuple[list[tuple[float, float]], bool]:
@@ -376,7 +383,7 @@ def _positions(
         return _fit([(x, up * y) for x, y in positions]), False
     if layout == "tree":
         return _tree_positions(graph, names), True
-    if layout == "ring" or (layout == "auto" and len(names) <= CIRCLE_NODES_MAX) or len(names) < 2:
+    if layout == "ring" or (layout == "auto" and fits_circle(graph)) or len(names) < 2:
         return circle(len(names)), False
     ids = node_ids(names)
     spring = stress_layout(list(ids.values()), [(ids[a], ids[b]) for a, b, *_ in graph.edges])

@@ -190,7 +190,7 @@ def mark_of(event: Event) -> str:
         case "fault":
             return f"{data['fault']} {(data['arguments'] or {}).get('node', '')}".strip()
         case "suspect":
-            return f"{data['member']} suspected"
+            return f"{event.node} suspects {data['member']}"
         case "member" if str(data["state"]).lower() in ("offline", "left"):
             return f"{data['member']} {_MEMBER.get(str(data['state']).lower(), data['state'])}"
         case "member" if _is_join(event):
@@ -255,7 +255,8 @@ def _key(event: Event) -> tuple[tuple[Any, ...], float]:
 
 def _are(names: list[str]) -> str:
     """Return the names as the subject of a sentence, with the verb: ``n1 is`` or ``n1 and n2 are``."""
-    return f"{_some(names)} {'is' if len(names) == 1 else 'are'}"
+    in_order = sorted(names, key=lambda name: (len(name), name))  # n2 comes before n10.
+    return f"{_some(in_order)} {'is' if len(names) == 1 else 'are'}"
 
 
 def _know(nodes: list[str]) -> str:

@@ -40,7 +40,7 @@ from gostore.viz.cluster.stable_places import Place, can_extend, find_room
 from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
 from gostore.viz.cluster.store_graphs import KINDS, LIVE_READER, LiveReader
 from gostore.viz.cluster.svg import picture_alt_text
-from gostore.viz.cluster.view_model import CIRCLE_NODES_MAX, Picture, check_layout, given_position, graph_picture
+from gostore.viz.cluster.view_model import Picture, check_layout, fits_circle, given_position, graph_picture
 from gostore.viz.live.controller import SIGHT_S, SNAPSHOT_REST_S, LiveViewController, checked_interval_s
 from gostore.viz.live.key_markers import Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.periodic import pump_of_view
@@ -341,7 +341,7 @@ class LiveGraphView(GraphView, LiveViewController):
     def _picture_of(self, graph: nx.Graph) -> Picture:
         is_placed = self._layout == "auto" and all(map(given_position, graph.nodes.values()))
         # A layout function may be random, so it is called only for new vertices. A small circle has no room for them.
-        is_circle = self._layout == "auto" and not self._is_stretched and len(graph) <= CIRCLE_NODES_MAX
+        is_circle = self._layout == "auto" and not self._is_stretched and fits_circle(graph)
         is_due = (is_circle or not isinstance(self._layout, str)) and not self._places.keys() >= set(graph)
         if is_placed or is_due or self._layout == "tree" or not can_extend(self._places, graph):
             picture = super()._picture_of(graph)
@@ -384,7 +384,7 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _show_walkthrough(self, walkthrough: Walkthrough) -> None:
         """Play a rumour between the vertices where they stand, instead of moving them into a tree."""
-        if not self._source.nodes.keys() & self.graph:  # type: ignore[attr-defined]
+        if not any(node["name"] in self.graph for node in self._snapshot["nodes"]):
             self._rumour = None
             raise NotSupported('this graph has no vertices for the nodes; use cluster.view("gossip")')
         super()._show_walkthrough({key: part for key, part in walkthrough.items() if key not in ("places", "rows")})

@@ -79,6 +79,15 @@ def test_a_users_vertices_stay_and_return_to_their_places(cluster, show, layout)
     assert min(math.dist(*pair) for pair in combinations(places_of(view).values(), 2)) > 0.1
 
 
+def test_a_graph_with_few_edges_stays_on_a_circle(cluster, show):
+    graph = nx.empty_graph(12)
+    graph.add_edge(0, 4)
+    view = show(cluster, lambda _: graph)
+    graph.add_edges_from([(0, 12), (4, 12)])
+    view.refresh()
+    assert [math.hypot(*place) for place in places_of(view).values()] == pytest.approx([1] * 13, abs=0.01)
+
+
 def test_an_exception_is_shown_until_an_update_succeeds(cluster, show):
     graphs = {}
     view = show(cluster, lambda _: graphs["mine"])

@@ -63,7 +63,7 @@ export function placeLabels(vertices, area) {
   for (const vertex of vertices.sort((a, b) => rankOf(b) - rankOf(a))) {
     const { data, parts, r } = vertex;
     const name = data.change === "gone" && r < 1 ? "" : (data.tag?.text ?? data.label);
-    const isInside = r > HALF_LINE * zoom && halfWidth(name) < r - GAP;
+    const isInside = r > HALF_LINE * zoom && halfWidth(name) < r + zoom; // its outline may cover the rim
     parts.name.classList.toggle("gs-narrow", !isInside || halfWidth(name, "600 13px") > r - GAP);
     const hasRoom = r >= TWO_LINES_RADIUS * zoom && halfWidth(data.state) < r - 2 * GAP;
     const hasTwoLines = isInside && data.state !== "" && hasRoom;

@@ -241,7 +241,7 @@ class TimeBar {
   told() {
     const marks = [...this.film.marks.values()].filter((mark) => mark.t <= this.t + 0.05).sort((a, b) => a.t - b.t);
     const last = marks[marks.length - 1];
-    if (!last) return "";
+    if (!last || last.t < this.film.start) return "";
     const fault = marks.filter((mark) => mark.tag === "fault").pop();
     return fault && fault !== last ? `${(last.timeS - fault.timeS).toFixed(1)} s after "${fault.mark}": ${last.text}` : last.text;
   }

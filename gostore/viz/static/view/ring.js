@@ -114,7 +114,8 @@ extend(
         path.classList.toggle("gs-dim", (owns || isLarge) && path.dataset.owner !== id);
       const share = this.ring.arcs.reduce((sum, arc) => sum + (arc[2] === index ? arc[1] : 0), 0);
       const ranges = isLarge && !this.bare ? `Ranges of ${id}: ${(100 * share).toFixed(1)} %` : "";
-      say(this.ringNote, ranges || (this.ring.joined?.words ?? ""));
+      const note = ranges || (this.ring.joined?.words ?? "");
+      say(this.ringNote, note.replaceAll(" %", "\u00a0%")); // no line begins with a percent sign
     }
 
     hover(id) {
