@@ -57,6 +57,8 @@ class GraphChanges:
     def __init__(self, kind: str) -> None:
         self.copied: set[str] = set()
         """The chunks that were copied since the latest picture. The caller adds them."""
+        self.was_hidden = False
+        """Whether the graph has gone unread since the latest picture. It need not have been quiet meanwhile."""
         self._kind = kind
         self._moved: set[str] = set()
         self._before: _Moment | None = None
@@ -64,6 +66,7 @@ class GraphChanges:
         self._looks: object = None
         self._causes: object = None
         self._changed_s = -math.inf
+        self._read_s = 0.0
 
     def mark(self, picture: Picture, cluster: DisplayState, *, is_directed: bool) -> Picture:
         """Return the picture with its marks, their legend, and its ``story``."""
@@ -106,7 +109,10 @@ class GraphChanges:
         looks = [{key: _look(part) for key, part in parts.items()} for parts in (now.nodes, now.links)], now.states
         causes = _causes_of(cluster)
         time_s = cluster.snapshot.get("time_s", 0.0)
-        if causes != self._causes or (looks != self._looks and time_s - self._changed_s > QUIET_S):
+        quiet_s = (self._read_s if self.was_hidden else time_s) - self._changed_s
+        self._read_s = time_s
+        self.was_hidden = False
+        if causes != self._causes or (looks != self._looks and quiet_s > QUIET_S):
             self._before = self._latest
             self._moved = set()
         elif not self._kind and self._before and self._latest and _changes_again(self._before, self._latest, now):

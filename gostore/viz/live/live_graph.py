@@ -333,6 +333,7 @@ class LiveGraphView(GraphView, LiveViewController):
         self._is_shown_as_seen = self.seen
         if is_running and not self._is_shown_as_seen:
             picture["status"] = "paused while out of sight"
+            self._changes.was_hidden = True
         self._write_caption(picture)
         # The time of real processes is not shown, and alone it is no reason to send a large picture again.
         is_same = self._clock is None and picture | {"time_s": 0} == self.picture | {"time_s": 0}

@@ -280,6 +280,20 @@ def test_a_users_graph_is_compared_with_the_one_before_a_quiet_time(cluster, sho
     assert view.picture["story"]["head"] == "d and c–d are new."
 
 
+def test_the_time_out_of_sight_does_not_count_as_quiet(cluster, show):
+    graph = nx.path_graph("abc")
+    view = show(cluster, lambda _: graph)
+    graph.add_edge("a", "c")
+    view.refresh()
+    view.receive({"type": "sight", "view": "page", "seen": False})
+    update(view)
+    graph.remove_edge("a", "b")
+    cluster.sleep_sync(11)
+    view.receive({"type": "sight", "view": "page", "seen": True})
+    update(view)
+    assert view.picture["story"]["head"] == "a–c is new; a–b is gone."
+
+
 def test_a_graph_that_never_rests_has_its_latest_change_marked(cluster, show):
     graph = nx.cycle_graph("abc")
     nx.set_node_attributes(graph, {name: name == "a" for name in graph}, "color")
