@@ -72,11 +72,16 @@ async def time_calls(cluster, call, count, summary=statistics.mean):
     return summary(durations_s)
 
 
-async def latency(cluster, value):
+async def latency(cluster, value, summary=statistics.median):
     return {
-        "write_s": await time_calls(cluster, lambda n: cluster.db.set("t", f"k{n}", n), 15, statistics.median),
-        "read_s": await time_calls(cluster, lambda n: cluster.db.get("t", f"k{n}"), 15, statistics.median),
+        "write_s": await time_calls(cluster, lambda n: cluster.db.set("t", f"k{n}", n), 15, summary),
+        "read_s": await time_calls(cluster, lambda n: cluster.db.get("t", f"k{n}"), 15, summary),
     }
+
+
+async def leaderless_latency(cluster, value):
+    """The client takes the nodes in turn, and two of five must forward. A median would jump between the two times."""
+    return await latency(cluster, value, statistics.mean)
 
 
 async def latency_by_load(cluster, value):
@@ -304,7 +309,7 @@ STUDIES = {
     "latency/replicas": Study((1, 3, 5), latency, setting=vary("ring", "replicas"), options=DISTANT),
     "latency/regions": Study(DELAYS_S, latency, delay, by_load=latency_by_load, options=REGIONS),
     "latency/primary_backup": Study(DELAYS_S, latency, delay, with_latency, options=PRIMARY_BACKUP),
-    "latency/quorum": Study(DELAYS_S, latency, delay, with_latency, options=QUORUM),
+    "latency/quorum": Study(DELAYS_S, leaderless_latency, delay, with_latency, options=QUORUM),
     "transaction/delay": Study(
         DELAYS_S, transaction, delay, with_latency, by_load=transaction_by_load, options=FOUR_SHARDS
     ),

@@ -15,6 +15,7 @@ NIGHTLY = {
     "transaction/delay": ("down", "load"),
     "aborts/skew": ("down", "theory"),
     "files/delay": ("down", "fifth"),
+    "throughput/clients": ("load",),
     "throughput/delay": ("down", "launch"),
     "throughput/disk": ("up",),
     "failover/delay": ("down", "fifth", "partition"),
