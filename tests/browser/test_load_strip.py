@@ -8,7 +8,8 @@ from tests.browser.store_scenes import StoreNotebook
 
 pytestmark = [pytest.mark.slow, pytest.mark.processes, pytest.mark.timeout(900)]
 
-START = "load = await cluster.start_load(None, 'ycsb-a', rate=30, seconds=600, keys=50, timeout_s=1)"
+# The end of sending is marked only if the last requests outlast the next whole second.
+START = "load = await cluster.start_load(None, 'ycsb-a', rate=30, seconds=600, keys=50, timeout_s=3)"
 # Each picture replaces the strip, so one script must both find and read it.
 IS_IN_WINDOW = """
 const box = document.querySelector(".gs-load-strip").getBoundingClientRect();
@@ -26,7 +27,7 @@ def test_a_lost_majority_appears_as_failures_in_the_dock(tools, lab, chromium):
         store.wait("failures", lambda: "failures 0/s" not in store.text(".gs-load-strip"))
         store.execute("await load.stop()")
         store.expect(".gs-load-strip", "load ended")
-        assert chromium.execute_script(FAULT_MARKS).count("M") == 3  # two kills, and the end of sending
+        store.wait("two kills and the end of sending", lambda: chromium.execute_script(FAULT_MARKS).count("M") == 3)
         assert chromium.execute_script(IS_IN_WINDOW)
         assert store.illegible() == []
         store.click(".gs-to-lecture")
