@@ -42,6 +42,9 @@ class Turn:
 def double(seed):
     return 2 * seed
 
+async def overdraw(cluster):
+    raise AssertionError("the bank holds $90 instead of $100")
+
 found = gs.explore(Bank, 2, ask={"n1": ["pay"]}, always=is_kept, limit_s=200)
 cluster = await gs.simulate(Bank, 2, seed=1)
 await cluster.ask("n1", "pay")
@@ -72,6 +75,7 @@ DISPLAYS = {
     "Steps": "cluster.events.play()",
     "Exploration": "found",
     "CounterexampleReplay": "found.replay()",
+    "StoreSearchResult": "gs.search_faults(2, overdraw, db={'shards': 1}, seeds=1)",
     "TurningPoint": "found.turning_point()",
     "Witness": "gs.explore(Bank, 2, ask={'n1': ['pay']}, sometimes=lambda n: n['n1'].balance < 100).witness",
     "RecordingReplay": "gs.replay(await cluster.recording(), Bank)",
