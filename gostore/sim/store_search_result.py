@@ -75,7 +75,7 @@ class StoreSearchResult(FaultSearchResult):
         return f"A sample proves nothing; raise {'limit_s' if STOPPED in self.checked.bounds else 'seeds'}=."
 
     def _fault_kinds(self) -> str:
-        kinds = super()._fault_kinds()
+        kinds = FaultSearchResult._fault_kinds(self)  # `super()` fails in a dataclass with slots.
         return f"{kinds}, and faults at calls" if any(self.call_coverage.faults.values()) else kinds
 
     @property
