@@ -228,5 +228,5 @@ def _require_quorums(shards: Sequence[Mapping[str, Any]]) -> None:
 
 
 def _uses_raft(shard: Mapping[str, Any]) -> bool:
-    """Return whether a shard's status comes from the built-in Raft, the only policy with joint configurations."""
+    """Return whether a shard's status comes from Raft, the only policy with joint configurations."""
     return "outgoing" in shard

@@ -334,3 +334,25 @@ def test_a_wrong_version_is_reported_before_an_ended_lease(cluster):
     lease.revoke_sync()
     with pytest.raises(PreconditionFailed):
         cluster.db.set_sync("t", "a/free", 2, if_version=0, lease=lease)
+
+
+def test_a_conditional_write_stays_indefinite_if_its_lease_ends_before_the_repeat(cluster):
+    connection = cluster._connected()
+    send = connection._send
+    lost = []
+
+    async def lose_first_commit(node, service, function, *args, **options):
+        reply = await send(node, service, function, *args, **options)
+        if function in ("commit", "commits") and not lost:
+            lost.append(reply)
+            await asyncio.sleep(4)
+            raise Timeout("the reply was lost")
+        return reply
+
+    _, version = cluster.db.get_versioned_sync("t", "a/free")
+    lease = cluster.db.lease_sync(2)
+    connection._send = lose_first_commit
+    with pytest.raises(GoStoreError) as caught:
+        cluster.db.set_sync("t", "a/free", 2, if_version=version, lease=lease)
+    assert not cluster.db.exists_sync("t", "a/free"), "the write has taken effect, and ended with its lease"
+    assert not caught.value.definite
