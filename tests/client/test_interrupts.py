@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import signal
+import subprocess
+import sys
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -73,3 +75,19 @@ def test_after_a_first_call_every_wait_ends_at_once() -> None:
 
     with pytest.raises(asyncio.CancelledError):
         asyncio.run(cell())
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="it uses a function of the C library")
+def test_a_timer_of_the_client_thread_does_not_crash_a_process_that_is_slow_to_end():
+    program = """
+import atexit, ctypes
+atexit.register(lambda: print(thread.run_sync(asyncio.sleep(0, "exit handlers can still call"))))
+import asyncio
+from gostore.client.io_thread import client_thread
+thread = client_thread()
+thread.loop.call_soon_threadsafe(thread.loop.call_later, 0.3, print)
+libc = ctypes.CDLL(None)
+libc.__cxa_atexit(libc.usleep, ctypes.c_void_p(600_000), None)
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stdout.strip(), done.stderr) == (0, "exit handlers can still call", "")

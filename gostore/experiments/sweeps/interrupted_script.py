@@ -6,7 +6,6 @@ success to make or to a batch system.
 
 from __future__ import annotations
 
-import atexit
 import gc
 import inspect
 import io
@@ -15,6 +14,7 @@ import sys
 import traceback
 from typing import Final, TextIO
 
+from gostore.system.last_exit import after_exit_handlers
 from gostore.system.progress_line import is_notebook
 from gostore.usercode.module_origin import is_library, is_standard_library
 
@@ -29,7 +29,7 @@ def note_interrupt() -> None:
     """If a script has called the sweep, let it start no further sweep, and exit with :data:`EXIT_STATUS`."""
     if _is_called_by_script():
         _interrupted_process[:] = [os.getpid()]
-        atexit.register(_LastExitHandler())
+        after_exit_handlers(_replace_exit_status)
 
 
 def exit_if_interrupted() -> None:
@@ -51,16 +51,6 @@ def _is_called_by_script() -> bool:
         if is_library(module) and package != "gostore" and not is_standard_library(module):
             return False
     return False
-
-
-class _LastExitHandler:
-    """Acts when ``atexit`` releases it, which is after every handler has run once, whenever that was registered."""
-
-    def __call__(self) -> None:
-        """Do nothing yet, because the handlers that were registered earlier are still to come."""
-
-    def __del__(self) -> None:
-        _replace_exit_status()
 
 
 def _replace_exit_status() -> None:
