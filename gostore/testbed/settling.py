@@ -13,12 +13,13 @@ from __future__ import annotations
 
 import asyncio
 import warnings
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.status import wait_conditions
 from gostore.client.status.wait_conditions import Condition, Missing, Statuses, successful_statuses
-from gostore.core.errors import GoStoreError, MeasurementWarning, Timeout, UnknownFunction
+from gostore.core.adaptive_timeouts import BACKLOG_S
+from gostore.core.errors import Forgotten, GoStoreError, MeasurementWarning, Timeout, Unavailable, UnknownFunction
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 
 if TYPE_CHECKING:
@@ -82,7 +83,7 @@ class Settling:
         keeps_pace = any(kind not in ended for kind, _ in self._slowed)
         has_lagged = not ended.isdisjoint(("busy", "resume"))
         running = cluster._answering_nodes()
-        replies = await cluster._ask_nodes(running, "forget_faults", WAIT_STATUS_TIMEOUT_S_MAX, has_lagged, keeps_pace)
+        replies = await _tell(cluster, running, "forget_faults", WAIT_STATUS_TIMEOUT_S_MAX, has_lagged, keeps_pace)
         connection = cluster._connected()
         connection.endpoint.pace.forget(asyncio.get_running_loop().time())
         for name in cluster._answering_nodes():
@@ -103,7 +104,7 @@ class Settling:
         if is_warm or not containers:
             return []
         connection = cluster._connected()
-        nodes = cluster._ask_nodes(list(reports), "warm_up", WARM_UP_TIMEOUT_S, containers)
+        nodes = _tell(cluster, list(reports), "warm_up", WARM_UP_TIMEOUT_S, containers)
         replies, _ = await asyncio.gather(nodes, connection.routes.load(list(containers)))
         connection.restart_rotation()  # A failover is quicker through a replica, so the node whose turn it is matters.
         failures = _failures(replies)
@@ -111,6 +112,15 @@ class Settling:
             self._warm_containers = containers
             self._warm_processes = processes
         return failures
+
+
+async def _tell(cluster: Testbed, nodes: Sequence[str], function: str, timeout_s: float, *args: object) -> Statuses:
+    """Call an idempotent function of these nodes, and once more if a node has just restarted or resumed."""
+    replies = await cluster._ask_nodes(nodes, function, timeout_s, *args)
+    again = [node for node, reply in replies.items() if isinstance(reply, Forgotten | Unavailable)]
+    if any(isinstance(replies[node], Unavailable) for node in again):
+        await asyncio.sleep(BACKLOG_S)  # For this long, a resumed node takes all requests for expired ones.
+    return replies | await cluster._ask_nodes(again, function, timeout_s, *args) if again else replies
 
 
 def _warn_of(failures: list[str], effect: str) -> None:

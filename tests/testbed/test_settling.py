@@ -235,3 +235,18 @@ with gs.simulate(1, db={"shards": 1}) as cluster:
     assert cluster.run(count(cluster))
 """
     subprocess.run([sys.executable, "-c", program], check=True)
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize(
+    ("fault", "end", "down_s"), [("pause", "resume", 1.9), ("pause", "resume", 6), ("kill", "restart", 0)]
+)
+def test_a_node_that_has_just_come_back_is_told_to_forget(fault, end, down_s):
+    with gs.simulate(3, seed=1, db={"shards": 1}, hashed=False, routing="connect") as cluster:
+        cluster.db.create_container_sync("t")
+        cluster.wait_settled_sync()
+        cluster.run(getattr(cluster.faults, fault)("n1"))
+        cluster.sleep_sync(down_s)
+        cluster.run(getattr(cluster.faults, end)("n1"))
+        cluster.wait_settled_sync()
+        assert not cluster._settling._ended
