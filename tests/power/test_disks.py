@@ -16,8 +16,10 @@ import pytest
 from gostore import node
 from gostore.client.nodes import ProcessState
 from gostore.comm.rpc_server import RpcServer
+from gostore.consensus.ready import LEADER
 from gostore.core.errors import GoStoreError
 from gostore.experiments.simulation import run_seed
+from gostore.services.db.raft import RaftReplication
 from gostore.services.membership import persistence
 from gostore.services.membership import service as cls_service
 from gostore.services.membership.first_start import FirstStartResult
@@ -150,8 +152,18 @@ def a_copy_keeps_the_secret() -> Any:
     return patch.object(cloned_cluster_fault, "secret_of_copy", lambda secret: secret)
 
 
-def clusters_of_one_name_ask_each_other() -> Any:
-    return patch.object(RpcServer, "_is_foreign", lambda self, peer, frame: False)
+@contextmanager
+def clusters_of_one_name_ask_each_other() -> Iterator[None]:
+    """A node that is coming back keeps its replicas whatever it is told, so that second guard is removed too."""
+
+    def is_former(self: RaftReplication) -> bool:
+        return self._shard.name not in self._owners and self._group.role != LEADER and self._holds()
+
+    with (
+        patch.object(RpcServer, "_is_foreign", lambda self, peer, frame: False),
+        patch.object(RaftReplication, "_is_former", is_former),
+    ):
+        yield
 
 
 @contextmanager
