@@ -157,7 +157,8 @@ def clusters_of_one_name_ask_each_other() -> Iterator[None]:
     """A node that is coming back keeps its replicas whatever it is told, so that second guard is removed too."""
 
     def is_former(self: RaftReplication) -> bool:
-        return self._shard.name not in self._owners and self._group.role != LEADER and self._holds()
+        is_off_the_ring = self._retiring or self._shard.name not in self._owners
+        return is_off_the_ring and self._group.role != LEADER and self._holds()
 
     with (
         patch.object(RpcServer, "_is_foreign", lambda self, peer, frame: False),
