@@ -119,6 +119,9 @@ REMEMBER_S: Final = 2.0
 QUEUED_S: Final = 0.25
 """The queueing delay that a node tolerates. More would cause retransmissions, and then elections."""
 
+LAG_S: Final = 0.1
+"""The lateness of its own timers from which a node lacks CPU time. Neither distance nor a slow peer can cause that."""
+
 ADMISSION_WAIT_S: Final = 0.5
 """How long a request may wait at a node. That is a third of the shortest allowance, whose rest is for the work."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Final
 
 from gostore.comm.asyncio_protocols import InboundConnection, Stream
 from gostore.comm.link_faults import DELAYED_FRAMES_MAX, Links
@@ -244,9 +244,8 @@ class Receiver:
                 self._delayed += 1
                 self._loop.call_later(delay_s, self._release, peer, packet, frame, inbound is not None)
 
-    def _release(self, *late: Any) -> None:
+    def _release(self, peer: Peer, packet: Packet, frame: Frame, stream: bool) -> None:
         self._delayed -= 1
-        peer, packet, frame, stream = late
         if self._closed or self._paused or packet.sender.incarnation != peer.incarnation:
             self._outbox.drop(peer.name, "stale", frame.size_bytes)
         else:
