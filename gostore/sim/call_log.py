@@ -11,12 +11,11 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import sys
 import traceback
 from collections import Counter
 from contextvars import ContextVar
 from dataclasses import dataclass
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TextIO
 from weakref import WeakKeyDictionary
 
@@ -161,7 +160,7 @@ class CallLog:
 
     def _callers(self, operation: Operation) -> tuple[Line, ...]:
         """Return the user's lines that have asked for an operation, or none if it is a part of another call."""
-        stack = traceback.walk_stack(sys._getframe(1))
+        stack = islice(traceback.walk_stack(inspect.currentframe()), 1, None)  # from the caller on
         lines: list[Line] = []
         # Below the coroutines of the present task, the stack belongs to the event loop and to the search.
         for frame, number in takewhile(lambda step: step[0].f_code.co_flags & _AWAITS, stack):
