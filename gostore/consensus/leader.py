@@ -205,6 +205,9 @@ class Leadership:
         # In the other states, the follower is being probed or sent a snapshot.
         if progress is None or progress.leaving or progress.state != REPLICATE:
             return False
+        # A learner that was removed and added again may be erasing its log, unless it has stored its new membership.
+        if name in self._log.configuration.learners and progress.match < self._log.configuration_index:
+            return False
         missing_entries = self._log.last.index - progress.match
         return missing_entries <= self._tunables.learner_lag_entries_max
 
