@@ -38,7 +38,7 @@ def disk_erased_before_its_replacement():
 CAUGHT_BY = {
     voter_dropped_without_a_roll_call: "remove/3/3/other/lose_disk/bystander/0/1",
     final_answer_from_an_outdated_view: "readd_remove/4/1/other/isolate/bystander/4/102",
-    disk_erased_before_its_replacement: "kill_remove/4/3/other/lose_disk/bystander/after/102",
+    disk_erased_before_its_replacement: "kill_remove/4/3/other/lose_disk/bystander/after/106",
 }
 
 FIXED_SAMPLE = [
@@ -48,7 +48,10 @@ FIXED_SAMPLE = [
     *(str(case) for case in sample(12) if case.seed < AGED),
 ]
 
-SLOW_CASES = ["remove_quorum/4/3/other/lose_disk/bystander/1/106"]  # Two replicas catch up over slow links at once.
+SLOW_CASES = [
+    "remove_quorum/4/3/other/lose_disk/bystander/1/106",  # Two replicas catch up over slow links at once.
+    "kill_remove/4/3/other/lose_disk/bystander/after/102",
+]
 
 SLICES = 401  # odd, so that each slice has fresh and aged stores
 
