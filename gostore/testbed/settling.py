@@ -118,9 +118,11 @@ async def _tell(cluster: Testbed, nodes: Sequence[str], function: str, timeout_s
     """Call an idempotent function of these nodes, and once more if a node has just restarted or resumed."""
     replies = await cluster._ask_nodes(nodes, function, timeout_s, *args)
     again = [node for node, reply in replies.items() if isinstance(reply, Forgotten | Unavailable)]
+    if not again:
+        return replies
     if any(isinstance(replies[node], Unavailable) for node in again):
         await asyncio.sleep(BACKLOG_S)  # For this long, a resumed node takes all requests for expired ones.
-    return replies | await cluster._ask_nodes(again, function, timeout_s, *args) if again else replies
+    return replies | await cluster._ask_nodes(again, function, timeout_s, *args)
 
 
 def _warn_of(failures: list[str], effect: str) -> None:
