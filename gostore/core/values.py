@@ -311,7 +311,7 @@ def pack_checked(value: Value, size_bytes_max: int, path: Path = ()) -> bytes:
 
 def without_numpy(value: Any, depth: int = DEPTH_MAX) -> Any:
     """Return a value with Python's numbers and booleans in the place of NumPy's, down to this depth."""
-    if type(value).__module__ == "numpy":
+    if type(value).__module__ == "numpy" and not isinstance(value, float):  # A float64 can be stored as it is.
         return from_numpy_scalar(value) if getattr(getattr(value, "dtype", None), "kind", "O") in "biuf" else value
     if depth and isinstance(value, dict):
         return {key: without_numpy(item, depth - 1) for key, item in value.items()}

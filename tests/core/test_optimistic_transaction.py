@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+import numpy as np
 import pytest
 
 from gostore.core.errors import BadRequest
@@ -108,3 +109,14 @@ def test_what_was_written_is_a_copy_and_read_as_it_will_be_stored() -> None:
         assert [entry.value for entry in await transaction.scan("c", limit=5)] == [{**stored, "pair": [1, [3]]}]
 
     asyncio.run(run())
+
+
+@pytest.mark.parametrize(
+    ("given", "kind"), [(np.float64(1.5), np.float64), (np.float32(1.5), float), (np.int64(1), int)]
+)
+def test_a_transaction_converts_only_the_numpy_numbers_that_it_cannot_store(given: Any, kind: type) -> None:
+    t = begin()
+    t.set("c", "set", {"x": [given]})
+    t.add("c", "added", given)
+    assert type(asyncio.run(t.get("c", "set"))["x"][0]) is kind
+    assert type(asyncio.run(t.get("c", "added"))) is kind
