@@ -64,19 +64,3 @@ def subtract_totals(after: Mapping[str, Any], before: Mapping[str, Any]) -> dict
         return growth
 
     return subtract(after, before, ("bytes_max", "incomplete"))
-
-
-class CheapCopyTotals(dict[str, Any]):
-    """Totals for the ``attrs`` of a table, which pandas copies deeply for each row, column and group."""
-
-    def __deepcopy__(self, memo: object) -> CheapCopyTotals:
-        copy = CheapCopyTotals(self)
-        for name, part in self.items():
-            if name == "messages":  # the only part with three levels
-                copy[name] = {kind: counts.copy() for kind, counts in part.items()}
-            elif isinstance(part, dict | list):
-                copy[name] = part.copy()
-        return copy
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return dict, (dict(self),)  # A saved table can be read without GoStore.

@@ -1,8 +1,6 @@
 """After ``wait_settled``, a store has forgotten the faults that have ended, and is warm."""
 
 import asyncio
-import copy
-import pickle
 import subprocess
 import sys
 
@@ -205,22 +203,10 @@ def test_waiting_creates_no_container_and_sends_nothing_the_second_time():
         assert list(cluster.db.containers_sync()) == ["c"]
 
 
-def test_copies_of_a_loads_totals_are_independent_and_plain():
+def test_a_loads_totals_are_a_plain_dict():
     with simulated() as cluster:
         totals = cluster.load_sync(None, "ycsb-c", clients=1, count=1, keys=1).attrs["totals"]
-    plain = pickle.loads(pickle.dumps(totals))
-    assert type(plain) is dict
-
-    def clear(part):
-        for inner in part.values() if isinstance(part, dict) else ():
-            clear(inner)
-        if isinstance(part, dict | list):
-            part.clear()
-
-    duplicate = copy.deepcopy(totals)
-    assert duplicate == plain
-    clear(duplicate)
-    assert totals == plain
+    assert type(totals) is dict  # `yaml.safe_dump` refuses a subclass.
 
 
 @pytest.mark.slow

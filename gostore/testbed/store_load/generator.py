@@ -23,7 +23,6 @@ from gostore.testbed.store_load import workloads
 from gostore.testbed.store_load.cost_meter import CostMeter
 from gostore.testbed.store_load.deadlines import Deadlines
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
-from gostore.testbed.store_totals import CheapCopyTotals
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -125,7 +124,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
             else:  # Nothing was measured.
                 warmup.cancel()
                 await self._meter.begin()
-            self._totals = table.attrs["totals"] = CheapCopyTotals(await self._meter.end())
+            self._totals = table.attrs["totals"] = await self._meter.end()
             return table
         finally:
             warmup.cancel()
