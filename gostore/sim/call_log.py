@@ -15,12 +15,13 @@ import traceback
 from collections import Counter
 from contextvars import ContextVar
 from dataclasses import dataclass
-from itertools import islice, takewhile
+from itertools import dropwhile, islice, takewhile
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TextIO
 from weakref import WeakKeyDictionary
 
+from gostore.client import operations, service_calls
 from gostore.client.operations import Operation, Proceed
-from gostore.core.errors import PreconditionFailed
+from gostore.core import sync_wrappers
 from gostore.core.events import Event
 from gostore.services.user.life_cycle import TRANSIENT
 from gostore.sim import determinism_guard
@@ -45,6 +46,10 @@ _BUGS: Final = (AssertionError, AttributeError, LookupError, NameError, TypeErro
 """The exceptions of a handler that is faulty itself. Any other one passes on the error that was being handled."""
 
 _AWAITS: Final = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+
+_WRAPPER_FILES: Final = (operations.__file__, service_calls.__file__, sync_wrappers.__file__)
+ORIGIN_DEPTH: Final = 4
+"""The frames of a coroutine's origin that reach through those wrappers to a caller outside the simulation."""
 
 _CALLERS: Final[ContextVar[tuple[Line, ...]]] = ContextVar("callers", default=())
 """The lines that have begun the present composite operation, whose parts may run in other tasks."""
@@ -73,8 +78,6 @@ class Call(StoryRow):
     is_of_workload: bool = False
     is_read: bool = False
     has_succeeded: bool = False
-    has_failed: bool = False
-    """Whether it has raised an error. A condition that does not hold is an answer, which a test may expect."""
     error: str = ""
     possible_faults: tuple[str, ...] = ()
     crashing_node: str = ""
@@ -105,7 +108,7 @@ class CallLog:
         self._numbers: Counter[tuple[str, str]] = Counter()
         self._task_numbers: Counter[str] = Counter()
         self._clients: WeakKeyDictionary[Any, _Client | None] = WeakKeyDictionary()
-        cluster.events.subscribe(self._on_event, ("note", "fault"))
+        self.unsubscribe = cluster.events.subscribe(self._on_event, ("note", "fault"))
 
     def _on_event(self, event: Event) -> None:
         data = event.data
@@ -169,8 +172,10 @@ class CallLog:
             if is_user_frame(frame):
                 lines.append(self.lines.of_frame(frame, number))
         # In `gather(db.get(...), ...)`, a call is a task of its own, and only its coroutine knows who has created it.
+        # The same holds for a call from outside the simulation.
         task = asyncio.current_task()
-        origin = getattr(task and task.get_coro(), "cr_origin", None)
+        creators = getattr(task and task.get_coro(), "cr_origin", None) or ()
+        origin = list(dropwhile(lambda creator: creator[0] in _WRAPPER_FILES, creators))
         if not lines and origin and not is_library_file(origin[0][0]):
             return (self.lines.at(*origin[0]),)
         if not lines and operation.name == "service.call" and operation.parent is not None:
@@ -197,7 +202,6 @@ class CallLog:
         except (Exception, asyncio.CancelledError) as error:
             call.result = f"raises {type(error).__name__}"
             call.error = f"{type(error).__name__}: {getattr(error, 'message', error)}"
-            call.has_failed = not isinstance(error, PreconditionFailed)
             raise
         else:
             call.result = describe_result(operation, result, classes)

@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, redirect_stdout
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, redirect_stdout
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import History
 from gostore.check.request_mapping import MODEL
+from gostore.client.nodes import ProcessState
 from gostore.client.operations import Operation, Proceed
 from gostore.core.errors import NotSupported
 from gostore.core.lease_records import LOCKS
+from gostore.faults.scripted_scenario import POLL_S
 from gostore.sim import determinism_guard
-from gostore.sim.call_faults import CallFaults
-from gostore.sim.call_log import CallLog, OutputTap
+from gostore.sim.call_faults import CallFaults, is_call_fault
+from gostore.sim.call_log import ORIGIN_DEPTH, CallLog, OutputTap
 from gostore.sim.user_lines import LineFinder
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
 
@@ -23,6 +25,9 @@ if TYPE_CHECKING:
     from gostore.client.connection import Connection
     from gostore.node import Node
     from gostore.sim.cluster import SimCluster
+
+CALL_WAIT_S: Final = 60.0
+"""How long ``cluster.perform`` waits, after all other faults, for the calls that its schedule names."""
 
 
 class DbHistory:
@@ -114,3 +119,39 @@ class ObservedProgram:
                 yield
         finally:
             sys.set_coroutine_origin_tracking_depth(depth)
+
+
+def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Coroutine[Any, Any, None]:
+    """Begin to inject a schedule's faults at calls. Return a coroutine that performs the other steps, and ends all."""
+
+    def attach(connection: Connection) -> None:
+        for observer in (log.observe, faults.observe):
+            connection.observers.append(observer)
+            undo.callback(connection.observers.remove, observer)
+
+    def attach_services(node: Node) -> None:
+        if node.user.host is not None:
+            attach(node.user.host.connection)
+
+    async def perform() -> None:
+        with undo:
+            await cluster.perform([step for step in schedule if not is_call_fault(step)])
+            deadline_s = cluster.sim.now + CALL_WAIT_S
+            while len(faults.injected) < len(faults.planned) and cluster.sim.now < deadline_s:
+                await cluster.sleep(POLL_S)
+            await cluster._sim_runner.run(faults.end())
+
+    log = CallLog(cluster, LineFinder(cluster._user_classes()[0]))
+    faults = CallFaults(cluster, log, schedule)
+    faults.is_active = True
+    undo = ExitStack()
+    undo.callback(log.unsubscribe)
+    undo.callback(sys.set_coroutine_origin_tracking_depth, sys.get_coroutine_origin_tracking_depth())
+    sys.set_coroutine_origin_tracking_depth(ORIGIN_DEPTH)
+    undo.callback(setattr, cluster, "_on_node_running", cluster._on_node_running)
+    cluster._on_node_running = attach_services
+    attach(cluster._connected())
+    for name, node in cluster.running().items():
+        if cluster.process_state(name) is not ProcessState.STARTING:
+            attach_services(node)
+    return perform()

@@ -117,6 +117,9 @@ class StoreTrialRunner(TrialRunner):
         self._coverage = CallCoverage()
         self._suppressed = ""
         """The first exception of a remote function. If the test handles it, it may be a deliberate refusal."""
+        self._only_errors = ""
+        """Describes the first error if all the workload's calls fail without faults. A test may expect that."""
+        self._has_model = isinstance(check, str) or is_custom_model(check)
         self.replayed = None if replay is None else RunToken.parse(replay)
         self._patience_s = self.replayed.patience_s if self.replayed else CALM_S_MAX
         """How long the test may go on after the faults. A run without faults shows what is enough."""
@@ -134,8 +137,8 @@ class StoreTrialRunner(TrialRunner):
 
     def _observe(self, trial: Trial) -> None:
         self._lines = self._lines or LineFinder(trial.cluster._user_classes()[0])
-        has_model = isinstance(self._check, str) or is_custom_model(self._check)
-        trial.program = self._program = ObservedProgram(trial.cluster, trial.schedule, self._lines, has_model=has_model)
+        self._program = ObservedProgram(trial.cluster, trial.schedule, self._lines, has_model=self._has_model)
+        trial.program = self._program
 
     async def _scenario(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
         cluster = trial.cluster
@@ -208,7 +211,7 @@ class StoreTrialRunner(TrialRunner):
             return check_run(cluster, self._check)
         except AttributeError as error:
             if (isinstance(error.obj, Mapping) and hasattr(SimCluster, error.name or "")) or error.name in ("db", "fs"):
-                raise BadRequest(_PLAIN_CHECK.format(f", which has {error.name!r}")) from error
+                error.add_note(_PLAIN_CHECK.format(f", which has {error.name!r}"))
             raise
 
     def _perform(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
@@ -250,9 +253,21 @@ class StoreTrialRunner(TrialRunner):
             trial.fail(_RECOVERY, f"in the healed cluster, the check gets {describe_user_error(error)}")
         elif not trial.schedule and not trial.ends_search:
             self._patience_s = PATIENCE_S + 2 * (cluster.sim.now - trial.began_s)
-            if first_error := _error_of_every_call(trial):  # The workload suppresses its own mistake.
+            self._note_failed_calls(trial)
+
+    def _note_failed_calls(self, trial: Trial) -> None:
+        """Note if all calls fail in a run without faults, where the workload may have suppressed its own mistake."""
+        problem = "no call succeeds even without faults; the first gets"
+        of_services = trial.cluster.history.operations
+        own = [call for call in trial.program.log.calls if call.is_of_workload]
+        if of_services and not any(call.known for call in of_services):
+            trial.is_stalled = True
+            trial.reason = f"{problem} {of_services[0].error}"
+        elif own and all(call.error for call in own):
+            self._only_errors = f"{problem} {own[0].error} ({own[0].lines[0]})"
+            if self._has_model and not of_services:  # Unlike an assertion, a model expects no error.
                 trial.is_stalled = True
-                trial.reason = f"no call succeeds even without faults; the first gets {first_error}"
+                trial.reason = self._only_errors
 
     def _review(self, trial: Trial) -> None:
         """Leave a run unjudged if the program has not handled an error that a fault at a call may have caused."""
@@ -266,7 +281,7 @@ class StoreTrialRunner(TrialRunner):
     def with_replay(self, result: FaultSearchResult, *, is_scheduled: bool) -> StoreSearchResult:
         """Return the result of the search with the means to repeat its run."""
         values = {field.name: getattr(result, field.name) for field in fields(result)}
-        notes = []
+        notes = [f"Note: {self._only_errors}."] if self._only_errors else []
         if self._suppressed:
             notes.append(
                 f"Note: the test has handled an exception of a remote function: {self._suppressed.splitlines()[0]}"
@@ -310,15 +325,6 @@ async def _in_time(what: str, patience_s: float) -> AsyncIterator[None]:
         if not limit.expired():
             raise
         raise _Inconclusive(f"{what} has not ended after {patience_s:.0f} s without faults") from None
-
-
-def _error_of_every_call(trial: Trial) -> str:
-    """Return the first error if all the workload's calls fail, or all of those of services; otherwise ""."""
-    of_services = trial.cluster.history.operations
-    if of_services and not any(call.known for call in of_services):
-        return str(of_services[0].error)
-    own = [call for call in trial.program.log.calls if call.is_of_workload]
-    return f"{own[0].error} ({own[0].lines[0]})" if own and all(call.has_failed for call in own) else ""
 
 
 def _is_starting(cluster: SimCluster) -> bool:

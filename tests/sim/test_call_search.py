@@ -518,19 +518,26 @@ def test_a_bug_in_a_handler_is_not_taken_for_an_unhandled_error():
     assert "the test does not handle AttributeError" in search(write).reason
 
 
-def test_a_workload_whose_calls_all_fail_is_inconclusive_with_the_first_error():
-    async def misspell(cluster):
-        with suppress(gs.GoStoreError):
-            await cluster.db.get("d", "k")
-
-    assert "NotFound" in search(misspell).reason
-    assert place_of(misspell, "db.get") in search(misspell).reason
+async def misspell(cluster):
+    with suppress(gs.GoStoreError):
+        await cluster.db.get("d", "k")
 
 
-def test_a_workload_may_expect_that_no_condition_holds():
+def test_a_workload_whose_calls_all_fail_holds_with_a_note_of_the_first_error():
+    result = search(misspell, faults="none")
+    assert result.outcome == "holds"
+    assert re.search(f"Note: no call succeeds .* NotFound.*{place_of(misspell, 'db.get')}", repr(result))
+
+
+def test_a_model_is_inconclusive_if_all_calls_fail():
+    assert re.search("no call succeeds .* NotFound", search(misspell, "register", faults="none").reason)
+
+
+@pytest.mark.parametrize(("value", "error"), [(1, PreconditionFailed), ({1}, BadRequest)])
+def test_a_workload_may_expect_that_its_only_call_is_refused(value, error):
     async def overwrite(cluster):
-        with pytest.raises(PreconditionFailed):
-            await cluster.db.set("c", "k", 1, if_version=7)
+        with pytest.raises(error):
+            await cluster.db.set("c", "k", value, if_version=7 if error is PreconditionFailed else None)
 
     assert search(overwrite, faults="none").outcome == "holds"
 
@@ -573,6 +580,47 @@ def test_a_model_says_what_it_cannot_judge():
     assert "a write with a lease" in search(with_lease, "register", schedule=[]).reason
 
 
+# a schedule on a cluster of the user's
+
+
+@pytest.mark.parametrize("is_inside", [True, False])
+def test_perform_injects_a_found_fault_into_the_program_that_runs_beside_it(found, is_inside):
+    async def repeat(cluster):
+        await create(cluster)
+        await asyncio.gather(add_until_acknowledged(cluster), cluster.perform(found.schedule))
+        return await cluster.db.get("c", "k")
+
+    with gs.simulate(1, db={"shards": 1}) as cluster:
+        assert (cluster.run if is_inside else asyncio.run)(repeat(cluster)) == 2
+
+
+def test_perform_leaves_no_fault_for_later_calls(found):
+    with gs.simulate(1, db={"shards": 1}) as cluster:
+        cluster.perform_sync(found.schedule)
+        cluster.run(create(cluster))
+        cluster.run(add_until_acknowledged(cluster))
+        assert cluster.db.get_sync("c", "k") == 1
+        assert not cluster._connected().observers
+
+
+def test_perform_injects_faults_into_the_calls_of_a_restarted_service():
+    async def begin(cluster):
+        await cluster.sleep(10)
+        await cluster.call("n1", "writer", "begin")
+
+    schedule = [Step(0, 1, "kill", {"node": "n1"}), fault("crash", "begin", "service.call")]
+    schedule.append(fault("slow", "write", "db.set"))
+
+    async def repeat(cluster):
+        await create(cluster)
+        await asyncio.gather(begin(cluster), cluster.perform(schedule))
+
+    with gs.simulate(1, db={"shards": 1}, services=[Writer]) as cluster:
+        asyncio.run(repeat(cluster))
+        assert len([event for event in cluster.events.of_kind("fault") if event.data["fault"] == "kill"]) == 2
+        assert cluster.db.get_sync("c", "k") is None  # The node has crashed while its write was delayed.
+
+
 # ordinary Python
 
 
@@ -592,8 +640,9 @@ def test_random_values_follow_the_seed_and_leave_the_global_generator_alone():
 
 def test_a_plain_check_gets_the_services_and_is_told_that_it_has_no_cluster():
     assert search(pay, lambda nodes: list(nodes) == ["n1"], services=[Bank], schedule=[])
-    with pytest.raises(BadRequest, match="which has 'db'.*async def check"):
+    with pytest.raises(AttributeError) as caught:
         search(pay, lambda cluster: cluster.db.get_sync("c", "k"), services=[Bank])
+    assert re.search("which has 'db'.*async def check", caught.value.__notes__[0])
 
 
 def test_limit_s_ends_the_search_and_its_progress_is_shown(monkeypatch, schedules, capsys):
