@@ -308,6 +308,20 @@ def test_a_recursive_deletion_at_a_node_that_is_cut_off_ends_within_the_timeout(
         cluster.run(asyncio.wait_for(cluster.fs.delete("/tree", recursive=True, via="n1"), 35))  # of virtual time
 
 
+def test_a_burst_and_a_download_of_a_tree_time_out_without_a_majority(cluster, tmp_path):
+    async def fail():
+        calls = [cluster.fs.mkdir(f"/{number}", exist_ok=False) for number in range(20)]
+        return await asyncio.gather(*calls, cluster.fs.sync_down("/tree", tmp_path), return_exceptions=True)
+
+    cluster.fs.write_sync("/tree/a", b"x")
+    cluster.faults.kill_sync("n2")
+    cluster.faults.kill_sync("n3")
+    cluster.sleep_sync(5)
+    errors = cluster.run(fail())
+    assert {(type(error), error.definite) for error in errors} == {(Timeout, True)}
+    assert any("unsent" in error.details for error in errors)
+
+
 def test_a_move_is_unavailable_while_all_nodes_answer_but_none_has_a_majority(cluster):
     cluster.fs.write_sync("/a", b"x")
     cluster.faults.partition_sync(["n1"], ["n2"], ["n3"])

@@ -15,7 +15,7 @@ from gostore.client.transfer.bounded_tasks import cancel_and_wait, map_as_comple
 from gostore.client.transfer.local_files import LINK_TYPE
 from gostore.core import file_name_encoding
 from gostore.core import mtime as modified
-from gostore.core.errors import NotADirectory, NotFound, UnknownFunction
+from gostore.core.errors import NotADirectory, NotFound, Timeout, Unavailable, UnknownFunction
 
 if TYPE_CHECKING:
     from gostore.client.file_operations import FileOperations
@@ -125,8 +125,14 @@ async def list_tree(fs: FileOperations, path: str) -> dict[str, list[ListedEntry
 
 
 async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> Answer:
+    connection = fs._connection()
     try:
-        answer = (await fs._connection().call("fs", "list_together", places, first=leader)).value
+        answer = (await connection.call("fs", "list_together", places, first=leader)).value
+    except Unavailable as error:
+        if 2 * sum(map(connection.is_avoided, connection.members)) < len(connection.members):
+            raise
+        # Without a majority of the nodes, a tree's listing ends like that of one directory.
+        raise Timeout(error.message, definite=True) from None
     except UnknownFunction:  # The node runs an earlier release.
         return await _list_alone(fs, [path for path, *_ in places])
     folders = [

@@ -227,6 +227,8 @@ class StoreLoadGenerator(BaseLoadGenerator):
 def _outcome_of(error: GoStoreError) -> str:
     if isinstance(error, errors.Conflict):
         return "conflict"
+    if error.details.get("unsent") and error.definite:
+        return "unavailable"
     if isinstance(error, errors.Timeout) or not error.definite:
         return "timeout"
     return "unavailable" if isinstance(error, errors.Unavailable | errors.Unreachable) else "refused"
