@@ -223,6 +223,21 @@ def test_a_crashed_node_keeps_its_disk_until_its_chunks_have_all_their_copies():
         assert cluster.can_spare(second)
 
 
+@pytest.mark.parametrize("replicas", [2, 3])
+def test_a_crashed_node_is_removed_although_the_only_spare_disk_is_full(replicas):
+    with gs.simulate(replicas + 1, seed=1, hashed=False, db={"shards": 1}, ring={"replicas": replicas}) as cluster:
+        cluster.fs.write_sync("/a", bytes(50_000))
+        cluster.wait_settled_sync()
+        crashed, *others = cluster.locate_file_sync("/a")["chunks"][0]["held"]
+        (spare,) = set(cluster.nodes) - {crashed, *others}
+        cluster.faults.full_disk_sync(spare, 40_000)
+        cluster.faults.kill_sync(crashed)
+        cluster.remove_node_sync(crashed)
+        assert crashed not in cluster.nodes
+        assert cluster.fs.read_sync("/a") == bytes(50_000)
+        assert "fewer copies than configured, because a disk is full" in cluster.nodes[others[0]].logs()
+
+
 def test_a_file_that_is_lost_already_does_not_hasten_a_removal():
     with gs.simulate(4, seed=1, db={"shards": 1}, hashed=False) as cluster:
         cluster.fs.write_sync("/lost", FILES["/1"])

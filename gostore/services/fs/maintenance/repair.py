@@ -133,6 +133,7 @@ class Repair:
         self._in_flight_max = in_flight_max
         self._pending: dict[str, None] = {}
         self._backlog: set[str] = set()  # the chunks held at the latest view change that an owner has yet to confirm
+        self._without_room: set[str] = set()  # the chunks that, in the latest pass, only full disks have lacked
         self._wake = asyncio.Event()
         self._busy = False
         self._examined: tuple[int, int] = (-1, 0)
@@ -161,12 +162,21 @@ class Repair:
         """Return whether all owners have confirmed the chunks that were here when a member had gone offline.
 
         Later chunks were never on that member's disk. They do not count, because under load some always lack a copy.
+        An owner whose disk is full does not count either: it can no more take the member's place than a missing node.
         """
         view = self._cls.view
         member = view.members.get(name)
         if member is None or (member.state, member.incarnation) != (NodeState.OFFLINE, incarnation):
             return False
-        return self._examined == view.version and self._backlog.isdisjoint(self._pending)
+        lacking = self._backlog.intersection(self._pending)
+        if self._examined != view.version or not lacking <= self._without_room:
+            return False
+        if lacking:
+            self._env.log.warning(
+                "without %s, %d chunks have fewer copies than configured, because a disk is full. "
+                "Free space, or add a node", name, len(lacking),
+            )  # fmt: skip
+        return True
 
     def view_changed(self) -> None:
         """Schedule a check of all chunks held here, because a new membership view may have changed their owners."""
@@ -219,6 +229,7 @@ class Repair:
                 self._copied = self._copied_bytes = 0
                 self._pending = dict.fromkeys(self._holder.keys())
                 self._backlog = set(self._pending)
+                self._without_room = set()
             try:
                 await self._pass(view, number)
                 self._examined = view.version
@@ -250,6 +261,7 @@ class Repair:
         keys = list(self._pending)
         jobs: list[tuple[str, str]] = []
         surplus: list[str] = []
+        unconfirmed: set[str] = set()
         for first in range(0, len(keys), BATCH):
             if self._cls.view.version != view.version:
                 return
@@ -258,6 +270,8 @@ class Repair:
                 lost = self._healer.has_given_up(key)
                 if self._patience(copies) <= number and not lost and not copies.is_left_to_others:
                     jobs += [(key, owner) for owner in copies.lacking]
+                if copies.silent:
+                    unconfirmed.add(key)
                 if copies.silent or (copies.lacking and not lost):
                     continue
                 self._backlog.discard(key)
@@ -265,8 +279,9 @@ class Repair:
                     self._pending.pop(key, None)
                 elif copies.agreed:
                     surplus.append(key)
-        if jobs:
-            await self._copy_all(view, jobs)
+        full = await self._copy_all(view, jobs) if jobs else set()
+        unconfirmed.update(key for key, owner in jobs if owner not in full)
+        self._without_room = {key for key, _ in jobs} - unconfirmed
         if may_remove(view):
             await self._remove_all(view, surplus, mark)
 
@@ -368,18 +383,20 @@ class Repair:
                 copies.agreed = copies.agreed and agreed[owner]
         return by_key
 
-    async def _copy_all(self, view: View, jobs: list[tuple[str, str]]) -> None:
+    async def _copy_all(self, view: View, jobs: list[tuple[str, str]]) -> set[str]:
+        """Make the missing copies, and return the owners whose disks are full."""
         self._missing = len(jobs)
         if not self._announced:
             self._announced = True
             self._env.events.publish("repair_started", epoch=view.epoch, missing=len(jobs))
-        refused: dict[str, None] = {}
+        refused: dict[str, GoStoreError] = {}
         await gather_bounded(
             [functools.partial(self._copy, view, key, owner, refused) for key, owner in jobs],
             self._in_flight_max,
         )
+        return {owner for owner, error in refused.items() if error.details.get("full")}
 
-    async def _copy(self, view: View, key: str, owner: str, refused: dict[str, None]) -> None:
+    async def _copy(self, view: View, key: str, owner: str, refused: dict[str, GoStoreError]) -> None:
         """Copy a chunk to an owner, unless it is among those that already ``refused`` a copy.
 
         The next re-replication pass retries a failed copy.
@@ -397,7 +414,7 @@ class Repair:
                 await self._replicas.put_on(owner, key, data, timeout_s=COPY_TIMEOUT_S, repair=True)
         except GoStoreError as error:
             if error.definite:  # a timeout may be specific to this chunk, so it does not exclude the owner
-                refused[owner] = None
+                refused[owner] = error
             self._env.log.info("repair: could not copy chunk %s to %s: %s", key, owner, error)
             return
         finally:
