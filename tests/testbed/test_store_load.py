@@ -12,6 +12,7 @@ import pytest
 
 import gostore as gs
 from gostore.check import History
+from gostore.check.store_calls import VERSIONS
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import BadRequest, ConfigError, MeasurementWarning, NotSupported
 from gostore.sim.net import Network
@@ -121,6 +122,16 @@ def test_a_recorded_workload_does_not_run_beside_an_unrecorded_one(cluster: Any,
     other.stop_sync()
     cluster.load_sync(None, "ycsb-a", clients=1, count=20, keys=2, record=record)
     assert gs.check(cluster.history)
+
+
+def test_a_conditional_write_is_one_operation_of_the_history_even_if_it_is_refused(cluster: Any) -> None:
+    async def create() -> None:
+        await cluster.db.set("t", "once", 1, if_version=0)
+
+    table = cluster.load_sync(None, create, clients=1, count=3, record=True)
+    assert list(table.outcome) == ["ok", "refused", "refused"]
+    assert [len(one.argument[VERSIONS]["writes"]) for one in cluster.history.operations] == [1, 0, 0]
+    assert gs.check(cluster.history, "transactions", strict=True)
 
 
 def test_files_are_recorded_as_registers(cluster: Any) -> None:

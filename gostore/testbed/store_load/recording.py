@@ -13,7 +13,7 @@ from gostore.client import operations
 from gostore.client.connection import Connection
 from gostore.client.operations import TASK_OBSERVERS, Proceed
 from gostore.client.remote_keyvalue import RemoteKeyValue
-from gostore.core.errors import GoStoreError, NotFound, NotSupported
+from gostore.core.errors import Conflict, GoStoreError, NotFound, NotSupported
 from gostore.core.keyvalue import CommitResult, VersionedValue, Write
 from gostore.core.ring_tokens import hash_key, shard_of
 from gostore.core.values import pack
@@ -141,10 +141,10 @@ class _StoreRecording:
         return self._request.invoke(kind, list(args), self._via, {"reads": [], "writes": [], "deletes": []})
 
     def _attempt_of(self, snapshot: object) -> Operation:
-        if self._attempt is None or snapshot is not self._snapshot:
+        if self._attempt is None or (self._snapshot is not None and snapshot is not self._snapshot):
             self.end_attempt()
             self._attempt = self._invoke("transaction")
-            self._snapshot = snapshot
+        self._snapshot = snapshot
         return self._attempt
 
     def end_attempt(self) -> None:
@@ -193,7 +193,17 @@ class _StoreRecording:
         versions["reads"] += conditions
         versions["writes"] = [[name, None] for name in last_writes]
         versions["deletes"] = [name for name, one in last_writes.items() if one.operation == "delete" and not one.path]
-        result: CommitResult = await self._request.finish(operation, send())
+        try:
+            result: CommitResult = await send()
+        except BaseException as error:
+            if conditions and isinstance(error, Conflict):  # The call goes on with a read, and stays one operation.
+                operation.argument[VERSIONS] = {"reads": [], "writes": [], "deletes": []}
+                self._attempt = operation
+                self._snapshot = None
+            else:
+                self._load.history.raised(operation, error)
+            raise
+        self._load.history.ok(operation)
         for entry, write in zip(versions["writes"], last_writes.values(), strict=True):
             if write.container in self._load.separators:  # Otherwise the version is unknown, as the checker will say.
                 shard = shard_of(write.key, self._load.separators[write.container], self._load.shards)
