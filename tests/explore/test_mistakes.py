@@ -7,7 +7,7 @@ import pytest
 from gostore.lab.labs import find_lab
 from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
-from tests.explore.searches import OTHER_SOLUTIONS, SEARCHES, searched
+from tests.explore.searches import OTHER_SOLUTIONS, SEARCHES, WORLDS_MAX, searched
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -256,13 +256,28 @@ SOLUTIONS = [
 MISTAKES = {(number, mistake.name): mistake for number, lab in LABS.items() for mistake in mistakes_of(lab)}
 
 
-@pytest.mark.slow_except("02-second")
-@pytest.mark.parametrize(("number", "name"), SOLUTIONS)
-def test_the_searches_accept_a_solution(number, name):
+LONGEST = [("11", "with_calls"), ("13", "second"), ("13", "third")]
+"""The solutions whose searches take minutes. The slow tests search a tenth of their states, and the sweeps all."""
+
+
+def searches_for(number, name):
     if name == "reference":
-        searches = SEARCHES[number] + OTHER_SOLUTIONS.get(number, [])
-    else:
-        searches = OTHER_SOLUTIONS.get(number, SEARCHES[number])
+        return SEARCHES[number] + OTHER_SOLUTIONS.get(number, [])
+    return OTHER_SOLUTIONS.get(number, SEARCHES[number])
+
+
+@pytest.mark.slow_except("02-second")
+@pytest.mark.parametrize(
+    ("number", "name"), [pytest.param(*one, marks=pytest.mark.sweep if one in LONGEST else ()) for one in SOLUTIONS]
+)
+def test_the_searches_accept_a_solution(number, name):
+    assert found(LABS[number], solutions_of(LABS[number])[name], searches_for(number, name)) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("number", "name"), LONGEST)
+def test_the_beginning_of_a_long_search_accepts_a_solution(number, name):
+    searches = [one | {"max_states": one.get("max_states", WORLDS_MAX) // 10} for one in searches_for(number, name)]
     assert found(LABS[number], solutions_of(LABS[number])[name], searches) is None
 
 

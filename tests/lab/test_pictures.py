@@ -23,6 +23,12 @@ from tests.support import seeds
 
 LABS = {lab.name: lab for lab in find_labs(labs_folder()) if lab.kind == "protocol"}
 MISTAKES = [(name, mistake) for name, lab in LABS.items() for mistake in mistakes_of(lab)]
+LAST_OF_CHECK = {(name, mistake.check): mistake for name, mistake in MISTAKES}
+ONE_FOR_EACH_CHECK = [
+    pytest.param(name, mistake, marks=() if mistake is LAST_OF_CHECK[name, mistake.check] else pytest.mark.sweep)
+    for name, mistake in MISTAKES
+]
+"""A picture is made of the facts that a check names, so further bugs of one check are left to the sweeps."""
 SEEDS = (1, 1001, 2001, 3001, 4001)
 OF_THIS_COMMIT = SEEDS[seeds.of_this_commit(1)[0] % len(SEEDS)]
 """One of them; ``ALL_SEEDS=1`` tries each."""
@@ -104,7 +110,7 @@ def test_a_mistake_of_some_labs_is_in_its_picture(lab: Lab) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(("lab", "mistake"), MISTAKES, ids=lambda value: getattr(value, "name", value))
+@pytest.mark.parametrize(("lab", "mistake"), ONE_FOR_EACH_CHECK, ids=lambda value: getattr(value, "name", value))
 def test_both_sides_and_the_way_between_are_in_the_picture(lab: str, mistake: Mistake) -> None:
     """The run that catches the bug is drawn itself. The other two tests repeat it in the sandbox, as `show` does."""
     check = LABS[lab].check(mistake.check)

@@ -90,7 +90,7 @@ def unlimited_pictures(monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
-@pytest.mark.parametrize("seed", then_sweep(range(6), 30))
+@pytest.mark.parametrize("seed", then_sweep(range(3), 30))
 def test_pictures_and_replays_are_true_under_random_faults(seed, policy):
     counts = audit(seed, policy)
     assert counts["pictures"] > 10
