@@ -216,10 +216,23 @@ def test_the_entry_itself_passes_the_example_of_a_mistake(mistake):
     assert not result.violation, result
 
 
-@pytest.mark.slow_except("hybrid_logical_clock.IgnoresSender", "luby.NoTieBreak", "replicated_counter.ForgetsOnRestart")
-@each_of(SEARCHED)
-def test_the_problem_catches_a_mistake_from_the_class_alone(mistake):
+def check_is_caught(mistake):
     result = gs.find_bugs(mistake.cls, seed=0, runs=RUNS, jobs=1)
     assert result.outcome == "violated", result
     assert result.kind != "exception" or mistake.cls is ghs.AnswersTestAtOnce, result  # its node connects to itself
     assert not result.spec.broken_assumptions
+
+
+@pytest.mark.slow_except("hybrid_logical_clock.IgnoresSender", "luby.NoTieBreak", "replicated_counter.ForgetsOnRestart")
+@each_of(SEARCHED)
+def test_the_problem_catches_a_mistake_from_the_class_alone(mistake, monkeypatch):
+    """Shrinking takes half of the time, and does not decide the outcome. It is left to the next test."""
+    monkeypatch.setattr("gostore.explore.sampling.fault_sampler.shrink", lambda system, moves, test, **_: list(moves))
+    check_is_caught(mistake)
+
+
+@pytest.mark.slow
+@pytest.mark.sweep
+@each_of(SEARCHED)
+def test_a_shrunk_run_from_the_class_alone_still_shows_the_mistake(mistake):
+    check_is_caught(mistake)
