@@ -49,10 +49,11 @@ REPLACED: Final = ("ipykernel", "jupyterlab_widgets", "widgetsnbextension")
 """The kernel for browsers has its own, or the page needs none."""
 
 UNUSED: Final = re.compile(
-    r"(^|/)tests/|^[^/]+\.data/|\.dist-info/RECORD$|^jedi/third_party/(django-stubs|typeshed/stubs)/"
+    r"(^|/)tests/|^[^/]+\.data/|^[^/]+/(lab|nb)extension/|\.(c|h|pyx|pxd|pxi)$|\.dist-info/RECORD$"
+    r"|^jedi/third_party/(django-stubs|typeshed/stubs)/"
 )
-"""Of other packages: their tests, files for JupyterLab, which the page has, the checksums that only an uninstallation
-needs, and the types of libraries that the page lacks."""
+"""Of other packages: their tests, files for JupyterLab, which the page has, the sources of compiled modules, the
+checksums that only an uninstallation needs, and the types of libraries that the page lacks."""
 
 SECTIONS: Final = {
     "notebooks": "Start here. Each notebook explains one topic, with code that you run and change.",
