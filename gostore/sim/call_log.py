@@ -11,12 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 import traceback
 from collections import Counter
 from contextvars import ContextVar
 from dataclasses import dataclass
 from itertools import dropwhile, islice, takewhile
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TextIO
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from gostore.client import operations, service_calls
@@ -29,7 +30,7 @@ from gostore.sim.call_text import call_name, describe_arguments, describe_call, 
 from gostore.sim.user_lines import Line, LineFinder, is_user_frame
 from gostore.usercode.module_origin import is_library_file
 from gostore.usercode.runtime.error_reports import describe_user_error
-from gostore.usercode.runtime.output_capture import current_output
+from gostore.usercode.runtime.output_capture import RoutedStream, current_output
 from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS
 
 if TYPE_CHECKING:
@@ -234,23 +235,41 @@ class CallLog:
                 self.note_failure(task._exception)
 
 
-class OutputTap:
-    """Stands in for standard output, and enters what the test prints in the log. With ``is_shown``, it passes it on."""
+class OutputTap(RoutedStream):
+    """Replaces standard output within a block, and enters what the running simulation's test prints in the log.
 
-    def __init__(self, log: CallLog, stream: TextIO, *, is_shown: bool) -> None:
+    With ``is_shown``, it also passes that text on. The blocks of two taps may overlap, because a view replays a run in
+    a thread of its own.
+    """
+
+    def __init__(self, log: CallLog, *, is_shown: bool) -> None:
         self._log = log
-        self._stream = stream
         self._is_shown = is_shown
         self._unfinished = ""
+        self._scheduler = determinism_guard.current_scheduler()
+        self._has_ended = False
+        self._replaced: Any = sys.stdout
+        self.original = self._replaced
+        while isinstance(self.original, RoutedStream):  # Such a stream may later wrap this one, which would be a cycle.
+            self.original = self.original.original
+
+    def __enter__(self) -> None:
+        sys.stdout = self
+
+    def __exit__(self, *_: object) -> None:
+        self._has_ended = True
+        stream = sys.stdout if isinstance(sys.stdout, OutputTap) else self
+        while isinstance(stream, OutputTap) and stream._has_ended:
+            stream = stream._replaced
+        sys.stdout = stream
 
     def write(self, text: str) -> int:
         scheduler = determinism_guard.current_scheduler()
-        if scheduler is None or current_output.get() is not None:  # another thread, or a service
-            return self._stream.write(text)
+        if scheduler is not self._scheduler and isinstance(self._replaced, OutputTap):
+            return self._replaced.write(text)
+        if scheduler is None or scheduler is not self._scheduler or current_output.get() is not None:
+            return super().write(text)  # the output of another thread, or of a service
         *lines, self._unfinished = (self._unfinished + text).split("\n")
         client = self._log.current_client().name
         self._log.rows += [StoryRow(scheduler.now, client, f"prints: {line[:NOTE_CHARACTERS]}") for line in lines]
-        return self._stream.write(text) if self._is_shown else len(text)
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._stream, name)
+        return super().write(text) if self._is_shown else len(text)

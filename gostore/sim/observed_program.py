@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, redirect_stdout
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -113,9 +113,9 @@ class ObservedProgram:
         depth = sys.get_coroutine_origin_tracking_depth()
         sys.set_coroutine_origin_tracking_depth(max(depth, 1))
         # The runs with faults at calls are many, so only their report shows what they print.
-        tap: Any = OutputTap(self.log, sys.stdout, is_shown=not self.faults.planned)
+        tap = OutputTap(self.log, is_shown=not self.faults.planned)
         try:
-            with self._seeded(), redirect_stdout(tap):
+            with self._seeded(), tap:
                 yield
         finally:
             sys.set_coroutine_origin_tracking_depth(depth)

@@ -5,7 +5,10 @@ import inspect
 import random
 import re
 import secrets
+import sys
+import threading
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from random import getrandbits
 
@@ -664,3 +667,29 @@ def test_a_limit_that_leaves_no_run_with_faults_is_inconclusive():
     assert result.cluster.sim.now < 10
     with pytest.raises(ConfigError, match="limit_s"):
         search(set_until_acknowledged, limit_s=0)
+
+
+def test_runs_that_overlap_in_two_threads_restore_standard_output(capsys):
+    """A view replays a run in its own thread, while the next cell searches. The first run ends first."""
+    first_runs, second_runs, first_has_ended = (threading.Event() for _ in range(3))
+
+    async def check(cluster):
+        pass
+
+    def search(begun, awaited):
+        async def workload(cluster):
+            begun.set()
+            assert awaited.wait(120)
+            print("ran")
+
+        return gs.search_faults(1, workload, check, db={"shards": 1}, schedule=[], seeds=1)
+
+    before = sys.stdout
+    with ThreadPoolExecutor(2) as threads:
+        first = threads.submit(search, first_runs, second_runs)
+        first.add_done_callback(lambda _: first_has_ended.set())
+        assert first_runs.wait(120)
+        results = [threads.submit(search, second_runs, first_has_ended).result(), first.result()]
+    assert [result.violation for result in results if result.violation] == []
+    assert sys.stdout is before
+    assert capsys.readouterr().out.count("ran") == 2

@@ -112,7 +112,7 @@ def attributed_to(output: NodeOutput | None) -> Iterator[None]:
             output.flush()
 
 
-class _RoutedStream:
+class RoutedStream:
     """Stands in for ``sys.stdout`` or ``sys.stderr``. It stays usable for code that has kept a reference to it."""
 
     original: Any = None
@@ -131,7 +131,7 @@ class _StreamRouting:
     """Replaces the standard streams for as long as any thread is inside it."""
 
     def __init__(self) -> None:
-        self._streams = {name: _RoutedStream() for name in _STREAMS}
+        self._streams = {name: RoutedStream() for name in _STREAMS}
         self._lock = threading.Lock()
         self.users = 0
 
