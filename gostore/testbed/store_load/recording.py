@@ -196,7 +196,8 @@ class _StoreRecording:
         try:
             result: CommitResult = await send()
         except BaseException as error:
-            if conditions and isinstance(error, Conflict):  # The call goes on with a read, and stays one operation.
+            if conditions and isinstance(error, Conflict) and error.definite:
+                # The call goes on with a read, and stays one operation.
                 operation.argument[VERSIONS] = {"reads": [], "writes": [], "deletes": []}
                 self._attempt = operation
                 self._snapshot = None
