@@ -52,8 +52,8 @@ UNUSED: Final = re.compile(
     r"(^|/)tests/|^[^/]+\.data/|^[^/]+/(lab|nb)extension/|\.(c|h|pyx|pxd|pxi)$|\.dist-info/RECORD$"
     r"|^jedi/third_party/(django-stubs|typeshed/stubs)/"
 )
-"""Of other packages: their tests, files for JupyterLab, which the page has, the sources of compiled modules, the
-checksums that only an uninstallation needs, and the types of libraries that the page lacks."""
+"""The files of other packages that the site omits: tests, JupyterLab extensions (the page has its own copies), C and
+Cython sources, the checksums that only an uninstallation needs, and type stubs for libraries that the page lacks."""
 
 SECTIONS: Final = {
     "notebooks": "Start here. Each notebook explains one topic, with code that you run and change.",

@@ -608,7 +608,7 @@ def test_perform_leaves_no_fault_for_later_calls(found):
 
 def test_perform_injects_faults_into_the_calls_of_a_restarted_service():
     async def begin(cluster):
-        await cluster.sleep(10)
+        await cluster.sleep(10)  # of virtual time, in which the schedule kills and restarts the node
         await cluster.call("n1", "writer", "begin")
 
     schedule = [Step(0, 1, "kill", {"node": "n1"}), fault("crash", "begin", "service.call")]
