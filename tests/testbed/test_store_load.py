@@ -14,7 +14,7 @@ import gostore as gs
 from gostore.check import History
 from gostore.check.store_calls import VERSIONS
 from gostore.client.remote_keyvalue import RemoteKeyValue
-from gostore.core.errors import BadRequest, ConfigError, MeasurementWarning, NotSupported
+from gostore.core.errors import BadRequest, ConfigError, Conflict, MeasurementWarning, NotSupported
 from gostore.sim.net import Network
 from gostore.sim.tcp_flow import Flow
 from gostore.testbed import load as load_module
@@ -132,6 +132,27 @@ def test_a_conditional_write_is_one_operation_of_the_history_even_if_it_is_refus
     assert list(table.outcome) == ["ok", "refused", "refused"]
     assert [len(one.argument[VERSIONS]["writes"]) for one in cluster.history.operations] == [1, 0, 0]
     assert gs.check(cluster.history, "transactions", strict=True)
+
+
+def test_a_conditional_write_with_an_indefinite_conflict_may_have_had_its_effect(
+    cluster: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    commits = type(cluster._connected().commits)
+    commit = commits.commit
+
+    async def commit_and_lose_the_reply(*arguments: Any, **options: Any) -> None:
+        await commit(*arguments, **options)
+        raise Conflict("the retry has met the first attempt's write", definite=False)
+
+    async def create() -> None:
+        await cluster.db.set("t", "once", 1, if_version=0)
+
+    monkeypatch.setattr(commits, "commit", commit_and_lose_the_reply)
+    cluster.load_sync(None, create, clients=1, count=1, record=True)
+    write = cluster.history.operations[0]
+    assert cluster.db.get_sync("t", "once") == 1
+    assert not write.known
+    assert write.argument[VERSIONS]["writes"] == [["t/once", None]]
 
 
 def test_files_are_recorded_as_registers(cluster: Any) -> None:
