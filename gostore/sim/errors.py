@@ -33,7 +33,7 @@ def add_seed_and_time(error: GoStoreError, seed: int | str, time_s: float) -> No
 
 
 class NoFaultWarning(RuntimeWarning):
-    """A random fault schedule is empty, so the test that uses it runs without faults."""
+    """A test runs without its faults: a random schedule is empty, or a call that a schedule names has not come."""
 
 
 class BrokenInvariant(ErrorWithGlossary, AssertionError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import warnings
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -12,12 +13,15 @@ from gostore.check.history import History
 from gostore.check.request_mapping import MODEL
 from gostore.client.nodes import ProcessState
 from gostore.client.operations import Operation, Proceed
+from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import NotSupported
 from gostore.core.lease_records import LOCKS
+from gostore.core.plural import plural
 from gostore.faults.scripted_scenario import POLL_S
 from gostore.sim import determinism_guard
 from gostore.sim.call_faults import CallFaults, is_call_fault
 from gostore.sim.call_log import ORIGIN_DEPTH, CallLog, OutputTap
+from gostore.sim.errors import NoFaultWarning
 from gostore.sim.user_lines import LineFinder
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
 
@@ -140,6 +144,13 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
             while len(faults.injected) < len(faults.planned) and cluster.sim.now < deadline_s:
                 await cluster.sleep(POLL_S)
             await cluster._sim_runner.run(faults.end())
+        if missed := len(faults.planned) - len(faults.begun):
+            warnings.warn(
+                f"perform has dropped {plural(missed, 'fault')} of the schedule, because no such call came within "
+                f"{CALL_WAIT_S:g} s; run the program beside it, as in gather(workload(cluster), cluster.perform(...))",
+                NoFaultWarning,
+                stacklevel=user_stacklevel(),
+            )
 
     log = CallLog(cluster, LineFinder(cluster._user_classes()[0]))
     faults = CallFaults(cluster, log, schedule)

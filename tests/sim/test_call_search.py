@@ -18,6 +18,7 @@ import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, Fenced, PreconditionFailed, Timeout, Unavailable
 from gostore.faults import Step
 from gostore.sim.call_faults import CALL_FAULTS, is_call_fault
+from gostore.sim.errors import NoFaultWarning
 from gostore.sim.store_trials import StoreTrialRunner
 
 
@@ -597,9 +598,10 @@ def test_perform_injects_a_found_fault_into_the_program_that_runs_beside_it(foun
         assert (cluster.run if is_inside else asyncio.run)(repeat(cluster)) == 2
 
 
-def test_perform_leaves_no_fault_for_later_calls(found):
+def test_perform_warns_of_a_call_that_never_comes_and_leaves_no_fault_for_later_calls(found):
     with gs.simulate(1, db={"shards": 1}) as cluster:
-        cluster.perform_sync(found.schedule)
+        with pytest.warns(NoFaultWarning, match="dropped 1 fault "):
+            cluster.perform_sync(found.schedule)
         cluster.run(create(cluster))
         cluster.run(add_until_acknowledged(cluster))
         assert cluster.db.get_sync("c", "k") == 1
