@@ -1,6 +1,11 @@
-"""The model checker finds every planted bug of the labs, except those that are listed here with a reason."""
+"""The model checker finds every planted bug of the labs, except those that are listed here with a reason.
+
+Most turning points of these counterexamples show their bug. Both kinds of test share the searches, which are expensive.
+"""
 
 from __future__ import annotations
+
+from functools import cache
 
 import pytest
 
@@ -8,6 +13,7 @@ from gostore.lab.labs import find_lab
 from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
 from tests.explore.searches import OTHER_SOLUTIONS, SEARCHES, WORLDS_MAX, searched
+from tests.explore.turning_points import changed_lines, shows
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -236,13 +242,13 @@ REASONS = {
 
 
 def found(lab, source, searches):
-    """What the searches find in a class."""
+    """Return the result of the first search that finds a violation in a class, or None."""
     protocol = extract_class_source(source, lab.class_name)
     for search in searches:
         result = searched(protocol, search)
         if result.found:
             assert result.token is None or result.replay().reproduced, f"a simulation shows it, too: {result.found}"
-            return result.found
+            return result
     return None
 
 
@@ -254,7 +260,10 @@ SOLUTIONS = [
     if name != "with_calls" or number in ("07", "09", "11")  # calls are slow to search
 ]
 MISTAKES = {(number, mistake.name): mistake for number, lab in LABS.items() for mistake in mistakes_of(lab)}
+FINDABLE = [(number, name) for number, name in MISTAKES if name not in REASONS[number]]
 
+SHOWN_MIN = 0.8
+"""The share of the turning points that must show their bug."""
 
 LONGEST = [("11", "with_calls"), ("13", "second"), ("13", "third")]
 """The solutions whose searches take minutes. The slow tests search a tenth of their states, and the sweeps all."""
@@ -281,15 +290,46 @@ def test_the_beginning_of_a_long_search_accepts_a_solution(number, name):
     assert found(LABS[number], solutions_of(LABS[number])[name], searches) is None
 
 
+@cache
+def counterexample(number, name):
+    source = MISTAKES[number, name].applied_to(LABS[number].reference.read_text(encoding="utf-8"))
+    return found(LABS[number], source, SEARCHES[number])
+
+
 @pytest.mark.slow_except(
     "02-throws away what is older than the latest", "09-answers the client first, then tells the others"
 )
-@pytest.mark.parametrize(
-    ("number", "name"), [(number, name) for number, name in MISTAKES if name not in REASONS[number]]
-)
+@pytest.mark.parametrize(("number", "name"), FINDABLE)
 def test_a_planted_bug_is_found_unless_a_reason_is_listed(number, name):
-    source = MISTAKES[number, name].applied_to(LABS[number].reference.read_text(encoding="utf-8"))
-    assert found(LABS[number], source, SEARCHES[number]) is not None
+    assert counterexample(number, name) is not None
+
+
+def turning_points(numbers):
+    """Return for each bug of these labs that is a change of lines whether its turning point shows such a line."""
+    shown = {}
+    for number, name in (one for one in FINDABLE if one[0] in numbers):
+        result = counterexample(number, name)
+        point = result.turning_point()
+        assert 0 <= point.step <= len(result.steps), name
+        assert point.steps_to_violation == (len(result.steps) - point.step if point.step else 0), name
+        if result.token is not None and point.step and not MISTAKES[number, name].source:
+            text = LABS[number].reference.read_text(encoding="utf-8")
+            right, wrong = (
+                extract_class_source(one, LABS[number].class_name).source
+                for one in (text, MISTAKES[number, name].applied_to(text))
+            )
+            shown[number, name] = shows(result, point, changed_lines(right, wrong))
+    return shown
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("numbers", "bugs_min"), [(["07"], 1), (["02", "04", "06", "07", "09", "11", "12", "14"], 41)], ids=["07", "many"]
+)
+def test_most_turning_points_show_the_mistake(numbers, bugs_min):
+    shown = turning_points(numbers)
+    assert len(shown) >= bugs_min
+    assert sum(shown.values()) >= SHOWN_MIN * len(shown), [bug for bug, is_shown in shown.items() if not is_shown]
 
 
 def test_every_reason_belongs_to_a_planted_bug():

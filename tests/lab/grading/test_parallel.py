@@ -144,9 +144,10 @@ def test_the_grader_does_all_if_checks_cannot_travel(twice: Lab) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
+@pytest.mark.parametrize("seeds", [2, pytest.param(None, marks=pytest.mark.sweep)])
 @pytest.mark.parametrize("name", ["07", "09", "12", "13"])
-def test_marks_of_a_lab_do_not_depend_on_the_processors(name: str) -> None:
+def test_marks_of_a_lab_do_not_depend_on_the_processors(name: str, seeds: int | None) -> None:
     lab = load_lab(labs_folder(), name)
     reference = lab.reference.read_text(encoding="utf-8")
     for source in (reference, mistakes_of(lab)[0].applied_to(reference)):
-        assert grade(lab, source, jobs=2) == grade(lab, source)
+        assert grade(lab, source, seeds=seeds, jobs=2) == grade(lab, source, seeds=seeds)
