@@ -238,6 +238,26 @@ def test_a_crashed_node_is_removed_although_the_only_spare_disk_is_full(replicas
         assert "fewer copies than configured, because a disk is full" in cluster.nodes[others[0]].logs()
 
 
+def test_a_full_spare_disk_does_not_hide_that_a_crashed_node_has_the_last_intact_copy():
+    contents = {f"/{number}": bytes([number]) * 50_000 for number in range(60)}
+    with gs.simulate(3, seed=1, hashed=False, db={"shards": 1}, ring={"replicas": 2}) as cluster:
+        for path, content in contents.items():
+            cluster.fs.write_sync(path, content)
+        cluster.wait_settled_sync()
+        survivor, spare = cluster.run(cluster._connected().call("db", "shards")).value[0]["replicas"]
+        (crashed,) = set(cluster.nodes) - {survivor, spare}
+        shared = [path for path in contents if spare not in cluster.locate_file_sync(path)["chunks"][0]["held"]]
+        # The spare refuses the first copy, so repair never tries to send the last chunk.
+        key, path = max((sha256(contents[path]).hexdigest(), path) for path in shared)
+        cluster.faults.corrupt_sync(survivor, f"*{key}", 100)
+        cluster.faults.full_disk_sync(spare, 40_000)
+        cluster.faults.kill_sync(crashed)
+        with pytest.raises(BadRequest, match=path):
+            cluster.remove_node_sync(crashed)
+        cluster.faults.restart_sync(crashed)
+        assert cluster.fs.read_sync(path) == contents[path]
+
+
 def test_a_file_that_is_lost_already_does_not_hasten_a_removal():
     with gs.simulate(4, seed=1, db={"shards": 1}, hashed=False) as cluster:
         cluster.fs.write_sync("/lost", FILES["/1"])

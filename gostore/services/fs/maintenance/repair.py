@@ -133,7 +133,7 @@ class Repair:
         self._in_flight_max = in_flight_max
         self._pending: dict[str, None] = {}
         self._backlog: set[str] = set()  # the chunks held at the latest view change that an owner has yet to confirm
-        self._without_room: set[str] = set()  # the chunks that, in the latest pass, only full disks have lacked
+        self._without_room: set[str] = set()  # the intact chunks that, in the latest pass, only full disks have lacked
         self._wake = asyncio.Event()
         self._busy = False
         self._examined: tuple[int, int] = (-1, 0)
@@ -168,15 +168,7 @@ class Repair:
         member = view.members.get(name)
         if member is None or (member.state, member.incarnation) != (NodeState.OFFLINE, incarnation):
             return False
-        lacking = self._backlog.intersection(self._pending)
-        if self._examined != view.version or not lacking <= self._without_room:
-            return False
-        if lacking:
-            self._env.log.warning(
-                "without %s, %d chunks have fewer copies than configured, because a disk is full. "
-                "Free space, or add a node", name, len(lacking),
-            )  # fmt: skip
-        return True
+        return self._examined == view.version and self._backlog.intersection(self._pending) <= self._without_room
 
     def view_changed(self) -> None:
         """Schedule a check of all chunks held here, because a new membership view may have changed their owners."""
@@ -281,9 +273,25 @@ class Repair:
                     surplus.append(key)
         full = await self._copy_all(view, jobs) if jobs else set()
         unconfirmed.update(key for key, owner in jobs if owner not in full)
-        self._without_room = {key for key, _ in jobs} - unconfirmed
+        await self._note_without_room({key for key, _ in jobs} - unconfirmed)
         if may_remove(view):
             await self._remove_all(view, surplus, mark)
+
+    async def _note_without_room(self, keys: set[str]) -> None:
+        """Record the chunks that only full disks lack, if they are intact here.
+
+        No copy has read them. If one is corrupt, the last good copy may be on the disk that a removal would erase.
+        """
+        for key in sorted(keys - self._without_room):
+            if not self._holder.is_intact(key):
+                keys.remove(key)
+            await asyncio.sleep(0)  # Let requests run between the reads.
+        if keys and not self._without_room:
+            self._env.log.warning(
+                "%d chunks have fewer copies than configured, because a disk is full. Free space, or add a node",
+                len(keys),
+            )
+        self._without_room = keys
 
     async def _remove_all(self, view: View, surplus: Sequence[str], mark: int) -> None:
         """Remove surplus local copies of chunks after verifying that the copies at all owners are intact."""
