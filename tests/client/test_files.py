@@ -19,6 +19,7 @@ from gostore.core.errors import (
     IsADirectory,
     NotEmpty,
     NotFound,
+    Timeout,
     Unavailable,
     Unreachable,
 )
@@ -174,6 +175,24 @@ def test_an_upload_goes_on_elsewhere_when_its_node_is_lost(cluster: Testbed) -> 
         assert not cluster.fs.exists_sync("/uploads/pipe")
     finally:
         connection.call_node = send  # type: ignore[method-assign]
+
+
+def test_an_upload_is_aborted_if_a_piece_expires_in_the_client(
+    cluster: Testbed, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    connection = cluster._connected()
+    send = connection.call_node
+    functions: list[str] = []
+
+    async def expire_once(node: str, service: str, function: str, *args: object, **keywords: object) -> object:
+        functions.append(function)
+        if function == "append" and functions.count("append") == 1:
+            raise Timeout("this call was not sent", definite=True, unsent=True)
+        return await send(node, service, function, *args, **keywords)  # type: ignore[arg-type]
+
+    monkeypatch.setattr(connection, "call_node", expire_once)
+    cluster.fs.write_sync("/uploads/expired", bytes(2 * PIECE_SIZE_BYTES))
+    assert functions[functions.index("append") + 1] == "abort"
 
 
 def test_a_pause_of_the_source_does_not_end_the_upload(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
