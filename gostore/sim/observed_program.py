@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import warnings
+import weakref
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -129,7 +130,7 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
     """Begin to inject a schedule's faults at calls. Return a coroutine that performs the other steps, and ends all."""
 
     def attach(connection: Connection) -> None:
-        for observer in (log.observe, faults.observe):
+        for observer in (end_if_abandoned, log.observe, faults.observe):
             connection.observers.append(observer)
             undo.callback(connection.observers.remove, observer)
 
@@ -152,11 +153,19 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
                 stacklevel=user_stacklevel(),
             )
 
-    log = CallLog(cluster, LineFinder(cluster._user_classes()[0]))
-    faults = CallFaults(cluster, log, schedule)
+    async def end_if_abandoned(operation: Operation, proceed: Proceed) -> Any:
+        """End the faults if the coroutine was cancelled or dropped before its first step, so that it cannot do so."""
+        if getattr(weak_coroutine(), "cr_frame", None) is None:
+            faults.is_active = False
+            undo.close()
+        return await proceed()
+
+    with ExitStack() as if_invalid:
+        log = CallLog(cluster, LineFinder(cluster._user_classes()[0]))
+        if_invalid.callback(log.unsubscribe)
+        faults = CallFaults(cluster, log, schedule)
+        undo = if_invalid.pop_all()
     faults.is_active = True
-    undo = ExitStack()
-    undo.callback(log.unsubscribe)
     undo.callback(sys.set_coroutine_origin_tracking_depth, sys.get_coroutine_origin_tracking_depth())
     sys.set_coroutine_origin_tracking_depth(ORIGIN_DEPTH)
     undo.callback(setattr, cluster, "_on_node_running", cluster._on_node_running)
@@ -165,4 +174,6 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
     for name, node in cluster.running().items():
         if cluster.process_state(name) is not ProcessState.STARTING:
             attach_services(node)
-    return perform()
+    coroutine = perform()
+    weak_coroutine = weakref.ref(coroutine)
+    return coroutine
