@@ -8,6 +8,7 @@ import secrets
 import sys
 import threading
 import uuid
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from random import getrandbits
@@ -15,6 +16,7 @@ from random import getrandbits
 import pytest
 
 import gostore as gs
+from gostore.client.nodes import ProcessState
 from gostore.core.errors import BadRequest, ConfigError, Fenced, PreconditionFailed, Timeout, Unavailable
 from gostore.faults import Step
 from gostore.sim.call_faults import CALL_FAULTS, is_call_fault
@@ -560,6 +562,18 @@ def test_a_model_judges_the_calls_of_db(model, consistency, outcome):
     assert len(result.cluster.history) == 0
 
 
+def test_a_model_judges_the_writes_of_a_transaction_that_scans():
+    async def count(transaction):
+        transaction.set("c", "n", len(await transaction.scan("c")))
+
+    async def count_twice(cluster):
+        await cluster.db.transact(count)
+        await cluster.db.transact(count)
+        assert await cluster.db.get("c", "n") == 1
+
+    assert search(count_twice, "transactions", schedule=[]).outcome == "holds"
+
+
 def test_a_model_says_what_it_cannot_judge():
     async def double(t):
         t.set("c", "k", 2 * await t.get("c", "k", default=1))
@@ -606,6 +620,48 @@ def test_perform_warns_of_a_call_that_never_comes_and_leaves_no_fault_for_later_
         cluster.run(add_until_acknowledged(cluster))
         assert cluster.db.get_sync("c", "k") == 1
         assert not cluster._connected().observers
+
+
+@pytest.mark.parametrize("ending", ["cancelled", "closed", "invalid"])
+def test_a_perform_that_never_begins_leaves_no_fault(found, ending):
+    async def repeat(cluster):
+        await create(cluster)
+        if ending == "cancelled":
+            task = asyncio.ensure_future(cluster.perform(found.schedule))
+            task.cancel()
+            await asyncio.wait([task])
+        elif ending == "closed":
+            cluster.perform(found.schedule).close()
+        else:
+            with pytest.raises(BadRequest, match="two faults at the same call"):
+                cluster.perform(found.schedule * 2)
+        await add_until_acknowledged(cluster)
+        return await cluster.db.get("c", "k")
+
+    with gs.simulate(1, db={"shards": 1}) as cluster:
+        subscribers = len(cluster.events._subscribers)
+        assert cluster.run(repeat(cluster)) == 1
+        assert not cluster._connected().observers
+        assert len(cluster.events._subscribers) == subscribers
+
+
+def test_perform_injects_faults_into_the_calls_of_a_service_whose_node_is_starting():
+    async def repeat(cluster):
+        await create(cluster)
+        await cluster.faults.kill("n1")
+        restart = asyncio.ensure_future(cluster.faults.restart("n1"))
+        for _ in range(100):
+            if cluster.process_state("n1") is not ProcessState.STARTING:
+                await asyncio.sleep(0)
+        assert cluster.process_state("n1") is ProcessState.STARTING
+        performing = asyncio.ensure_future(cluster.perform([fault("slow", "write", "db.set")]))
+        await restart
+        await cluster.call("n1", "writer", "begin")
+        await performing
+
+    with gs.simulate(1, db={"shards": 1}, services=[Writer]) as cluster, warnings.catch_warnings():
+        warnings.simplefilter("error", NoFaultWarning)
+        cluster.run(repeat(cluster))
 
 
 def test_perform_injects_faults_into_the_calls_of_a_restarted_service():

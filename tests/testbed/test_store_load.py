@@ -134,6 +134,15 @@ def test_a_conditional_write_is_one_operation_of_the_history_even_if_it_is_refus
     assert gs.check(cluster.history, "transactions", strict=True)
 
 
+def test_a_conditional_write_of_an_invalid_value_is_one_operation_too(cluster: Any) -> None:
+    async def create() -> None:
+        await cluster.db.set("t", "once", {"a set"}, if_version=0)
+
+    with pytest.raises(BadRequest, match="a set cannot be stored"):
+        cluster.load_sync(None, create, clients=1, count=1, record=True)
+    assert len(cluster.history) == 1
+
+
 def test_a_conditional_write_with_an_indefinite_conflict_may_have_had_its_effect(
     cluster: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -13,8 +13,8 @@ from gostore.client import operations
 from gostore.client.connection import Connection
 from gostore.client.operations import TASK_OBSERVERS, Proceed
 from gostore.client.remote_keyvalue import RemoteKeyValue
-from gostore.core.errors import Conflict, GoStoreError, NotFound, NotSupported
-from gostore.core.keyvalue import CommitResult, VersionedValue, Write
+from gostore.core.errors import BadRequest, Conflict, GoStoreError, NotFound, NotSupported
+from gostore.core.keyvalue import CommitResult, PointRead, VersionedValue, Write
 from gostore.core.ring_tokens import hash_key, shard_of
 from gostore.core.values import pack
 
@@ -176,9 +176,8 @@ class _StoreRecording:
             raise _unrecordable("a write with a lease")
         last_writes = {self._name(write.container, write.key): write for write in writes}
         # Only a conditional write commits reads that it has not made.
-        conditions = (
-            [] if self._attempt else [[self._name(one.container, one.key), one.version] for one in arguments["reads"]]
-        )
+        unmade = [] if self._attempt else [read for read in arguments["reads"] if isinstance(read, PointRead)]
+        conditions = [[self._name(read.container, read.key), read.version] for read in unmade]
         if (
             not (self._attempt or conditions)
             and len(writes) == 1
@@ -196,7 +195,7 @@ class _StoreRecording:
         try:
             result: CommitResult = await send()
         except BaseException as error:
-            if conditions and isinstance(error, Conflict) and error.definite:
+            if conditions and isinstance(error, Conflict | BadRequest) and error.definite:
                 # The call goes on with a read, and stays one operation.
                 operation.argument[VERSIONS] = {"reads": [], "writes": [], "deletes": []}
                 self._attempt = operation
