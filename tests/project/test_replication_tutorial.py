@@ -7,12 +7,13 @@ from pathlib import Path
 import pytest
 
 from docs.examples import run_cell
+from tests.support.seeds import then_sweep
 
 NOTEBOOK = Path(__file__).parents[2] / "notebooks" / "03_primary_backup_and_quorums.ipynb"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(2, 8))
+@pytest.mark.parametrize("seed", then_sweep(range(2, 4), 8))
 def test_each_anomaly_appears_and_raft_has_none(seed, tmp_path):
     cells = json.loads(NOTEBOOK.read_text(encoding="utf-8"))["cells"]
     *sources, _exercise = ("".join(cell["source"]) for cell in cells if cell["cell_type"] == "code")

@@ -20,6 +20,12 @@ def of_this_commit(count: int = COUNT) -> list[int]:
     ]
 
 
+def first_then_sweep(count: int) -> list[object]:
+    """Return a test's parameters: the first seed of this commit, and for the sweeps the others, ``count`` in all."""
+    first, *others = of_this_commit(count)
+    return [first, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in others)]
+
+
 def then_sweep(fixed: range, end: int) -> list[object]:
     """Return a test's parameters: the ``fixed`` seeds, and for the sweeps those that follow, up to ``end - 1``."""
     return [*fixed, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in range(fixed.stop, end))]

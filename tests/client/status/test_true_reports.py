@@ -20,7 +20,7 @@ from tests.support.store_oracle import POLICIES, QUIET_S, Oracle, filled_store
 
 
 @pytest.mark.slow_except("0", "1", "2")
-@pytest.mark.parametrize("seed", then_sweep(range(9), 100))
+@pytest.mark.parametrize("seed", then_sweep(range(6), 100))
 def test_reports_are_true_under_random_faults(seed: int) -> None:
     rng = random.Random(seed)
     with filled_store(rng.randint(7, 12), seed=seed, policy=POLICIES[seed % 3], shards=rng.randint(1, 3)) as oracle:

@@ -7,7 +7,7 @@ import pytest
 from gostore.explore.model.transitions import Outcome
 from tests.explore.differential import run_programs
 from tests.explore.differential.programs import FAMILIES, generate_program
-from tests.support.seeds import of_this_commit
+from tests.support.seeds import first_then_sweep, of_this_commit
 
 
 def outcomes_of(seeds):
@@ -26,7 +26,7 @@ def test_simulations_reach_only_searched_states():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", of_this_commit(4))
+@pytest.mark.parametrize("first", first_then_sweep(4))
 def test_simulations_reach_only_searched_states_on_the_seeds_of_this_commit(first):
     assert outcomes_of(range(first, first + len(FAMILIES)))["holds"]
 

@@ -12,7 +12,7 @@ from gostore.explore.search.live_messages import LiveMessageSearch
 from tests.explore.differential.comparison import compare
 from tests.explore.differential.generator import family_of, generate
 from tests.explore.differential.symmetric_tables import compare_symmetric, symmetric_table, with_a_flaw
-from tests.support.seeds import of_this_commit
+from tests.support.seeds import first_then_sweep, of_this_commit
 
 
 def symmetric_outcomes(seeds, *, is_flawed=False) -> Counter[str]:
@@ -39,7 +39,7 @@ def test_a_table_with_an_asymmetric_rule_is_refused_or_agrees_with_the_reference
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", of_this_commit(4))
+@pytest.mark.parametrize("first", first_then_sweep(4))
 def test_symmetry_agrees_with_the_reference_on_the_seeds_of_this_commit(first):
     assert not symmetric_outcomes(range(first, first + 28))["refused"]
     symmetric_outcomes(range(first, first + 14), is_flawed=True)

@@ -12,6 +12,7 @@ import pytest
 from gostore.config import MIB
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.sim import simulate
+from tests.support.seeds import then_sweep
 
 SIZES = (0, 100, 5000, 9000, 20_000, 70_000)
 FS = {"inline_size_bytes_max": 256, "chunk_size_bytes": 8192}
@@ -141,7 +142,7 @@ async def havoc(cluster: Any, rng: random.Random) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1, 2])
+@pytest.mark.parametrize("seed", then_sweep(range(1), 3))
 def test_nothing_acknowledged_is_lost_and_nothing_deleted_comes_back(seed: int) -> None:
     async def main(cluster: Any) -> int:
         clients = [Client(f"/d{number % 2}/e/f{number}", seed) for number in range(6)]

@@ -21,7 +21,8 @@ def checked_rows(cluster, view):
     return table["rows"]
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (2, 4, 6, 8, 10, 14))])
+@pytest.mark.slow_except("0")
+@pytest.mark.parametrize("seed", [0, 2, 4, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in (6, 8, 10, 14))])
 def test_table_and_graphs_are_true_under_random_faults(seed):
     """This view opens between the writes and the fault. That of `store_audit.py` opens after the fault."""
     rng = random.Random(seed)
