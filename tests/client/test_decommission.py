@@ -235,7 +235,7 @@ def test_a_crashed_node_is_removed_although_the_only_spare_disk_is_full(replicas
         cluster.remove_node_sync(crashed)
         assert crashed not in cluster.nodes
         assert cluster.fs.read_sync("/a") == bytes(50_000)
-        assert "fewer copies than configured, because a disk is full" in cluster.nodes[others[0]].logs()
+        assert "1 chunk with fewer copies than configured, because a disk is full" in cluster.nodes[others[0]].logs()
 
 
 def test_a_full_spare_disk_does_not_hide_that_a_crashed_node_has_the_last_intact_copy():

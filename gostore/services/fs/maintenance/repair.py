@@ -46,6 +46,7 @@ from typing import Any, Final
 from gostore.cluster.member_state import GLOBAL_RING, NodeState
 from gostore.cluster.view import View
 from gostore.core.errors import GoStoreError
+from gostore.core.plural import plural
 from gostore.env import Env
 from gostore.services.fs.cluster_interfaces import Peers, ViewSource, gather_bounded, owners_of
 from gostore.services.fs.content.chunks import LocalChunks
@@ -134,6 +135,7 @@ class Repair:
         self._pending: dict[str, None] = {}
         self._backlog: set[str] = set()  # the chunks held at the latest view change that an owner has yet to confirm
         self._without_room: set[str] = set()  # the intact chunks that, in the latest pass, only full disks have lacked
+        self._verified: set[str] = set()  # the chunks that have been found intact for that purpose in this view
         self._wake = asyncio.Event()
         self._busy = False
         self._examined: tuple[int, int] = (-1, 0)
@@ -222,6 +224,7 @@ class Repair:
                 self._pending = dict.fromkeys(self._holder.keys())
                 self._backlog = set(self._pending)
                 self._without_room = set()
+                self._verified = set()
             try:
                 await self._pass(view, number)
                 self._examined = view.version
@@ -273,25 +276,28 @@ class Repair:
                     surplus.append(key)
         full = await self._copy_all(view, jobs) if jobs else set()
         unconfirmed.update(key for key, owner in jobs if owner not in full)
-        await self._note_without_room({key for key, _ in jobs} - unconfirmed)
+        await self._note_without_room(view, {key for key, _ in jobs if key in self._backlog} - unconfirmed)
         if may_remove(view):
             await self._remove_all(view, surplus, mark)
 
-    async def _note_without_room(self, keys: set[str]) -> None:
+    async def _note_without_room(self, view: View, keys: set[str]) -> None:
         """Record the chunks that only full disks lack, if they are intact here.
 
         No copy has read them. If one is corrupt, the last good copy may be on the disk that a removal would erase.
         """
-        for key in sorted(keys - self._without_room):
-            if not self._holder.is_intact(key):
-                keys.remove(key)
+        known = len(self._verified)
+        for key in sorted(keys - self._verified):
+            if self._cls.view.version != view.version:
+                return
+            if self._holder.is_intact(key):
+                self._verified.add(key)
             await asyncio.sleep(0)  # Let requests run between the reads.
-        if keys and not self._without_room:
+        self._without_room = keys & self._verified
+        if len(self._verified) > known:
             self._env.log.warning(
-                "%d chunks have fewer copies than configured, because a disk is full. Free space, or add a node",
-                len(keys),
+                "%s with fewer copies than configured, because a disk is full. Free space, or add a node",
+                plural(len(self._without_room), "chunk"),
             )
-        self._without_room = keys
 
     async def _remove_all(self, view: View, surplus: Sequence[str], mark: int) -> None:
         """Remove surplus local copies of chunks after verifying that the copies at all owners are intact."""
