@@ -130,7 +130,7 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
     """Begin to inject a schedule's faults at calls. Return a coroutine that performs the other steps, and ends all."""
 
     def attach(connection: Connection) -> None:
-        for observer in (end_if_abandoned, log.observe, faults.observe):
+        for observer in (before_call, log.observe, faults.observe):
             connection.observers.append(observer)
             undo.callback(connection.observers.remove, observer)
 
@@ -145,21 +145,26 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
             while len(faults.injected) < len(faults.planned) and cluster.sim.now < deadline_s:
                 await cluster.sleep(POLL_S)
             await cluster._sim_runner.run(faults.end())
-        if missed := len(faults.planned) - len(faults.begun):
+        if missed := len(faults.planned) - len(faults.injected):
             warnings.warn(
-                f"perform has dropped {plural(missed, 'fault')} of the schedule, because no such call came within "
-                f"{CALL_WAIT_S:g} s; run the program beside it, as in gather(workload(cluster), cluster.perform(...))",
+                f"perform has dropped {plural(missed, 'fault')} of the schedule, because no call that could have it "
+                f"came within {CALL_WAIT_S:g} s; run the program beside it, as in "
+                "gather(workload(cluster), cluster.perform(...))",
                 NoFaultWarning,
                 stacklevel=user_stacklevel(),
             )
 
-    async def end_if_abandoned(operation: Operation, proceed: Proceed) -> Any:
+    def end_if_abandoned() -> None:
         """End the faults if the coroutine was cancelled or dropped before its first step, so that it cannot do so."""
         if getattr(weak_coroutine(), "cr_frame", None) is None:
             faults.is_active = False
             undo.close()
+
+    async def before_call(operation: Operation, proceed: Proceed) -> Any:
+        end_if_abandoned()
         return await proceed()
 
+    cluster._end_abandoned_faults()
     with ExitStack() as if_invalid:
         log = CallLog(cluster, LineFinder(cluster._user_classes()[0]))
         if_invalid.callback(log.unsubscribe)
@@ -170,6 +175,8 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
     sys.set_coroutine_origin_tracking_depth(ORIGIN_DEPTH)
     undo.callback(setattr, cluster, "_on_node_running", cluster._on_node_running)
     cluster._on_node_running = attach_services
+    undo.callback(setattr, cluster, "_end_abandoned_faults", cluster._end_abandoned_faults)
+    cluster._end_abandoned_faults = end_if_abandoned
     attach(cluster._connected())
     for name, node in cluster.running().items():
         if cluster.process_state(name) is not ProcessState.STARTING:

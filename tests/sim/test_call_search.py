@@ -645,6 +645,19 @@ def test_a_perform_that_never_begins_leaves_no_fault(found, ending):
         assert len(cluster.events._subscribers) == subscribers
 
 
+def test_a_perform_that_never_begins_does_not_disturb_the_next_one(found):
+    async def repeat(cluster):
+        await create(cluster)
+        depth = sys.get_coroutine_origin_tracking_depth()
+        cluster.perform(found.schedule).close()
+        await asyncio.gather(add_until_acknowledged(cluster), cluster.perform(found.schedule))
+        assert sys.get_coroutine_origin_tracking_depth() == depth
+        return await cluster.db.get("c", "k")
+
+    with gs.simulate(1, db={"shards": 1}) as cluster:
+        assert cluster.run(repeat(cluster)) == 2
+
+
 def test_perform_injects_faults_into_the_calls_of_a_service_whose_node_is_starting():
     async def repeat(cluster):
         await create(cluster)
