@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import math
 import random
 from collections.abc import Sequence
 from pathlib import Path
@@ -14,6 +15,11 @@ import pytest
 import gostore as gs
 from gostore.services.fs.header import Chunk, Content
 from gostore.services.fs.ops.partial_write import splice
+from gostore.sim.disk import _PendingChanges
+
+LINES = [random.Random(number).randbytes(1000) for number in range(1000)]
+PAGE_BYTES = 4096
+WRITTEN_BYTES_MAX = 60e6
 
 
 class MemoryFile:
@@ -78,12 +84,35 @@ def test_appends_mixed_with_other_writes_match_a_byte_string() -> None:
 @pytest.mark.slow
 @pytest.mark.processes
 def test_a_thousand_appends_write_at_most_60_mb_on_three_nodes(tmp_path: Path) -> None:
-    lines = [random.Random(number).randbytes(1000) for number in range(1000)]
+    """The next test counts whole pages, whose number on real processes grows with the duration of the run."""
     with gs.launch(3, path=tmp_path) as cluster:
-        for line in lines:
+        for line in LINES:
             cluster.fs.append_sync("/log", line)
         counters = [psutil.Process(pid).io_counters() for pid in cluster.pids()]
         cluster.wait_settled_sync()
-        assert cluster.fs.read_sync("/log") == b"".join(lines)
-    print(f"written to disk: {[counter.write_bytes for counter in counters]}")
-    assert sum(max(counter.write_chars, counter.write_bytes) for counter in counters) <= 60e6
+        assert cluster.fs.read_sync("/log") == b"".join(LINES)
+    assert sum(counter.write_chars for counter in counters) <= WRITTEN_BYTES_MAX
+
+
+@pytest.mark.slow
+def test_a_thousand_appends_change_at_most_60_mb_of_pages_on_three_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each garbage collection writes pages, and they follow the clock. So the appends have a fixed virtual pace."""
+    pages = []
+    take = _PendingChanges.take
+
+    def count_pages(pending: _PendingChanges, number: int) -> list:
+        """Count the pages that one sync writes. A directory's changes are no tuples, and a truncation has no data."""
+        changes = take(pending, number)
+        writes = [change for change in changes if isinstance(change, tuple) and change[1]]
+        spans = [range(at // PAGE_BYTES, math.ceil((at + len(data)) / PAGE_BYTES)) for at, data in writes]
+        pages.append(len(set().union(*spans)))
+        return changes
+
+    monkeypatch.setattr(_PendingChanges, "take", count_pages)
+    with gs.simulate(3, seed=1, hashed=False) as cluster:
+        for line in LINES:
+            cluster.fs.append_sync("/log", line)
+            cluster.sleep_sync(0.02)
+        assert cluster.fs.read_sync("/log") == b"".join(LINES)
+    print(f"written to disk: {sum(pages) * PAGE_BYTES}")
+    assert 3 * sum(map(len, LINES)) < sum(pages) * PAGE_BYTES <= WRITTEN_BYTES_MAX
