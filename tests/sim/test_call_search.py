@@ -664,8 +664,9 @@ def test_perform_injects_faults_into_the_calls_of_a_service_whose_node_is_starti
         await cluster.faults.kill("n1")
         restart = asyncio.ensure_future(cluster.faults.restart("n1"))
         for _ in range(100):
-            if cluster.process_state("n1") is not ProcessState.STARTING:
-                await asyncio.sleep(0)
+            if cluster.process_state("n1") is ProcessState.STARTING:
+                break
+            await asyncio.sleep(0)  # Only yields to the restart; no time passes.
         assert cluster.process_state("n1") is ProcessState.STARTING
         performing = asyncio.ensure_future(cluster.perform([fault("slow", "write", "db.set")]))
         await restart

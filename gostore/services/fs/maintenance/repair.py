@@ -283,7 +283,8 @@ class Repair:
     async def _note_without_room(self, view: View, keys: set[str]) -> None:
         """Record the chunks that only full disks lack, if they are intact here.
 
-        No copy has read them. If one is corrupt, the last good copy may be on the disk that a removal would erase.
+        Repair normally verifies a chunk when it copies it, but these were not copied. If one is corrupt here, its last
+        intact copy may be on the disk that a removal would erase. Each chunk is verified once for each view.
         """
         known = len(self._verified)
         for key in sorted(keys - self._verified):
