@@ -7,15 +7,12 @@ import ast
 import asyncio
 import functools
 import importlib
-import json
 import re
-from pathlib import Path
 
 import nbformat
 import pytest
 
 import gostore as gs
-from docs.pictures.notebooks import execute
 from gostore.algorithms.mistakes.raft import ForgetsVote
 from gostore.algorithms.raft import Raft, RequestVote
 from gostore.check import Outcome
@@ -24,35 +21,10 @@ from gostore.experiments.lessons import find, run_scenario
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step
 from gostore.lab.exam.lone_node import RESTART, LoneNode, Receipt
+from tests.support.tutorials import NUMBERS, blocks_of, cells, definitions, is_quiz, read_cells, solutions, work_through
 
-NOTEBOOKS = Path(__file__).parents[2] / "notebooks"
-DEFINITIONS = (ast.Import, ast.ImportFrom, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 SPLIT = [Step(1.0, 5.5, "partition", {"group": ["n1"]})]
 PATHS = [f"/folder{number}/file" for number in range(12)]
-
-
-def cells(number, kind):
-    book = json.loads(next(NOTEBOOKS.glob(f"{number}_*.ipynb")).read_text(encoding="utf-8"))
-    return ["".join(cell["source"]) for cell in book["cells"] if cell["cell_type"] == kind]
-
-
-def solutions(number):
-    return "\n".join(text.partition("<summary>Solution")[2] for text in cells(number, "markdown")).strip()
-
-
-def code_of_solutions(number):
-    return re.findall(r"```python\n(.*?)```", solutions(number), re.DOTALL)
-
-
-def definitions(number):
-    """Return a notebook's imports, classes, functions and constants, without the experiments that it runs."""
-    sources = [re.sub(r"(?m)^%.*", "", cell) for cell in cells(number, "code")]
-    statements = [statement for source in sources for statement in ast.parse(source).body]
-    return "\n".join(
-        ast.unparse(one)
-        for one in statements
-        if isinstance(one, DEFINITIONS) or re.match(r"[A-Z]+ = ", ast.unparse(one))
-    )
 
 
 def in_event_loop(test):
@@ -80,8 +52,18 @@ def notebook(tmp_path, monkeypatch):
     return load
 
 
-NUMBERS = sorted(file.name[:2] for file in NOTEBOOKS.glob("*.ipynb"))
-WITH_ASSERTIONS = [number for number in NUMBERS if any("assert " in block for block in code_of_solutions(number))]
+def is_checked(solution):
+    return any(language == "text" or "assert " in block for language, block in blocks_of(solution))
+
+
+def needs_whole_notebook(number):
+    """Return whether a notebook has a quiz, or a solution that changes a cell or states an output."""
+    has_quiz = any(is_quiz(cell) and "answer" in cell["metadata"] for cell in read_cells(number))
+    return has_quiz or any(language != "python" for language, _ in blocks_of(solutions(number)))
+
+
+WITH_CHECKS = [number for number in NUMBERS if is_checked(solutions(number))]
+WORKED_THROUGH = [number for number in NUMBERS if needs_whole_notebook(number)]
 
 
 def test_every_notebook_with_exercises_has_solutions():
@@ -91,15 +73,20 @@ def test_every_notebook_with_exercises_has_solutions():
 
 def test_every_notebook_with_solutions_has_tests_here():
     tested = {name[5:7] for name in globals() if re.match(r"test_\d\d_", name)}
-    assert {number for number in NUMBERS if solutions(number)} == tested | set(WITH_ASSERTIONS)
+    assert {number for number in NUMBERS if solutions(number)} == tested | set(WITH_CHECKS)
 
 
-@pytest.mark.slow_except("08")
-@pytest.mark.parametrize("number", WITH_ASSERTIONS)
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [number for number in WITH_CHECKS if number not in WORKED_THROUGH])
 def test_the_code_in_the_solutions_runs_when_it_is_pasted_into_the_notebook(number, tmp_path):
-    sources = [definitions(number), *code_of_solutions(number)]
-    book = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(source) for source in sources])
-    execute(book, str(tmp_path))
+    work_through([nbformat.v4.new_code_cell(definitions(number))], solutions(number), tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("number", WORKED_THROUGH)
+def test_a_reader_gets_the_stated_answers_to_quizzes_and_exercises(number, tmp_path):
+    work_through(read_cells(number), solutions(number), tmp_path)
 
 
 def test_09_three_neighbours_on_the_ring_hold_all_replicas_of_some_chunks():
