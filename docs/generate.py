@@ -31,7 +31,7 @@ from gostore.launch.faults import ProcessFaults
 from gostore.problems.declaration import PROBLEMS, problem_class, problem_of
 from gostore.problems.problem import GOAL, SAFETY
 from gostore.protocol.callback_names import LAYER_CALLBACK, NETWORK_CALLBACKS
-from gostore.sim.faults import ProtocolFaults, SimFaults
+from gostore.sim.clusters.faults import ProtocolFaults, SimFaults
 from gostore.testbed.attached import AttachedFaults
 from gostore.testbed.store_totals import GAUGES
 from gostore.usercode.protocol_code import CALLBACKS

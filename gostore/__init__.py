@@ -48,10 +48,10 @@ if TYPE_CHECKING:
     from gostore.replay import replay
     from gostore.services.user.decorators import remote, service
     from gostore.sim import simulate
-    from gostore.sim.determinism_check import check_determinism
-    from gostore.sim.fault_search import search_faults
-    from gostore.sim.host_cluster import simulate_hosts
-    from gostore.sim.host_program import Host
+    from gostore.sim.hosts.cluster import simulate_hosts
+    from gostore.sim.hosts.program import Host
+    from gostore.sim.protocol.determinism_check import check_determinism
+    from gostore.sim.search.fault_search import search_faults
     from gostore.system.version import __version__ as __version__
     from gostore.testbed.connect import connect
     from gostore.usercode.runtime.step_limit import call_with_own_limit
@@ -128,10 +128,10 @@ _HOMES = {
     "classroom": "gostore.launch.classroom",
     "join": "gostore.launch.classroom_join",
     "simulate": "gostore.sim",
-    "Host": "gostore.sim.host_program",
-    "search_faults": "gostore.sim.fault_search",
-    "simulate_hosts": "gostore.sim.host_cluster",
-    "check_determinism": "gostore.sim.determinism_check",
+    "Host": "gostore.sim.hosts.program",
+    "search_faults": "gostore.sim.search.fault_search",
+    "simulate_hosts": "gostore.sim.hosts.cluster",
+    "check_determinism": "gostore.sim.protocol.determinism_check",
     "check": "gostore.check",
     "explore": "gostore.explore",
     "find_bugs": "gostore.explore.bugs",

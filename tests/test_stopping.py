@@ -11,7 +11,7 @@ import gostore as gs
 from gostore.core.errors import Unavailable
 from gostore.core.rest_token import rest_token
 from gostore.sim import SimCluster
-from gostore.sim.cluster import REST_PORT
+from gostore.sim.clusters.store_cluster import REST_PORT
 
 
 @pytest.fixture

@@ -30,7 +30,7 @@ from docs.pictures.readme_example import counterexample
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.ui.grade_table import Table
-from gostore.sim.protocol_control import ProtocolControl
+from gostore.sim.protocol.control import ProtocolControl
 from gostore.testbed import SEEN
 from gostore.viz.assets import script, style
 from gostore.viz.live.controller import TRAITS

@@ -50,7 +50,7 @@ from gostore.core.errors import Timeout
 from gostore.experiments.simulation import run_seed
 from gostore.services.membership import MembershipService, next_incarnation
 from gostore.sim import simulate
-from gostore.sim.world import SimNode, World
+from gostore.sim.machines.world import SimNode, World
 from gostore.storage import Wal
 from gostore.system.process.usage import memory_bytes
 

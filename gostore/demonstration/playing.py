@@ -39,10 +39,10 @@ from gostore.protocol.solving_layers import first_serving
 from gostore.protocol.topology import NetworkxGraph, topology_in
 from gostore.protocol.values import short
 from gostore.sim import simulate
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_control import ProtocolControl
-from gostore.sim.quiescence import is_quiet
-from gostore.sim.rerun import discard
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.control import ProtocolControl
+from gostore.sim.protocol.quiescence import is_quiet
+from gostore.sim.protocol.rerun import discard
 from gostore.system.files.local_paths import expand_home
 from gostore.system.gc_tuning import fewer_collections
 from gostore.viz.film.captions import CHARACTERS_MAX

@@ -30,8 +30,8 @@ from gostore.core.errors import Conflict, Corrupt, GoStoreError, NotEmpty, NotFo
 from gostore.experiments.run_checks import converge, defects
 from gostore.faults import Nemesis, Step, draw
 from gostore.sim import SimCluster, simulate
-from gostore.sim.disk_loss_safety import intact_chunks
-from gostore.sim.errors import SimulationError
+from gostore.sim.clusters.disk_loss_safety import intact_chunks
+from gostore.sim.machines.errors import SimulationError
 
 CLIENTS: Final = 4
 FOLDERS: Final = 3

@@ -20,7 +20,7 @@ from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import CATEGORIES, Event
 from gostore.faults import Nemesis, Step
 from gostore.sim import SimCluster, simulate
-from gostore.sim.world import CLIENT
+from gostore.sim.machines.world import CLIENT
 from gostore.trace import Journal
 from gostore.viz.spacetime.model import SpaceTime, space_time
 from gostore.viz.spacetime.stale_read_diagram import Mistake, mistake

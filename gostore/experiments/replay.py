@@ -39,8 +39,8 @@ from gostore.core.verdict import CheckCoverage
 from gostore.experiments.code_version import commit
 from gostore.explore.replay.result import ReplayResult
 from gostore.faults import Step
-from gostore.sim.errors import BreakpointReached
-from gostore.sim.world import CLIENT
+from gostore.sim.machines.errors import BreakpointReached
+from gostore.sim.machines.world import CLIENT
 from gostore.trace import Journal
 from gostore.viz.spacetime.model import SpaceTime, space_time
 

@@ -24,7 +24,7 @@ from gostore.faults import Nemesis, Step, draw
 from gostore.faults.generators import ADMIN, FaultKinds, kinds_of
 from gostore.faults.nemesis import CRASH_STOP
 from gostore.sim import SimCluster, simulate
-from gostore.sim.errors import BreakpointReached, SimulationError
+from gostore.sim.machines.errors import BreakpointReached, SimulationError
 
 SETTLE_S: Final = 60.0
 """The virtual seconds within which a cluster must become stable after all faults are healed (bounded liveness)."""

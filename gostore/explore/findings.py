@@ -14,7 +14,7 @@ from gostore.explore.model.network import Network
 from gostore.explore.search.subsumption_search import Failure
 from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
-from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol.cluster import SimProtocolCluster
 
 Counterexample = tuple[Rules, Failure]
 """A violation in the model, and the rules that execute its steps."""

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from typing import Final, TypeVar
 
-from gostore.sim import determinism_guard
+from gostore.sim.machines import determinism_guard
 
 GOALS_SHARE: Final = 0.35
 """The share of ``limit_s``. The exhaustive stage and the timely runs take up to 15 % more."""

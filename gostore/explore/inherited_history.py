@@ -23,7 +23,7 @@ from gostore.protocol.node import Deliver, Reply
 from gostore.protocol.values import pack, unpack
 
 if TYPE_CHECKING:
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 
 class HeldBackViolation(ConfigError):

@@ -17,7 +17,7 @@ from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.progress import SearchProgress
 from gostore.explore.search.selection import AnySearch
 from gostore.explore.symmetry.renaming import OutOfTime
-from gostore.sim import determinism_guard
+from gostore.sim.machines import determinism_guard
 
 CALLBACKS_EACH: Final = 10
 """The number of callback executions allowed per state of ``max_states``. Typical searches need one or two.

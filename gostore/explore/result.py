@@ -27,7 +27,7 @@ from gostore.explore.replay.counterexample import CounterexampleReplay
 from gostore.explore.search_config import Setup
 from gostore.explore.trace import Trace
 from gostore.explore.witness import Witness
-from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.system.lazy_views import load_view
 
 if TYPE_CHECKING:

@@ -49,7 +49,7 @@ from gostore.protocol.value_classes import ClassTable, table_of
 from gostore.protocol.values import copy_value
 
 if TYPE_CHECKING:
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 PARTS_MAX: Final = 100
 """The maximum number of times that a search restarts to track another global variable or class attribute."""

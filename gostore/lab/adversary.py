@@ -21,11 +21,11 @@ from gostore.lab.attacks.search import attack
 from gostore.lab.attacks.target import Target
 from gostore.lab.sandbox.client import RemoteProgram, SandboxProcess
 from gostore.protocol.node import Core
-from gostore.sim.links import Link
+from gostore.sim.machines.links import Link
 from gostore.usercode.runtime.virtual_time import Clock
 
 if TYPE_CHECKING:
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 __all__ = [
     "CLOCKS_S",

@@ -35,7 +35,7 @@ from gostore.usercode.runtime.error_reports import line_below
 
 if TYPE_CHECKING:
     from gostore.public_types import SearchStart
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 CALLBACKS_MAX: Final = 100_000
 """The limit on callbacks in one run, which stops message floods. The largest lab's solution needs a fraction of it."""

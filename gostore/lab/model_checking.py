@@ -45,7 +45,7 @@ from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.grading.milestones import Milestone
 from gostore.lab.random_orders import random_orders
 from gostore.protocol.class_loading import Program
-from gostore.sim.specified_run import SpecifiedRun
+from gostore.sim.protocol.specified_run import SpecifiedRun
 from gostore.testbed.protocol_cluster import ASK_TIMEOUT_S
 
 if TYPE_CHECKING:

@@ -20,8 +20,8 @@ from gostore.check.specification import Specification
 from gostore.core.errors import GoStoreError
 from gostore.lab.checks import Inconclusive, Wrong
 from gostore.protocol.group_budgets import crashable
-from gostore.sim.specified_run import SpecifiedRun
-from gostore.sim.watched_run import CLOCK_FIELDS, unchecked_fields
+from gostore.sim.protocol.specified_run import SpecifiedRun
+from gostore.sim.protocol.watched_run import CLOCK_FIELDS, unchecked_fields
 
 ORDERS: Final = 25
 """The number of runs with random message orders that replace one exhaustive search."""

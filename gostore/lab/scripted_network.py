@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from gostore.core.errors import NotSupported
 from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.rounds import SYNCHRONOUS
-from gostore.sim.steering import SentMessage, SteeredNetwork
+from gostore.sim.protocol.steering import SentMessage, SteeredNetwork
 
 STEP_S: Final = 0.002
 """The virtual time that follows a delivery. It exceeds the latency of a reply to a client."""

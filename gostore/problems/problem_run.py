@@ -29,9 +29,9 @@ from gostore.problems.refused_writes import are_refused, ask_until_served, faile
 from gostore.problems.run_copies import in_own_copy
 from gostore.protocol.assumptions import overridden_bounds
 from gostore.protocol.notices import caveat_bounds
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.quiescence import wait_quiet
-from gostore.sim.specified_run import SpecifiedRun
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.quiescence import wait_quiet
+from gostore.sim.protocol.specified_run import SpecifiedRun
 
 STABLE_S: Final = 2.0
 """How long the goals must have been true before a run that never becomes quiet counts as solved."""

@@ -13,7 +13,7 @@ from gostore.core.errors import RequestFailed
 from gostore.problems.problem import Problem
 from gostore.problems.workloads import Service
 from gostore.protocol.assumptions import assumptions_of
-from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol.cluster import SimProtocolCluster
 
 FIRST_PAUSE_S: Final = 0.25
 """A client's pause after all nodes have refused its request. Each further pause is twice as long."""

@@ -41,7 +41,7 @@ from gostore.protocol.roles import NODES_MAX, Role, keywords_of, roles_in
 from gostore.protocol.solving_layers import solver_of, with_solver_parameters
 from gostore.protocol.topology import topology_in
 from gostore.sim import DEFAULT_NODES, simulate
-from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.system.browser import IN_TAB
 from gostore.system.extras import how_to_install
 

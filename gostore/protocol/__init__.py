@@ -12,7 +12,7 @@ The path of a message
    ``protocol/values.py``).
 2. The core holds it back until an earlier ``me.save`` is on disk (``protocol/node.py``).
 3. The driver counts it, and hands it to the engine (``protocol/driver.py``).
-4. A simulation applies the faults, and schedules its arrival (``sim/protocol_process.py``, ``sim/net.py``).
+4. A simulation applies the faults, and schedules its arrival (``sim/protocol/process.py``, ``sim/machines/net.py``).
 5. A real node sends it through the RPC layer instead (``launch/protocol_node.py``, ``comm/endpoint.py``).
 6. The receiver's driver passes it to its core, which calls ``on_message`` with a copy (``protocol/driver.py``,
    ``protocol/node.py``).
@@ -54,7 +54,7 @@ Graphs and rounds
 -----------------
 A ``Topology`` (``protocol/topology.py``) is a tuple of node names, and a node's ``Neighbourhood`` is a sequence of its
 peers. Both therefore pass through every engine in place of these, without networkx. The end of a synchronous round is a
-reserved timer (``protocol/rounds.py``), which ``sim/rounds.py``, ``launch/rounds.py`` and
+reserved timer (``protocol/rounds.py``), which ``sim/protocol/rounds.py``, ``launch/rounds.py`` and
 ``explore/model/lock_step.py`` fire.
 
 Inside GoStore, a node has only its name. Labels are translated where they enter: by ``Nodes.name_of`` for a cluster's

@@ -1,6 +1,6 @@
 """Decides from the data directories of a cluster whether one of them can be erased, even while shards lack a quorum.
 
-:mod:`gostore.sim.disk_loss_safety` applies the same rule to simulated disks, and explains it.
+:mod:`gostore.sim.clusters.disk_loss_safety` applies the same rule to simulated disks, and explains it.
 """
 
 from __future__ import annotations

@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from gostore.explore.replay.counterexample import CounterexampleReplay
     from gostore.public_types import ClassesByNode, Property, ProtocolOrSpecification
     from gostore.replay.recording_replay import RecordingReplay
-    from gostore.sim.fault_search_result import FaultSearchResult
-    from gostore.sim.fault_trials import Workload
+    from gostore.sim.search.result import FaultSearchResult
+    from gostore.sim.search.trials import Workload
 
 __all__ = ["replay"]
 
@@ -180,8 +180,8 @@ def replay(
 
 
 def _replay_search(token: str, workload: Any, check: Any, options: dict[str, Any]) -> FaultSearchResult:
-    from gostore.sim.fault_search import search_faults
-    from gostore.sim.store_trials import RunToken
+    from gostore.sim.search.fault_search import search_faults
+    from gostore.sim.search.store_trials import RunToken
 
     if workload is None:
         workload = options.pop("workload", None)

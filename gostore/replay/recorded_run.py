@@ -14,7 +14,7 @@ from gostore.protocol.driver import Driver
 from gostore.protocol.state_graph import with_graph
 from gostore.protocol.values import unpack
 from gostore.replay.replay_cluster import RecordedCluster
-from gostore.sim.watched_run import REPLAYED_FIELDS, WatchedRun
+from gostore.sim.protocol.watched_run import REPLAYED_FIELDS, WatchedRun
 
 COPIES_MAX: Final = 1_000
 """The number of copied node states after which they are discarded, which bounds the memory of a long replay."""

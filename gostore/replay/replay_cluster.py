@@ -60,11 +60,11 @@ from gostore.recordings.recorder import (
 from gostore.recordings.recording import ExternalEvent, RecordedRequest, RecordedStep, Recording
 from gostore.recordings.rng_state import restored_state
 from gostore.replay.recorded_environment import RecordedLosses, RecordedMembership, final_state
-from gostore.sim.base import SimOptions
-from gostore.sim.loop import Processor
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_process import NodeWire, ProtocolNodeRecord
-from gostore.sim.world import SimNode
+from gostore.sim.clusters.base import SimOptions
+from gostore.sim.machines.loop import Processor
+from gostore.sim.machines.world import SimNode
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.process import NodeWire, ProtocolNodeRecord
 from gostore.testbed.graph_cluster import LINK_CHANGES, SET_GRAPH
 from gostore.testbed.protocol_cluster import PRINTED_MAX
 from gostore.testbed.state_history import StateHistory

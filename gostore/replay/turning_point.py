@@ -32,7 +32,7 @@ from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.values import unpack
 from gostore.recordings.recorder import BEGUN, MESSAGE, MET, REQUEST
 from gostore.recordings.recording import RecordedStep
-from gostore.sim.property_checks import PropertyChecks
+from gostore.sim.protocol.property_checks import PropertyChecks
 
 if TYPE_CHECKING:
     from gostore.replay.recording_replay import RecordingReplay

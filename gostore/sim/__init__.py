@@ -1,33 +1,14 @@
 """Deterministic simulation: unmodified nodes on virtual time, with fault injection for network, disks and clocks.
 
-:func:`simulate` creates a simulated cluster. It runs in a :class:`~gostore.sim.world.World`, which owns the scheduler
-(:mod:`gostore.sim.scheduler`), one event loop per node (:mod:`gostore.sim.loop`), the network (:mod:`gostore.sim.net`)
-and the disks (:mod:`gostore.sim.disk`). The sub-package :mod:`gostore.sim.hosts` is a small operating system on top of
-these, on which the modules ``host_*`` run ordinary programs.
+:func:`simulate` creates a simulated cluster. The sub-packages are layers, and each imports only those before it:
 
-Apart from that sub-package, the package is flat on purpose. Its modules refer to each other too much to form layers:
-for example, the event loop opens sockets in the network, and the network posts callbacks to the event loop.
+1. :mod:`gostore.sim.machines`: the scheduler, event loops, disks and network.
+2. :mod:`gostore.sim.clusters`: the base class of all simulated clusters, their faults, and the simulated store.
+3. :mod:`gostore.sim.protocol`: clusters that run a user's protocol, and their checked runs.
+4. :mod:`gostore.sim.hosts`: a small operating system, and clusters that run ordinary programs on it.
+5. :mod:`gostore.sim.search`: the fault search, for all three kinds of cluster.
 
-The network
------------
-``Network.transit`` computes the arrival time on every kind of channel, from the nodes' placement (``testbed/network/``)
-and the link. Nothing is stored per pair of nodes: faults are rules (``faults/link_rules.py``), and membership is one
-append-only table (``protocol/peer_names.py``). Small datagrams take a fast path that gives the same run
-(``sim/direct_driver.py``), and so do saves (``sim/direct_save.py``) and the messages of a round
-(``sim/round_driver.py``).
-
-Checked runs
-------------
-``WatchedRun`` (``sim/watched_run.py``) evaluates a specification's properties after every callback or replayed step,
-and refuses a field that it does not know. ``SpecifiedRun`` (``sim/specified_run.py``) adds the clients of ``ask``. The
-fault search, the second opinion, both replays and the labs' runs of a specification derive from these classes, and only
-choose what happens. A runner that chooses single messages, timers or clock readings, the labs' adversary included, does
-so through ``sim/steering.py``.
-
-Programs on the store
----------------------
-``sim/store_trials.py`` performs the runs of a fault search on the store. ``sim/call_log.py`` records the user's calls,
-``sim/call_search.py`` chooses faults for them, ``sim/call_faults.py`` injects those, and ``sim/call_story.py`` reports.
+The import contract in ``pyproject.toml`` enforces this order, and explains its exception.
 """
 
 from __future__ import annotations
@@ -43,19 +24,19 @@ if TYPE_CHECKING:
     from gostore.protocol import NodesArgument, ProtocolArgument
     from gostore.protocol.roles import Role
     from gostore.public_types import Bandwidth, ClassesByNode, Latency, Regions, ServiceTime
-    from gostore.sim.base import SimOptions
-    from gostore.sim.cluster import SimCluster
-    from gostore.sim.loop import Processor
-    from gostore.sim.net import NetConfig
-    from gostore.sim.protocol_cluster import SimProtocolCluster
-    from gostore.sim.world import World
+    from gostore.sim.clusters.base import SimOptions
+    from gostore.sim.clusters.store_cluster import SimCluster
+    from gostore.sim.machines.loop import Processor
+    from gostore.sim.machines.net import NetConfig
+    from gostore.sim.machines.world import World
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 __all__ = ["SimCluster", "SimProtocolCluster", "World", "simulate"]
 
 _HOMES = {
-    "SimCluster": "gostore.sim.cluster",
-    "SimProtocolCluster": "gostore.sim.protocol_cluster",
-    "World": "gostore.sim.world",
+    "SimCluster": "gostore.sim.clusters.store_cluster",
+    "SimProtocolCluster": "gostore.sim.protocol.cluster",
+    "World": "gostore.sim.machines.world",
 }
 
 DEFAULT_NODES: Final = 5
@@ -223,7 +204,7 @@ def simulate(
     from gostore.core.default_seed import choose_seed
     from gostore.protocol.cluster_arguments import cluster_arguments
     from gostore.protocol.parameter_clashes import check_arguments_against
-    from gostore.sim.base import SimOptions
+    from gostore.sim.clusters.base import SimOptions
 
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
     # Searches and sweeps pass a seed of their own, which is certainly not meant for the class.
@@ -251,7 +232,7 @@ def simulate(
     if protocol is None:
         from gostore.core.errors import ConfigError
         from gostore.services.user.decorators import as_policies
-        from gostore.sim.cluster import SimCluster
+        from gostore.sim.clusters.store_cluster import SimCluster
         from gostore.testbed import check_arguments
 
         for argument, given_time in (("service_time", service_time), ("send_time", send_time)):
@@ -278,7 +259,7 @@ def simulate(
 
 def _protocol_cluster(given: Any, options: SimOptions, channels: str, protocol: Any, others: Any) -> SimProtocolCluster:
     from gostore.protocol import prepare_nodes
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
     from gostore.testbed.cluster_origin import ClusterOrigin
 
     count = DEFAULT_NODES if given is None else given

@@ -1,7 +1,7 @@
 """The base class of clusters that run the user's own code instead of the store: history, failures and statistics.
 
 That code is a protocol class for :class:`~gostore.testbed.protocol_cluster.ProtocolCluster`, and ordinary asyncio
-programs for :class:`~gostore.sim.host_cluster.SimHostCluster`. Views, diagrams and the fault search accept both, so
+programs for :class:`~gostore.sim.hosts.cluster.SimHostCluster`. Views, diagrams and the fault search accept both, so
 they test for :class:`UserCodeCluster`.
 """
 

@@ -11,8 +11,8 @@ from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.user_arguments import is_number
-from gostore.sim.links import Link
-from gostore.sim.net import NetConfig
+from gostore.sim.machines.links import Link
+from gostore.sim.machines.net import NetConfig
 
 BUFFER_BYTES: Final = 1 << 40
 """The size of each node's receive buffer, in bytes. It is so large that a slow node never loses a message."""

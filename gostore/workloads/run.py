@@ -25,8 +25,8 @@ from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
 from gostore.programs.messages import SERVICES
 from gostore.programs.program import Program, program
 from gostore.sim import simulate
-from gostore.sim.errors import SimulationError
-from gostore.sim.links import Link
+from gostore.sim.machines.errors import SimulationError
+from gostore.sim.machines.links import Link
 from gostore.workloads import workload_named
 from gostore.workloads.common_requirements import (
     COMMON_REQUIREMENTS,

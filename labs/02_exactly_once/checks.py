@@ -11,8 +11,8 @@ from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, last_message, request_events, simplest
 from gostore.lab.adversary import Adversary, FaultModel, Target, attack
 from gostore.protocol.values import pack
-from gostore.sim.links import Link
-from gostore.sim.net import NetConfig
+from gostore.sim.machines.links import Link
+from gostore.sim.machines.net import NetConfig
 
 NODES = 4
 REACHED = "The receiver holds this text back. Which sequence number does it wait for, and is that one retransmitted?"

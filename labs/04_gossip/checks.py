@@ -10,9 +10,9 @@ import gostore as gs
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, request_events, simplest
 from gostore.lab.adversary import Adversary, FaultModel, Target, attack
-from gostore.sim.errors import LimitError
-from gostore.sim.links import Link
-from gostore.sim.net import NetConfig
+from gostore.sim.machines.errors import LimitError
+from gostore.sim.machines.links import Link
+from gostore.sim.machines.net import NetConfig
 
 NODES = 25
 SLOW = NetConfig(link=Link(latency_s=0.1, sigma=0.1))

@@ -8,8 +8,8 @@ from gostore.check.models import REFUSED
 from gostore.core.errors import GoStoreError
 from gostore.lab import Wrong, asked, check, simplest
 from gostore.lab.adversary import FaultModel, Target, attack
-from gostore.sim.links import Link
-from gostore.sim.net import NetConfig
+from gostore.sim.machines.links import Link
+from gostore.sim.machines.net import NetConfig
 
 FIRST = 1000  # of every node
 PATIENCE_S = 30.0

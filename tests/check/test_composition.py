@@ -25,7 +25,7 @@ from gostore.core.errors import BadRequest, ConfigError
 from gostore.lab.checks import Inconclusive, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.lab.random_orders import random_orders
-from gostore.sim.watched_run import unchecked_fields
+from gostore.sim.protocol.watched_run import unchecked_fields
 from gostore.usercode.capture.from_object import policy_source
 
 
@@ -602,7 +602,7 @@ RUNNERS = {
     ),
     "search_faults": Runner(
         lambda spec: gs.search_faults(spec, faults=["delay"], seeds=6).outcome,
-        ("sim/fault_trials", "sim/faulty_run", "sim/specified_run"),
+        ("sim/search/trials", "sim/search/faulty_run", "sim/protocol/specified_run"),
         weaker={"sometimes": ("holds", "inconclusive")},
     ),
     "search_faults with a workload": Runner(
@@ -618,7 +618,7 @@ RUNNERS = {
     ),
     "cluster.always": Runner(
         watched_run,
-        ("sim/protocol_inspection", "sim/protocol_control", "sim/invariant_log", "testbed/protocol_cluster"),
+        ("sim/protocol/inspection", "sim/protocol/control", "sim/protocol/invariant_log", "testbed/protocol_cluster"),
         refused=tuple(PROPERTIES.keys() - _INVARIANTS),
     ),
     "game": Runner(
@@ -664,10 +664,10 @@ def test_every_runner_is_listed():
     parts = {
         "problems/problem_run",
         "check/predicates",
-        "sim/property_checks",
-        "sim/steering",
-        "sim/watched_run",
-        "sim/invariant_watchers",
+        "sim/protocol/property_checks",
+        "sim/protocol/steering",
+        "sim/protocol/watched_run",
+        "sim/protocol/invariant_watchers",
         "lab/scripted_network",
     }
     assert found - parts == {module for runner in RUNNERS.values() for module in runner.modules}

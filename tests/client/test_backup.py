@@ -29,7 +29,7 @@ from gostore.core.values import unpack
 from gostore.services.db import catalogue
 from gostore.services.db import consistent_cut as pins
 from gostore.services.fs.namespace import tree
-from gostore.sim.cluster import SimCluster
+from gostore.sim.clusters.store_cluster import SimCluster
 
 ACCOUNTS = 24
 BALANCE = 100

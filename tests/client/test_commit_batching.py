@@ -12,7 +12,7 @@ import gostore as gs
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import BadRequest, Conflict, GoStoreError, NotFound, NotOwner, Timeout, TooLarge, Unavailable
 from gostore.core.keyvalue import PointRead, RequestId, Write
-from gostore.sim.cluster import SimCluster
+from gostore.sim.clusters.store_cluster import SimCluster
 
 SHARDS = 4
 

@@ -13,7 +13,7 @@ from gostore.consensus import RaftTunables
 from gostore.consensus.group import Group
 from gostore.consensus.multi_raft import Compaction, Groups
 from gostore.core.events import Event
-from gostore.sim.world import SimNode, World
+from gostore.sim.machines.world import SimNode, World
 from gostore.storage import Wal
 from tests.support.addresses import InWorld
 from tests.support.worlds import run_until

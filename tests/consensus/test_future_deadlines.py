@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from gostore.consensus.future_deadlines import SWEEP_MIN, Deadlines
 from gostore.core.errors import Timeout
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 
 
 @pytest.fixture

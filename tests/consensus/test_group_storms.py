@@ -11,7 +11,7 @@ import pytest
 
 from gostore.consensus.multi_raft import Compaction
 from gostore.core.errors import GoStoreError
-from gostore.sim.world import SimNode, World
+from gostore.sim.machines.world import SimNode, World
 
 from .nodes import Cluster
 

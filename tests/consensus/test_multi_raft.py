@@ -14,7 +14,7 @@ from gostore.consensus.group import SUCCESSOR_TIMEOUTS, Group
 from gostore.consensus.multi_raft import TURN_ENTRIES_MAX, Compaction
 from gostore.consensus.raft import Raft
 from gostore.core.errors import GoStoreError, NotOwner, Timeout, Unavailable
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 from tests.support.worlds import run_until
 
 from . import nodes

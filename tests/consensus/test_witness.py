@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 from tests.support.worlds import run_until
 
 from .nodes import Cluster

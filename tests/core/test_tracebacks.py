@@ -42,7 +42,7 @@ except TypeError as error:
 """
 
 DEFECT = """
-from gostore.sim import cluster as module
+from gostore.sim.clusters import store_cluster as module
 
 del module.SimFaults
 gs.simulate(1)

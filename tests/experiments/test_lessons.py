@@ -13,7 +13,7 @@ from gostore.experiments.replay import Token
 from gostore.experiments.simulation import run_seed
 from gostore.faults import Step
 from gostore.replay import replay
-from gostore.sim.world import CLIENT
+from gostore.sim.machines.world import CLIENT
 from gostore.trace import Causality
 
 SPLIT = [Step(1.0, 5.5, "partition", {"group": ["n1", "n2"]})]

@@ -1,6 +1,6 @@
 """Generates ``gostore/compat/table.py``, the table of old import paths. Run it after moving or renaming something:
 
-    python tests/formats/write_table.py gostore.sim.guard=gostore.sim.determinism_guard
+    python tests/formats/write_table.py gostore.sim.guard=gostore.sim.machines.determinism_guard
     python tests/formats/write_table.py gostore.comm.calls:Shelf=gostore.comm.calls:ReplyCache
 
 Each argument is one move, from the path before your change to the path after it. Earlier entries of the table follow
@@ -144,6 +144,9 @@ def generate(moves):
     names = table["DEFINITIONS"] | table["EXPORTS"]
     definers = {key: {each for each in value if each[0] != "+"} for key, value in present.items()}
     entries = [(module, name) for module in released for name in released[module]]
+    # A module that has moved since the last release had its names under the path before.
+    for home in set(homes.values()) - set(released):
+        released[home] = {name for module in homes if homes[module] == home for name in released[module]}
     for module, entry in sorted(entries, key=lambda pair: pair[1].startswith("+")):
         name, home = entry.lstrip("+"), homes[module]
         old = f"{module}:{name}"

@@ -13,10 +13,11 @@ from collections import deque
 from pathlib import Path
 from typing import Any
 
+from gostore.sim.protocol_cluster import SimProtocolCluster
+
 import gostore as gs
 from gostore.recordings import input_log
 from gostore.recordings.recorder import RecordingProtocol
-from gostore.sim.protocol_cluster import SimProtocolCluster
 from gostore.testbed.recording_builder import recording_of
 
 V1_3 = Path(__file__).parent / "v1_3"

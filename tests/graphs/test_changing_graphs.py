@@ -7,7 +7,7 @@ import networkx as nx
 import pytest
 
 import gostore as gs
-from gostore.sim import input_logs, intervention_log
+from gostore.sim.protocol import input_logs, intervention_log
 
 
 class Reporter:

@@ -11,8 +11,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
-from gostore.sim import input_logs, intervention_log
-from gostore.sim.rerun import StepIndex
+from gostore.sim.protocol import input_logs, intervention_log
+from gostore.sim.protocol.rerun import StepIndex
 
 ENGINES = ["simulate", pytest.param("launch", marks=pytest.mark.slow)]
 

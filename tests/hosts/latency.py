@@ -21,7 +21,7 @@ import time
 from pathlib import Path
 
 import gostore as gs
-from gostore.sim.world import SYNC_S
+from gostore.sim.machines.world import SYNC_S
 
 from .dask_hosts import DaskHosts
 from .namespaces import why_not

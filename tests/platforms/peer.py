@@ -7,7 +7,7 @@ from pathlib import Path
 
 import gostore as gs
 from gostore.experiments.simulation import run_seed
-from gostore.sim.trace import Trace, trace_factory
+from gostore.sim.machines.trace import Trace, trace_factory
 
 CONTENT = b"\r\n\n\x1a\0\xff" * 50_000
 

@@ -66,7 +66,7 @@ def test_a_run_without_a_difference_in_rounding_has_the_same_hash(other: str) ->
 
 @pytest.mark.smoke
 def test_the_default_latencies_on_windows_equal_those_on_linux_to_the_last_bit() -> None:
-    program = "from gostore.sim.links import Link; print(list(Link().quantiles))"
+    program = "from gostore.sim.machines.links import Link; print(list(Link().quantiles))"
     assert run("windows", "-c", program) == run("linux", "-c", program)
 
 

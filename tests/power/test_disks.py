@@ -23,7 +23,8 @@ from gostore.services.db.raft import RaftReplication
 from gostore.services.membership import persistence
 from gostore.services.membership import service as cls_service
 from gostore.services.membership.first_start import FirstStartResult
-from gostore.sim import SimCluster, cloned_cluster_fault, simulate
+from gostore.sim import SimCluster, simulate
+from gostore.sim.clusters import cloned_cluster_fault
 
 KEYS = [f"k{number}" for number in range(6)]
 

@@ -12,7 +12,7 @@ from unittest.mock import patch
 import pytest
 
 from gostore.consensus.group import Group
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 from tests.consensus.nodes import Cluster
 
 NAMES = ("n1", "n2", "n3")

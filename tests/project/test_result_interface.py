@@ -16,7 +16,7 @@ from gostore.experiments.sim_command import _verdict_of
 from gostore.experiments.simulation import run_seed
 from gostore.experiments.soak import SoakPlan
 from gostore.lab import grade, load_lab
-from gostore.sim.determinism_check import check_determinism
+from gostore.sim.protocol.determinism_check import check_determinism
 from tests.project.test_editor_support import Register, undocumented_completions
 
 ROOT = Path(__file__).parents[2]

@@ -22,7 +22,7 @@ from gostore.protocol.values import pack
 from gostore.recordings import input_log
 from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import MAGIC, Recording
-from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.testbed.recording_builder import recording_of
 from tests.support.turn import Always, Turn
 

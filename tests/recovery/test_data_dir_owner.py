@@ -15,7 +15,7 @@ from gostore.core.errors import ConfigError
 from gostore.env import Env, RealClock
 from gostore.recovery.data_dir_owner import other_owner, refuse_other_owner
 from gostore.sim import SimCluster
-from gostore.sim.disk import SimDisk
+from gostore.sim.machines.disk import SimDisk
 
 KEYS = {f"k{number}": number for number in range(20)}
 

@@ -25,8 +25,8 @@ from gostore.recovery import fence
 from gostore.recovery import quorum_loss as recover
 from gostore.services.db.raft import GROUPS_FROM
 from gostore.services.membership.node_state import MASTERS_GROUP
-from gostore.sim.cluster import SimCluster
-from gostore.sim.disk import SimDisk
+from gostore.sim.clusters.store_cluster import SimCluster
+from gostore.sim.machines.disk import SimDisk
 from gostore.storage import Wal
 
 SHARDS = 4

@@ -13,7 +13,7 @@ import sys
 import time
 from contextlib import suppress
 
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 
 
 class Swim(asyncio.DatagramProtocol):

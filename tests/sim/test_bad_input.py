@@ -16,7 +16,7 @@ from gostore.core.errors import BadRequest, ConfigError, PolicyError, Timeout
 from gostore.experiments.simulation import run_seed
 from gostore.faults import WORDS, Faults, Nemesis, Step, UnknownFault, draw
 from gostore.sim import World, simulate
-from gostore.sim.errors import LimitError, SimulationError
+from gostore.sim.machines.errors import LimitError, SimulationError
 from gostore.testbed import STATES
 
 WHERE = r"\[seed 7, virtual time \d+\.\d{6} s\]"

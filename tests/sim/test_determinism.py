@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from gostore.sim.world import World, run
+from gostore.sim.machines.world import World, run
 from tests.support.modules import load
 
 MODEL = Path(__file__).with_name("model.py")

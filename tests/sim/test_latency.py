@@ -10,10 +10,10 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError, GoStoreError
-from gostore.sim.links import Link
-from gostore.sim.loop import Processor
-from gostore.sim.net import NetConfig
-from gostore.sim.world import SYNC_S, SYNC_SIGMA
+from gostore.sim.machines.links import Link
+from gostore.sim.machines.loop import Processor
+from gostore.sim.machines.net import NetConfig
+from gostore.sim.machines.world import SYNC_S, SYNC_SIGMA
 
 
 class Ping:

@@ -14,7 +14,7 @@ import pytest
 from gostore.config import KIB, StorageConfig
 from gostore.core.env_interfaces import File
 from gostore.env import Env
-from gostore.sim.disk import SimDisk
+from gostore.sim.machines.disk import SimDisk
 from gostore.storage import Wal
 from tests.support.clocks import FixedClock
 

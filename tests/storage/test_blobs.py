@@ -16,7 +16,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from gostore.core.errors import BadRequest, Corrupt, NotFound, Unavailable
-from gostore.sim.disk import SimFile
+from gostore.sim.machines.disk import SimFile
 from gostore.storage import BlobStore, blobs
 
 

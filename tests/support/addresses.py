@@ -8,7 +8,7 @@ from gostore.core.address import Address
 
 if TYPE_CHECKING:
     from gostore.services.membership import MembershipService
-    from gostore.sim.world import World
+    from gostore.sim.machines.world import World
 
 PORT = 7000
 

@@ -12,7 +12,7 @@ from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
 from gostore.comm.call_constants import REMEMBER_S
 from gostore.core.errors import Timeout, Unavailable
-from gostore.sim.loop import Processor
+from gostore.sim.machines.loop import Processor
 
 PATIENCE_S = 3.0
 TIMES = (2, 5)

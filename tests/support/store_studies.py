@@ -6,7 +6,7 @@ import statistics
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from gostore.sim.loop import Processor
+from gostore.sim.machines.loop import Processor
 
 
 @dataclass(frozen=True)

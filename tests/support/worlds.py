@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from gostore.sim.errors import LimitError
-from gostore.sim.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World
+from gostore.sim.machines.errors import LimitError
+from gostore.sim.machines.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World
 
 
 def run_until(

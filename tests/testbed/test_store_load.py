@@ -15,8 +15,8 @@ from gostore.check import History
 from gostore.check.store_calls import VERSIONS
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import BadRequest, ConfigError, Conflict, MeasurementWarning, NotSupported
-from gostore.sim.net import Network
-from gostore.sim.tcp_flow import Flow
+from gostore.sim.machines.net import Network
+from gostore.sim.machines.tcp_flow import Flow
 from gostore.testbed import load as load_module
 from gostore.testbed.store_load import cost_meter
 from gostore.viz.live.load_strip import load_strip

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 from gostore.bench.sim import PingProtocol
 from gostore.core.events import Event
 from gostore.protocol.driver import fields_received, fields_sent
-from gostore.sim import scheduler, simulate
+from gostore.sim import simulate
+from gostore.sim.machines import scheduler
 from gostore.trace import Journal
 from gostore.trace.event_buffer import SLACK, EventBuffer, event_of
 

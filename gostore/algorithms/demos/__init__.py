@@ -17,8 +17,8 @@ from typing import Any
 
 from gostore.algorithms.state_machines import Command
 from gostore.protocol.plain_text import plain_text
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_control import ProtocolControl
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.control import ProtocolControl
 
 Cluster = SimProtocolCluster
 """The type of a demonstration's cluster."""

@@ -29,7 +29,7 @@ from gostore.system.lazy_views import load_view
 from gostore.testbed.state_history import StateHistory
 
 if TYPE_CHECKING:
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 STEP_S: Final = 0.001
 """The artificial time between two steps in the journal. The search itself knows only their order."""

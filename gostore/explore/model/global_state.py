@@ -43,7 +43,7 @@ from gostore.protocol.values import unpack
 from gostore.usercode.runtime.error_reports import failure_facts, line_below
 
 if TYPE_CHECKING:
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 __all__ = ["PEEK", "Budget", "GlobalState", "Rules", "Step", "Timing", "ViolationFound", "bits"]
 

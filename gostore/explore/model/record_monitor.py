@@ -22,7 +22,7 @@ from gostore.protocol.values import unpack
 from gostore.testbed.cluster_records import request_of
 
 if TYPE_CHECKING:
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 RECORDS: Final = "records"
 """The first half of ``HiddenStateFound.what`` if a property needs more of the records. The second names the detail."""

@@ -60,7 +60,7 @@ from gostore.protocol.state_observer import trace_lines
 from gostore.protocol.topology import Topology, peers_for
 
 if TYPE_CHECKING:
-    from gostore.sim.world import SimNode
+    from gostore.sim.machines.world import SimNode
 
 CUTS_MAX: Final = 4
 """The maximum number of writes in one callback that get crash points. A core coalesces its saves into two writes."""

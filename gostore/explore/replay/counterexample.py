@@ -35,8 +35,8 @@ from gostore.explore.search_config import Setup
 from gostore.explore.symmetry.renaming import OutOfTime
 from gostore.explore.token_properties import describe_missing
 from gostore.protocol.model_comparison import broken_by_scenario
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.rerun import discard
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.rerun import discard
 from gostore.system.lazy_views import load_view
 
 if TYPE_CHECKING:

@@ -26,9 +26,9 @@ from gostore.explore.replay.directed_retries import DirectedRetries
 from gostore.explore.search.state_checker import violation_in
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.specified_run import SpecifiedRun
-from gostore.sim.watched_run import REPLAYED_FIELDS
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.specified_run import SpecifiedRun
+from gostore.sim.protocol.watched_run import REPLAYED_FIELDS
 from gostore.testbed.retries import RETRY_POLICY
 
 OF_NODES: Final = ("always", "sometimes", "eventually")

@@ -16,7 +16,7 @@ from gostore.protocol.byzantine import byzantine_nodes
 from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.node import Action, Core, Write
 from gostore.protocol.state_observer import Observation
-from gostore.sim.steering import SteeredNodes, TimerSetting
+from gostore.sim.protocol.steering import SteeredNodes, TimerSetting
 from gostore.testbed.state_history import StateHistory, observe
 
 

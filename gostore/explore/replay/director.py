@@ -24,7 +24,7 @@ from gostore.explore.replay.step_performer import StepPerformer
 from gostore.explore.search.state_checker import is_reached_in, violation_in
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk, draws_by_incarnation
-from gostore.sim.protocol_cluster import SimProtocolCluster
+from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.testbed.state_history import StateHistory
 
 VIRTUAL_S_MAX: Final = 1e9

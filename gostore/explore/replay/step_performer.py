@@ -13,7 +13,7 @@ from gostore.explore.replay.directed_nodes import DirectedNodes
 from gostore.explore.search_config import Setup
 from gostore.explore.walk import Walk
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
-from gostore.sim.steering import SentMessage, SteeredNetwork
+from gostore.sim.protocol.steering import SentMessage, SteeredNetwork
 
 STEP_S: Final = 0.01
 """The virtual time between two steps, which lets the effects of the first one finish."""

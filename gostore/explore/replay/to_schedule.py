@@ -22,7 +22,7 @@ from gostore.faults.scripted_scenario import STEPS_MAX, request_step
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import topology_in
 from gostore.sim import simulate
-from gostore.sim.watched_run import REPLAYED_FIELDS, WatchedRun
+from gostore.sim.protocol.watched_run import REPLAYED_FIELDS, WatchedRun
 from gostore.usercode.runtime.error_reports import collecting
 
 STEP_S: Final = 0.1

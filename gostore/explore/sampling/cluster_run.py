@@ -34,11 +34,11 @@ from gostore.protocol.class_loading import Runnable, StartArguments
 from gostore.protocol.group_budgets import crashable
 from gostore.protocol.node import Action, Core, Send
 from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
-from gostore.sim.loop import Processor
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.specified_run import SpecifiedRun
-from gostore.sim.steering import SentMessage, SteeredNetwork, SteeredNodes, TimerSetting
-from gostore.sim.watched_run import CLOCK_FIELDS, unchecked_fields
+from gostore.sim.machines.loop import Processor
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.specified_run import SpecifiedRun
+from gostore.sim.protocol.steering import SentMessage, SteeredNetwork, SteeredNodes, TimerSetting
+from gostore.sim.protocol.watched_run import CLOCK_FIELDS, unchecked_fields
 from gostore.usercode.runtime.error_reports import quiet
 
 CALLBACKS_MAX: Final = 150

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from gostore.core.errors import GoStoreError
 from gostore.lab.attacks.minimizer import JudgedRun
 from gostore.lab.checks import Wrong
-from gostore.sim.errors import LimitError
+from gostore.sim.machines.errors import LimitError
 
 if TYPE_CHECKING:
     from gostore.lab.class_under_test import ProtocolSubject

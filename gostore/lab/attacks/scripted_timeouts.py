@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from gostore.lab.scripted_network import Message, ScriptedNetwork
 
 if TYPE_CHECKING:
-    from gostore.sim.protocol_cluster import SimProtocolCluster
+    from gostore.sim.protocol.cluster import SimProtocolCluster
 
 SILENCE_S_MAX: Final = 5.0
 TICKS_MAX: Final = 1_000

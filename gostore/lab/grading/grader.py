@@ -32,7 +32,7 @@ from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.stages import describe_next_stage
 from gostore.lab.submissions import Submission, cells_of, extract_class_source, file_named
 from gostore.programs.program import Program
-from gostore.sim.errors import SEED_AND_TIME, LimitError
+from gostore.sim.machines.errors import SEED_AND_TIME, LimitError
 from gostore.system.browser import IN_TAB
 from gostore.system.browser_stubs import OnlyOnAComputer
 from gostore.system.gc_tuning import freeze_existing_objects

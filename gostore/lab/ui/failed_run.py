@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from gostore.core.errors import GoStoreError
 from gostore.protocol import prepare
-from gostore.sim.rerun import StepIndex
+from gostore.sim.protocol.rerun import StepIndex
 
 if TYPE_CHECKING:
     from gostore.lab.ui.notebook_interface import OpenLab

@@ -7,6 +7,7 @@ process, and ``audit`` refuses whatever would still reach the real machine. Only
 memory layout.
 
 The package is flat because most of its modules are peers: each simulates one part of the system for a ``process``.
+``cluster`` puts these hosts into a simulated cluster, and ``program`` describes what a host runs.
 
 The standard library's function objects are redirected in place. SQLite runs on the simulated files. An object with a
 finalizer is attributed to the process that created it, and is finalized nowhere else (``sim/hosts/finalizers.py``). A

@@ -23,11 +23,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final, NoReturn
 
-from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts.cpython import Patch
 from gostore.sim.hosts.files import DEVICES, FIRST_DESCRIPTOR
 from gostore.sim.hosts.modules import responsible_process
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
+from gostore.sim.machines.determinism_guard import forbid
 
 SQLITE_VFS: Final = "gostore"
 

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, wait
 from typing import Final
 
-from gostore.sim import determinism_guard
+from gostore.sim.machines import determinism_guard
 
 HAS_GREENLET: Final = importlib.util.find_spec("greenlet") is not None
 """Without greenlet, as in a browser, jobs run on the calling thread (:mod:`gostore.sim.hosts.inline`)."""

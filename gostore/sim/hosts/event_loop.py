@@ -11,14 +11,14 @@ from collections.abc import Callable, Iterator
 from contextvars import Context
 from typing import Any, Final, NoReturn
 
-from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts.cpython import unpatched
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
 from gostore.sim.hosts.selector import HostSelector
 from gostore.sim.hosts.sockets import SocketTable
 from gostore.sim.hosts.task_failures import TaskRegistry
-from gostore.sim.loop import SimFuture, SimTask
-from gostore.sim.trace import describe_callback
+from gostore.sim.machines.determinism_guard import forbid
+from gostore.sim.machines.loop import SimFuture, SimTask
+from gostore.sim.machines.trace import describe_callback
 
 _NOT_SIMULATED: Final = {
     "subprocess_exec subprocess_shell connect_read_pipe connect_write_pipe": "run the other program as a host",

@@ -13,8 +13,8 @@ from gostore.env import Env
 from gostore.protocol.driver import fields_received, fields_sent
 from gostore.protocol.value_text import stable_repr
 from gostore.protocol.values import pack
-from gostore.sim.disk import SimDisk
 from gostore.sim.hosts.process import current_process
+from gostore.sim.machines.disk import SimDisk
 
 SHOWN_BYTES: Final = 120
 """The number of bytes at the start of a packet that its event keeps."""

@@ -14,12 +14,12 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, Final, Self
 
-from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts.audit import check_real_write
 from gostore.sim.hosts.cpython import Function
 from gostore.sim.hosts.files import FIRST_DESCRIPTOR, HostFiles
 from gostore.sim.hosts.process import HostProcess, Replacement
 from gostore.sim.hosts.sockets import FIRST_SOCKET
+from gostore.sim.machines.determinism_guard import forbid
 
 OF_PATHS: Final = (
     "stat lstat fstat statvfs access listdir mkdir rmdir remove unlink rename replace truncate chmod fchmod chown "

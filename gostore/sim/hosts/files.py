@@ -2,9 +2,10 @@
 
 Theory of operation
 -------------------
-Every path belongs to the host's own disk (:mod:`gostore.sim.disk`), which is laid over the real file system. A program
-can read a real file, such as its configuration, but never changes one: the first write copies the file to the simulated
-disk, and a removal only hides it from this host. Real directories appear on the disk when they are first needed.
+Every path belongs to the host's own disk (:mod:`gostore.sim.machines.disk`), which is laid over the real file system. A
+program can read a real file, such as its configuration, but never changes one: the first write copies the file to the
+simulated disk, and a removal only hides it from this host. Real directories appear on the disk when they are first
+needed.
 
 ``fsync`` of a file also persists the directory entries that lead to it, as on Linux's journaling file systems. A later
 rename is durable only after an ``fsync`` of its directory.
@@ -31,11 +32,11 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, Final, NoReturn
 
-from gostore.sim.determinism_guard import forbid
-from gostore.sim.disk import FileAttributes, SimFile
 from gostore.sim.hosts.cpython import unpatched
 from gostore.sim.hosts.process import HostProcess, current_process
-from gostore.sim.scheduler import EPOCH_S
+from gostore.sim.machines.determinism_guard import forbid
+from gostore.sim.machines.disk import FileAttributes, SimFile
+from gostore.sim.machines.scheduler import EPOCH_S
 
 FIRST_DESCRIPTOR: Final = 1_000_000
 """Simulated descriptors are above all real ones, so a call that is not simulated cannot reach a real file."""

@@ -18,9 +18,9 @@ import weakref
 from collections.abc import Iterator
 from typing import Any, Final
 
-from gostore.sim import determinism_guard, finalizer_suppression
 from gostore.sim.hosts.cpython import AllocationHook, Function, Patch, is_mutable_class, unpatched
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
+from gostore.sim.machines import determinism_guard, finalizer_suppression
 
 _build_class: Final = unpatched(builtins.__build_class__)
 _register: Final[Function] = weakref.finalize.__init__

@@ -4,8 +4,9 @@ Python reports no creation of a generator. However, the garbage collector lists 
 their creation. A marker is therefore created whenever another process begins to run, and a generator belongs to the
 process of the last marker before it. The list is read before a collection empties it.
 
-A host's generators are marked as finalized (:mod:`gostore.sim.finalizer_suppression`) whenever their process cannot be
-the one that frees them: during a collection, between two runs of the simulation, and after the process has ended.
+A host's generators are marked as finalized (:mod:`gostore.sim.machines.finalizer_suppression`) whenever their process
+cannot be the one that frees them: during a collection, between two runs of the simulation, and after the process has
+ended.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from dataclasses import dataclass
 from types import GeneratorType
 from typing import TYPE_CHECKING, Any
 
-from gostore.sim.finalizer_suppression import set_finalized
+from gostore.sim.machines.finalizer_suppression import set_finalized
 
 if TYPE_CHECKING:
     from gostore.sim.hosts.process import HostProcess

@@ -13,11 +13,11 @@ from collections.abc import Callable
 from selectors import SelectorKey
 from typing import Any, Final, NoReturn
 
-from gostore.sim.determinism_guard import forbid
-from gostore.sim.handles import PlainTimer
 from gostore.sim.hosts.event_loop import HostLoop
 from gostore.sim.hosts.process import HostProcess, HostThread
 from gostore.sim.hosts.selector import HostSelector
+from gostore.sim.machines.determinism_guard import forbid
+from gostore.sim.machines.handles import PlainTimer
 
 BLOCKED_S_MAX: Final = 3600.0
 """The longest virtual time for which one iteration or job may block. Beyond it, the code probably loops for ever."""

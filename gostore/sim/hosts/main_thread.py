@@ -17,14 +17,14 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Final, NoReturn
 
-from gostore.sim import determinism_guard
-from gostore.sim.errors import DeterminismError
-from gostore.sim.host_program import Host, Program
 from gostore.sim.hosts.cpython import Function
 from gostore.sim.hosts.event_loop import HostLoop
 from gostore.sim.hosts.modules import OwnModules
 from gostore.sim.hosts.process import HostProcess, Replacement
+from gostore.sim.hosts.program import Host, Program
 from gostore.sim.hosts.threads import join_threads
+from gostore.sim.machines import determinism_guard
+from gostore.sim.machines.errors import DeterminismError
 
 FIRST_PID: Final = 5_000_000
 """Simulated process ids are above all real ones."""

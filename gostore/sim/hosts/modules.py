@@ -14,9 +14,9 @@ from importlib.machinery import ModuleSpec, SourceFileLoader
 from types import ModuleType
 from typing import Any, Final
 
-from gostore.sim import determinism_guard
 from gostore.sim.hosts.cpython import unpatched
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
+from gostore.sim.machines import determinism_guard
 from gostore.usercode.module_origin import is_own, is_own_spec
 
 BOOTSTRAP: Final[Any] = sys.modules["_frozen_importlib"]

@@ -3,7 +3,7 @@
 Each module of this package lists its :class:`~gostore.sim.hosts.process.Replacement` objects. A function is redirected
 in place, so it does not matter how a program has obtained it, and a method is replaced in its class. Every call first
 asks whether a simulated process is running on the calling thread. If none is, the call goes to the determinism guard
-(:mod:`gostore.sim.determinism_guard`) or to the original.
+(:mod:`gostore.sim.machines.determinism_guard`) or to the original.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from contextlib import contextmanager
 from types import ModuleType
 from typing import Any, Final
 
-from gostore.sim import determinism_guard
 from gostore.sim.hosts import (
     audit,
     event_loop,
@@ -33,6 +32,7 @@ from gostore.sim.hosts import (
 from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, unpatched
 from gostore.sim.hosts.libraries import extensions, numpy_support, process_pool, set_order, worker_pools
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
+from gostore.sim.machines import determinism_guard
 
 _GUARDED: Final = {(owner, name): new for owner, name, new in determinism_guard._PATCHES}
 _SIMULATED: Final = (event_loop, file_objects, finalizers, main_thread, modules, output, selector, socket_objects)

@@ -2,10 +2,10 @@
 
 Theory of operation
 -------------------
-A process is a :class:`~gostore.sim.loop.SimLoop` whose callbacks resume greenlets, so it has the CPU, the pauses and
-the crashes of any simulated node. A thread runs until it blocks; it is never preempted. Every blocking call is built on
-:meth:`HostProcess.wait`, which names the object that it waits for, and :meth:`Kernel.notify`, which wakes the threads
-that wait for an object. A crash simply never resumes them.
+A process is a :class:`~gostore.sim.machines.loop.SimLoop` whose callbacks resume greenlets, so it has the CPU, the
+pauses and the crashes of any simulated node. A thread runs until it blocks; it is never preempted. Every blocking call
+is built on :meth:`HostProcess.wait`, which names the object that it waits for, and :meth:`Kernel.notify`, which wakes
+the threads that wait for an object. A crash simply never resumes them.
 """
 
 from __future__ import annotations
@@ -24,15 +24,15 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, TypeVar
 
-from gostore.sim import determinism_guard
-from gostore.sim.errors import DeterminismError
-from gostore.sim.handles import PlainHandle, PlainTimer
 from gostore.sim.hosts.carrier import CARRIER, HAS_GREENLET
 from gostore.sim.hosts.cpython import Function, ThreadLocalStorage, unpatched
 from gostore.sim.hosts.generators import HostGenerators
 from gostore.sim.hosts.task_failures import TaskRegistry, comes_from_network
-from gostore.sim.loop import SimLoop
-from gostore.sim.scheduler import Scheduler
+from gostore.sim.machines import determinism_guard
+from gostore.sim.machines.errors import DeterminismError
+from gostore.sim.machines.handles import PlainHandle, PlainTimer
+from gostore.sim.machines.loop import SimLoop
+from gostore.sim.machines.scheduler import Scheduler
 
 if HAS_GREENLET:
     from greenlet import getcurrent, greenlet

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from selectors import EVENT_READ, EVENT_WRITE, SelectorKey
 from typing import Any
 
-from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts.process import HostProcess, Replacement
 from gostore.sim.hosts.sockets import FIRST_SOCKET, SocketTable
+from gostore.sim.machines.determinism_guard import forbid
 
 
 class HostSelector(selectors._BaseSelectorImpl):

@@ -11,13 +11,13 @@ from collections.abc import Iterable, Iterator
 from selectors import EVENT_READ, EVENT_WRITE
 from typing import Any, Final, cast
 
-from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts.cpython import Patch, assignment
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
 from gostore.sim.hosts.sockets import FIRST_SOCKET, Endpoint, SocketTable
 from gostore.sim.hosts.tcp import TcpEnd, os_error
-from gostore.sim.net import ANY, LOOPBACK
-from gostore.sim.sockets import SocketAddress
+from gostore.sim.machines.determinism_guard import forbid
+from gostore.sim.machines.net import ANY, LOOPBACK
+from gostore.sim.machines.sockets import SocketAddress
 
 _NONBLOCK: Final = getattr(socket, "SOCK_NONBLOCK", 0)
 _TYPE_FLAGS: Final = _NONBLOCK | getattr(socket, "SOCK_CLOEXEC", 0)

@@ -10,11 +10,11 @@ from collections import deque
 from selectors import EVENT_READ, EVENT_WRITE
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts.process import HostProcess
 from gostore.sim.hosts.tcp import SocketAttempt, TcpEnd, os_error
-from gostore.sim.net import ANY, DATAGRAM_BYTES_MAX, DATAGRAM_OVERHEAD_BYTES, LOOPBACK
-from gostore.sim.sockets import SocketAddress
+from gostore.sim.machines.determinism_guard import forbid
+from gostore.sim.machines.net import ANY, DATAGRAM_BYTES_MAX, DATAGRAM_OVERHEAD_BYTES, LOOPBACK
+from gostore.sim.machines.sockets import SocketAddress
 
 if TYPE_CHECKING:
     from gostore.sim.hosts.selector import HostSelector

@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from types import ModuleType
 from typing import Any
 
-from gostore.sim import determinism_guard
 from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
+from gostore.sim.machines import determinism_guard
 from gostore.usercode.module_origin import is_library, is_standard_library
 from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS, STEADY_CLOCKS, TIME_CONVERTERS
 

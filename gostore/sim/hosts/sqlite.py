@@ -12,13 +12,13 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote
 
-from gostore.sim import determinism_guard
-from gostore.sim.determinism_guard import forbid
 from gostore.sim.hosts import sqlite_vfs
 from gostore.sim.hosts.audit import SQLITE_VFS
 from gostore.sim.hosts.carrier import CARRIER
 from gostore.sim.hosts.cpython import Function, Patch, thread_id_replaced
 from gostore.sim.hosts.process import HostProcess, Replacement, real_thread_id
+from gostore.sim.machines import determinism_guard
+from gostore.sim.machines.determinism_guard import forbid
 
 _OPEN: Final[Function] = sqlite3.Connection.__init__
 _CLOSE: Final = sqlite3.Connection.close

@@ -20,10 +20,10 @@ from ctypes import POINTER, c_char_p, c_int, c_int64, c_void_p
 from dataclasses import dataclass, field
 from typing import Any, Final, cast
 
-from gostore.sim.disk import SECTOR_SIZE_BYTES
 from gostore.sim.hosts.audit import SQLITE_VFS
 from gostore.sim.hosts.cpython import Function
 from gostore.sim.hosts.process import HostProcess, current_process
+from gostore.sim.machines.disk import SECTOR_SIZE_BYTES
 
 _OK = 0
 _BUSY = 5

@@ -6,7 +6,7 @@ import asyncio
 import traceback
 from typing import Any, Final
 
-from gostore.sim.loop import SWEEP_MIN
+from gostore.sim.machines.loop import SWEEP_MIN
 from gostore.usercode.module_origin import is_library
 
 _NETWORK_MODULES: Final = (

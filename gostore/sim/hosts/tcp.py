@@ -1,7 +1,8 @@
 """The kernel's side of a host's TCP sockets, with the behaviour of Linux.
 
-Retransmission, flow control and the handshake are those of every simulated node (:mod:`gostore.sim.tcp_streams`). A
-socket accepts only the bytes that fit into the window, so the rest stays in the process and dies with it.
+Retransmission, flow control and the handshake are those of every simulated node
+(:mod:`gostore.sim.machines.tcp_streams`). A socket accepts only the bytes that fit into the window, so the rest stays
+in the process and dies with it.
 """
 
 from __future__ import annotations
@@ -12,9 +13,9 @@ import socket
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from gostore.sim.sockets import SocketAddress
-from gostore.sim.tcp_connect import ConnectAttempt
-from gostore.sim.tcp_flow import Flow, Segment
+from gostore.sim.machines.sockets import SocketAddress
+from gostore.sim.machines.tcp_connect import ConnectAttempt
+from gostore.sim.machines.tcp_flow import Flow, Segment
 
 if TYPE_CHECKING:
     from gostore.sim.hosts.sockets import Endpoint

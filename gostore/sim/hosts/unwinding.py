@@ -2,7 +2,8 @@
 
 A greenlet's stack can be freed only by an exception that travels through it. A trace function keeps the program from
 handling that exception: it raises again before any line runs. CPython removes a trace function that raises, so the
-function's finalizer installs the next one. :mod:`gostore.sim.finalizer_suppression` has the counterpart for coroutines.
+function's finalizer installs the next one. :mod:`gostore.sim.machines.finalizer_suppression` has the counterpart for
+coroutines.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A simulation (:class:`~gostore.sim.world.World`) whose machines run ordinary programs."""
+"""A simulation (:class:`~gostore.sim.machines.world.World`) whose machines run ordinary programs."""
 
 from __future__ import annotations
 
@@ -15,8 +15,6 @@ from contextvars import Context
 from functools import partial
 from typing import Any, Final, cast
 
-from gostore.sim import determinism_guard, finalizer_suppression
-from gostore.sim.host_program import Host, Program
 from gostore.sim.hosts import finalizers, patches
 from gostore.sim.hosts.carrier import CARRIER, HAS_GREENLET
 from gostore.sim.hosts.event_loop import HostLoop
@@ -27,10 +25,12 @@ from gostore.sim.hosts.main_thread import isolate, run_program
 from gostore.sim.hosts.modules import BOOTSTRAP, ModuleTables
 from gostore.sim.hosts.output import STREAMS, give_own_output
 from gostore.sim.hosts.process import HostProcess, Kernel, current_process
+from gostore.sim.hosts.program import Host, Program
 from gostore.sim.hosts.task_failures import TaskRegistry
 from gostore.sim.hosts.threads import release_locks_of_dead
-from gostore.sim.loop import SimTask
-from gostore.sim.world import SimNode, World
+from gostore.sim.machines import determinism_guard, finalizer_suppression
+from gostore.sim.machines.loop import SimTask
+from gostore.sim.machines.world import SimNode, World
 
 ABANDONED_WAIT_S: Final = 5.0
 """How long the garbage collector waits for the carrier thread to free a simulation that nobody has closed."""

@@ -1,7 +1,7 @@
 """User-defined latency models for messages between nodes: the argument ``latency`` of a cluster.
 
 Every accepted form of the argument is converted to one sampling function, a :data:`Draw`. Without ``latency``, a
-message takes the latency of its :class:`~gostore.sim.links.Link`.
+message takes the latency of its :class:`~gostore.sim.machines.links.Link`.
 """
 
 from __future__ import annotations

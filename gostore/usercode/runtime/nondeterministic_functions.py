@@ -5,8 +5,8 @@ Three installers replace these functions, each for another kind of code:
 * :mod:`gostore.usercode.runtime.virtual_time` and :mod:`gostore.usercode.runtime.virtual_random` give the code of a
   protocol or policy its own copies of the modules, which use the node's clocks and generator.
 * :mod:`gostore.sim.hosts.sources` redirects the functions themselves for the programs of simulated hosts.
-* :mod:`gostore.sim.determinism_guard` covers all other code that runs inside a simulation. It makes the clocks virtual,
-  and forbids the random functions.
+* :mod:`gostore.sim.machines.determinism_guard` covers all other code that runs inside a simulation. It makes the clocks
+  virtual, and forbids the random functions.
 
 This module lists the groups of functions that all three replace. A function that needs a replacement of its own, such
 as ``time.sleep`` or ``os.urandom``, is named in each installer. Only the first two replace ``time.clock_gettime`` and

@@ -34,9 +34,9 @@ from gostore.core.errors import ConfigError, NotFound, NotSupported
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.view_arguments import Show
-from gostore.sim.base import SimulatedCluster
-from gostore.sim.outside_reader import OutsideReader
-from gostore.sim.rerun import Rerun
+from gostore.sim.clusters.base import SimulatedCluster
+from gostore.sim.protocol.outside_reader import OutsideReader
+from gostore.sim.protocol.rerun import Rerun
 from gostore.testbed.base import check_number
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens

@@ -17,8 +17,8 @@ from gostore.core.usage_hints import FinishedResult, raise_missing_attribute
 from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.class_loading import Program
 from gostore.protocol.layer_views import Hide
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.rerun import can_rerun, discard
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.rerun import can_rerun, discard
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds, figure_names
 from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.focus import describe_missing_figure

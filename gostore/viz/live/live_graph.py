@@ -25,8 +25,8 @@ from gostore.core.errors import BadRequest, GoStoreError, NotSupported, TooLarge
 from gostore.core.events import CALLBACK_TRIGGERS, Event
 from gostore.core.plural import plural
 from gostore.core.view_arguments import UPDATE_S
-from gostore.sim.base import SimulatedCluster
-from gostore.sim.outside_reader import OutsideReader
+from gostore.sim.clusters.base import SimulatedCluster
+from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
 from gostore.testbed.index import cluster_index

@@ -34,11 +34,11 @@ from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.state_outline import Field, Outline, compact_text, outline_of, without_layers
 from gostore.protocol.topology import Topology
 from gostore.protocol.values import short, unpack
-from gostore.sim.invariant_log import InvariantOutcome
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_control import InFlight, ProtocolControl
-from gostore.sim.quiescence import is_quiet
-from gostore.sim.rerun import Rerun
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.control import InFlight, ProtocolControl
+from gostore.sim.protocol.invariant_log import InvariantOutcome
+from gostore.sim.protocol.quiescence import is_quiet
+from gostore.sim.protocol.rerun import Rerun
 from gostore.testbed.event_subscriptions import add_subscription
 from gostore.testbed.node_outlines import copied_objects, reported_outlines
 from gostore.testbed.protocol_cluster import ProtocolCluster

@@ -2,7 +2,7 @@
 
 There are up to three clusters. The *original* is the user's, and is never rewound. The *present* is the run whose
 latest step the view can show: the original, a branch of it, or a restart with redefined classes. The *rerun*
-(:mod:`gostore.sim.rerun`) exists while the view shows an earlier step of the present.
+(:mod:`gostore.sim.protocol.rerun`) exists while the view shows an earlier step of the present.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from gostore.core.errors import NotSupported
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.rerun import Rerun, StepIndex, can_rerun, discard
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.rerun import Rerun, StepIndex, can_rerun, discard
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.live.class_changes import ClassChanges

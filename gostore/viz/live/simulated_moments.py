@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection
 from typing import Final
 
 from gostore.core.events import Event
-from gostore.sim.base import SimulatedCluster
-from gostore.sim.outside_reader import OutsideReader
+from gostore.sim.clusters.base import SimulatedCluster
+from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.viz.live.event_downsampling import STATE_KINDS
 
 GAP_S: Final = 0.05

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 from gostore.core.errors import BadRequest, NotSupported, Unavailable
 from gostore.core.user_arguments import is_exact_int
 from gostore.core.view_arguments import Encoding, Layout
-from gostore.sim.protocol_control import ProtocolControl
-from gostore.sim.rerun import StepIndex
+from gostore.sim.protocol.control import ProtocolControl
+from gostore.sim.protocol.rerun import StepIndex
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.run_navigator import RunNavigator, notice

@@ -1,7 +1,7 @@
 """Films a simulated protocol step by step.
 
-A simulation is repeated for that (:mod:`gostore.sim.rerun`). Its film therefore has every step, however fast the run
-was, and whether or not a view was open.
+A simulation is repeated for that (:mod:`gostore.sim.protocol.rerun`). Its film therefore has every step, however fast
+the run was, and whether or not a view was open.
 
 The player shows only the last picture of each wave of steps (:mod:`gostore.viz.film.waves`), and a picture takes far
 longer than a step. A first repetition therefore only *plans* the frames, and a second draws those that end a wave. If
@@ -20,9 +20,9 @@ from itertools import count, groupby
 from typing import Final, NamedTuple
 
 from gostore.core.events import Event
-from gostore.sim.protocol_cluster import SimProtocolCluster
-from gostore.sim.protocol_control import InFlight
-from gostore.sim.rerun import Rerun, StepIndex, discard
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.protocol.control import InFlight
+from gostore.sim.protocol.rerun import Rerun, StepIndex, discard
 from gostore.system.gc_tuning import fewer_collections
 from gostore.system.progress_line import delayed_status
 from gostore.viz.cluster.networkx_graph import ClusterGraph

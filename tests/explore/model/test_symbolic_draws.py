@@ -3,7 +3,7 @@
 import random
 
 from gostore.explore.model.symbolic_draws import Draw, Symbol, Use
-from gostore.sim import determinism_guard
+from gostore.sim.machines import determinism_guard
 
 
 def uses_by(function):

@@ -12,7 +12,7 @@ from gostore.cli.status import _look
 from gostore.client.status import health
 from gostore.core.errors import Corrupt
 from gostore.sim import SimCluster
-from gostore.sim.disk_loss_safety import intact_chunks
+from gostore.sim.clusters.disk_loss_safety import intact_chunks
 
 
 def look(cluster: SimCluster) -> list[str]:

@@ -21,7 +21,7 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import CommitResult, Page, RequestId, VersionedValue, Write
 from gostore.services.db import DbService
 from gostore.services.db.catalogue import Container
-from gostore.sim.world import SimNode, World
+from gostore.sim.machines.world import SimNode, World
 from gostore.storage import Wal
 
 WAIT_S = 60.0

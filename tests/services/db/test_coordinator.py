@@ -16,7 +16,7 @@ from gostore.services.db import coordinator
 from gostore.services.db.coordinator import TELLERS_MAX, Coordinator
 from gostore.services.db.lock_queue import LockQueue
 from gostore.services.db.state_machine import ShardMachine
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 
 from .bed import until
 

@@ -23,7 +23,7 @@ from gostore.core.errors import (
 )
 from gostore.core.keyvalue import VersionedValue
 from gostore.services.db.raft import GROUPS_FROM, RaftReplication
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 
 from .bed import Cluster, begin, play, put, until
 

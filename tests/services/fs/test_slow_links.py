@@ -8,7 +8,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import Timeout
 from gostore.services.fs.content.replicas import PUT_TIMEOUT_S, Replicas
-from gostore.sim.net import CLIENT, Network
+from gostore.sim.machines.net import CLIENT, Network
 
 MIB = 1 << 20
 

@@ -11,7 +11,7 @@ import pytest
 from gostore.core.adaptive_timeouts import Pace
 from gostore.core.errors import GoStoreError
 from gostore.sim import simulate
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 from tests.support.worlds import run_until
 
 from .worlds import Cluster

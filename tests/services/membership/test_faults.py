@@ -10,7 +10,7 @@ import pytest
 
 from gostore.core.errors import Unavailable
 from gostore.services.membership import MembershipService
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 from tests.support.worlds import run_until
 
 from .conftest import is_master

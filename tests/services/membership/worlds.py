@@ -8,7 +8,7 @@ from gostore.config import NodeConfig
 from gostore.consensus import PROFILES
 from gostore.consensus.multi_raft import Groups
 from gostore.services.membership import MembershipService, next_incarnation
-from gostore.sim.world import SimNode, World
+from gostore.sim.machines.world import SimNode, World
 from gostore.storage import Wal
 from tests.support.addresses import OfService
 from tests.support.worlds import run_until

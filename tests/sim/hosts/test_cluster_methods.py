@@ -7,7 +7,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import NotSupported, Unavailable
-from gostore.sim.host_cluster import SimHostCluster
+from gostore.sim.hosts.cluster import SimHostCluster
 from gostore.testbed.graph_cluster import GraphCluster
 from gostore.testbed.protocol_cluster import ProtocolCluster
 

@@ -18,8 +18,8 @@ from dbm import dumb
 import pytest
 
 import gostore as gs
-from gostore.sim.errors import DeterminismError
 from gostore.sim.hosts.cpython import unpatched
+from gostore.sim.machines.errors import DeterminismError
 
 SIMULATED = {
     "os.remove": (os.remove, "real"),

@@ -21,7 +21,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import ConfigError, NodeFailureWarning, NotSupported
-from gostore.sim.errors import DeterminismError
+from gostore.sim.machines.errors import DeterminismError
 
 RANDOM = {
     "random": lambda: random.uniform(0, 1),

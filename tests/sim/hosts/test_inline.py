@@ -7,8 +7,8 @@ import time
 import pytest
 
 import gostore as gs
-from gostore.sim.errors import DeterminismError
 from gostore.sim.hosts import carrier, world
+from gostore.sim.machines.errors import DeterminismError
 from tests.sim.hosts import test_host_cluster, test_libraries
 
 

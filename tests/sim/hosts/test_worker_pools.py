@@ -10,7 +10,7 @@ import anyio
 import pytest
 
 import gostore as gs
-from gostore.sim.errors import DeterminismError
+from gostore.sim.machines.errors import DeterminismError
 
 HEAD = """
 import queue

@@ -13,7 +13,7 @@ from PIL import Image
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.sim.errors import BrokenInvariant
+from gostore.sim.machines.errors import BrokenInvariant
 from gostore.viz.film import frames, gif
 from gostore.viz.film.deltas import deltas_of, share_parts
 from gostore.viz.film.playback import shots_of

@@ -4,7 +4,7 @@ import networkx as nx
 import pytest
 
 import gostore as gs
-from gostore.sim import intervention_log
+from gostore.sim.protocol import intervention_log
 from gostore.system import progress_line
 from gostore.viz.live import step_films
 from gostore.viz.live.protocol_watch import ProtocolWatch

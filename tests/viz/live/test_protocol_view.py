@@ -11,7 +11,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest, NotSupported
-from gostore.sim.errors import BrokenInvariant
+from gostore.sim.machines.errors import BrokenInvariant
 from gostore.viz.debugger.widget import Debugger
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.steering import parse_request

@@ -21,11 +21,11 @@ from gostore.usercode.module_origin import is_user_code
 
 _ENGINES: Final = {
     "simulate": "gostore.sim",
-    "simulate_hosts": "gostore.sim.host_cluster",
+    "simulate_hosts": "gostore.sim.hosts.cluster",
     "explore": "gostore.explore",
     "workload": "gostore.workloads.run",
-    "check_determinism": "gostore.sim.determinism_check",
-    "search_faults": "gostore.sim.fault_search",
+    "check_determinism": "gostore.sim.protocol.determinism_check",
+    "search_faults": "gostore.sim.search.fault_search",
 }
 """The name under which source code mentions each engine, and the module that defines it."""
 

@@ -11,7 +11,7 @@ import pytest
 
 import gostore as gs
 from gostore.services.fs.content.hedging import HedgedReads, ReadRequest
-from gostore.sim.world import World
+from gostore.sim.machines.world import World
 
 NODES = ["a", "b", "c"]
 

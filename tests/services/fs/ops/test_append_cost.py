@@ -15,7 +15,7 @@ import pytest
 import gostore as gs
 from gostore.services.fs.header import Chunk, Content
 from gostore.services.fs.ops.partial_write import splice
-from gostore.sim.disk import _PendingChanges
+from gostore.sim.machines.disk import _PendingChanges
 
 LINES = [random.Random(number).randbytes(1000) for number in range(1000)]
 PAGE_BYTES = 4096

@@ -15,7 +15,7 @@ from gostore.env import Env
 from gostore.services.fs.content.replicas import Replicas
 from gostore.services.fs.ops import write_path
 from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
-from gostore.sim import world
+from gostore.sim.machines import world
 
 CHUNK = 256 * 1024
 

@@ -1,0 +1,108 @@
+"""Fault injection for simulated clusters, which applies each fault to the simulated network, machines and disks."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+from typing import TYPE_CHECKING
+
+from gostore.core.errors import BadRequest
+from gostore.faults import Faults, UnknownFault
+from gostore.sim.machines.errors import add_seed_and_time
+
+if TYPE_CHECKING:
+    from gostore.sim.clusters.store_cluster import SimCluster
+
+
+class SimFaults(Faults):
+    """The fault injector of a simulated cluster. :class:`~gostore.faults.Faults` documents the faults."""
+
+    def __init__(self, cluster: SimCluster) -> None:
+        super().__init__(cluster._sim_runner, lambda: cluster.nodes, cluster._publish_fault)
+        self._cluster = cluster
+
+    def _explain(self, error: UnknownFault) -> UnknownFault:
+        add_seed_and_time(error, self._cluster.sim.seed, self._cluster.sim.now)
+        return error
+
+    def _check(self, word: str, name: str) -> None:
+        self._cluster.check_fault(word, name)
+
+    async def _apply_rules(self) -> None:
+        self._cluster.sim.net.links.set_rules(self._rules.values())
+
+    async def _kill(self, name: str) -> None:
+        self._cluster._kill_node(name)
+
+    async def _restart(self, name: str) -> None:
+        await self._cluster._restart_node(name)
+
+    async def _pause(self, name: str) -> None:
+        self._cluster._pause_node(name)
+
+    async def _resume(self, name: str) -> None:
+        self._cluster._resume_node(name)
+
+    async def _power_cut(self, name: str) -> None:
+        self._cluster._kill_node(name, power=True)
+
+    async def _lose_disk(self, name: str) -> None:
+        if self._cluster.process_state(name).alive:
+            self._cluster._kill_node(name)
+        self._cluster.sim.node(name).disk.lose()
+
+    async def _copy_disks(self, running: bool) -> None:
+        self._cluster._run_copy(running)
+
+    async def _skew(self, name: str, offset_s: float, drift: float) -> None:
+        if not -1 < drift <= 1:
+            raise BadRequest(f"drift must be above -1 and at most 1, got {drift!r}")
+        clock = self._cluster.sim.node(name).clock
+        clock.jump(offset_s)
+        clock.drift(1.0 + drift)
+
+    async def _slow_disk(self, name: str, sync_s: float) -> None:
+        self._cluster.sim.node(name).disk_slow_s = sync_s
+
+    async def _busy(self, name: str, wait_s: float) -> None:
+        self._cluster.sim.node(name).be_busy(wait_s)
+
+    async def _full_disk(self, name: str, free_bytes: int) -> None:
+        self._cluster.sim.node(name).disk.free_bytes = None if free_bytes < 0 else free_bytes
+
+    async def _fail_syncs(self, name: str, failing: bool) -> None:
+        self._cluster.sim.node(name).disk.failing = failing
+
+    async def _corrupt(self, name: str, file: str, offset: int | None) -> None:
+        sim = self._cluster.sim
+        disk = sim.node(name).disk
+        rng = sim.rng(f"corrupt {sim.callbacks}" if "*" in file else "corrupt")
+        file = file.lstrip("/")
+        matches = [one for one in disk.files() if fnmatchcase(one, file) and disk.read_bytes(one)]
+        if "*" in file and matches:
+            file = rng.choice(matches)
+        try:
+            size = len(disk.read_bytes(file))
+        except OSError:
+            files = ", ".join(disk.files()[:20]) or "none"
+            raise BadRequest(f"{name} has no file {file!r}; it has {files}") from None
+        if not size:
+            raise BadRequest(f"{file} of {name} is empty: there is nothing to corrupt")
+        try:
+            disk.corrupt(file, rng.randrange(size) if offset is None else offset, rng.randrange(8))
+        except ValueError as error:
+            raise BadRequest(str(error)) from None
+
+
+class HostFaults(SimFaults):
+    """The fault injector of a simulated cluster that runs the user's code instead of the store."""
+
+    _copy_disks = None  # type: ignore[assignment]  # marks the fault as unsupported
+
+    def _why_not(self, kind: str) -> str:
+        return "this fault is supported only by a simulated cluster of the store, not by one that runs a protocol"
+
+
+class ProtocolFaults(HostFaults):
+    """The fault injector of a simulated cluster that runs a user-defined protocol class."""
+
+    plain_messages = True

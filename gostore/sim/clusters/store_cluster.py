@@ -1,0 +1,650 @@
+"""Simulated clusters whose nodes run the whole store (membership, database and file system).
+
+The nodes run the same code as real ones, inside a simulation (:class:`~gostore.sim.machines.world.World`). Because
+everything is in this process, the cluster object reads the state of the nodes directly. A status, a snapshot or an
+event therefore costs the cluster no message and no time, and observing a run does not change it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import weakref
+from collections import Counter
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+import msgpack
+
+from gostore.client.connection import Connection
+from gostore.client.nodes import NodeHandle, ProcessState
+from gostore.config import NodeConfig
+from gostore.core.address import Address
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
+from gostore.core.events import Event, Events
+from gostore.core.message_sampler import MessageSampler
+from gostore.core.policy_slots import SERVICE_PREFIX
+from gostore.core.sync_wrappers import shown_as_table
+from gostore.core.tab_completion import hidden_members
+from gostore.core.user_arguments import is_exact_int
+from gostore.faults.injector import cover_new_nodes
+from gostore.faults.scripted_scenario import Schedule
+from gostore.node import Node
+from gostore.protocol.value_classes import ClassTable
+from gostore.protocol.value_walk import ATOMS
+from gostore.services.db.raft import GROUPS_FROM
+from gostore.sim.clusters.base import SimOptions, SimulatedCluster, weak_method_callback
+from gostore.sim.clusters.client_runner import SimRunner
+from gostore.sim.clusters.cloned_cluster_fault import ClusterCopies
+from gostore.sim.clusters.disk_loss_safety import can_spare
+from gostore.sim.clusters.faults import SimFaults
+from gostore.sim.clusters.regional_connection import RegionalConnection
+from gostore.sim.machines.net import Network
+from gostore.sim.machines.packet_codec import CountingCodec, MessageCounts, SharedCodec
+from gostore.sim.machines.world import SimNode
+from gostore.testbed import Testbed
+from gostore.testbed.store_load.generator import CLIENT_REGION
+from gostore.testbed.store_totals import TOTALS_SHOWN, Statistics, sum_processes
+from gostore.testbed.user_class_validation import checked_policies
+from gostore.usercode.runtime.class_links import link_copies
+from gostore.usercode.runtime.original_classes import ORIGINALS
+from gostore.usercode.runtime.output_capture import ROUTING, current_output
+
+NODES_DEFAULT: Final = 5
+NODES_MAX: Final = 2_000
+PORT: Final = 7_000
+REST_PORT: Final = 8_080
+
+LOOK_GAP_S: Final = 0.001
+"""Virtual seconds between two polls of the nodes while the testbed waits for a condition, in a cluster of five."""
+LOOK_GAP_S_MAX: Final = 2.0
+"""The longest interval between two polls of the nodes, in virtual seconds. Larger clusters are polled less often."""
+
+_RESERVED: Final = ("name", "data_dir", "cluster", "join", "host", "tcp_port", "udp_port", "policies", "secret")
+
+
+def _serialized_copy(event: Event) -> Event:
+    """Return a copy of the event as if it had been serialized and sent by a real node.
+
+    The copy has the same types as in a real cluster, and shares no mutable object with the node.
+    """
+    if ATOMS.issuperset(map(type, event.data.values())):  # a fast path with the same result
+        return Event(event.node, event.seq, event.kind, event.stamp, event.time_s, event.cause, dict(event.data))
+    return Event.from_wire(msgpack.unpackb(msgpack.packb(event.to_wire())))
+
+
+class _CapturingRunner(SimRunner):
+    """Routes the standard streams while the simulation advances, to capture the output of users' services."""
+
+    def _drive(self, *args: Any, **options: Any) -> None:
+        with ROUTING:
+            super()._drive(*args, **options)
+
+
+class _AnyNodeConnection(Connection):
+    """Sends calls to any node, which tests forwarding. Only a load asks the leaders, so that its figures are true."""
+
+    def leader(self, container: str, key: str, shard: int | None = None) -> str | None:
+        return None if CLIENT_REGION.get() is None else super().leader(container, key, shard)
+
+
+class Machine:
+    """A simulated cluster's record of one storage node: its settings, its process state and its main coroutine.
+
+    The simulation holds this record, so the record must not keep the cluster object alive.
+    """
+
+    def __init__(self, name: str, settings: Mapping[str, Any], configure: Callable[[Machine], NodeConfig]) -> None:
+        self.name = name
+        self.settings = dict(settings)
+        self.life = ProcessState.STOPPED
+        self.why = ""
+        self.join: tuple[str, ...] = ()
+        self.new = False
+        """Whether the node starts as part of a new cluster, so that no other node can know it yet."""
+        self.app: Node | None = None
+        self.samplers: dict[str, MessageSampler] | None = None
+        """The sampler of each subscription of the present process, or None until that process has begun."""
+        self.started = asyncio.Event()
+        self.on_start: Callable[[SimNode], None] = lambda node: None
+        self.on_running: Callable[[Node], None] = lambda app: None
+        self.on_exit: Callable[[str, str], None] = lambda name, why: None
+        self.on_exception: Callable[[str, BaseException], None] = lambda name, error: None
+        self._configure = configure
+
+    @property
+    def configuration(self) -> NodeConfig:
+        return self._configure(self)
+
+    async def main(self, node: SimNode) -> None:
+        """Run the node as this machine's process. If the node fails to start or raises, record why and exit."""
+        try:
+            await self._serve(node)
+        except GoStoreError as error:
+            self._exit(node, f"did not start: {error.message}")
+        except Exception as error:
+            node.env.log.exception("%s ended", self.name)
+            self.on_exception(self.name, error)
+            self._exit(node, f"was ended by {type(error).__name__}: {error}")
+
+    async def _serve(self, node: SimNode) -> None:
+        """Start the node, and run it until it ends by itself."""
+        self.on_start(node)
+        app = self.app = Node(self._configure(self), node.env)
+        node.loop.hold(app)  # keep it alive after a crash, when the next process replaces ``self.app``
+        await app.start()
+        self.on_running(app)
+        self.life = ProcessState.RUNNING
+        self.started.set()
+        await app.wait_ended()
+        await app.finish()
+        await app.stop()
+        self._exit(node, f"ended with status {app.status}")
+
+    def _exit(self, node: SimNode, why: str) -> None:
+        """Record that the process has ended without being killed, wake those who await its start, and stop it."""
+        self.life = ProcessState.CRASHED
+        self.why = why
+        self.started.set()
+        self.on_exit(self.name, why)
+        node.stop_process()
+
+
+@hidden_members("can_spare", "running", "states", "watch_client")
+class SimCluster(SimulatedCluster, Testbed):
+    """A simulated cluster whose nodes run the database and file system. :func:`gostore.sim.simulate` creates it."""
+
+    faults: SimFaults
+    _is_read_directly = True
+    heard = frozenset({"member", "policy_failed", "policy_installed", "note", "task_failed"})
+
+    def __init__(
+        self,
+        nodes: int,
+        options: SimOptions,
+        policies: Mapping[str, type],
+        settings: Mapping[str, Any] | None = None,
+        routing: str | None = None,
+    ) -> None:
+        if routing not in (None, "launch", "connect"):
+            raise ConfigError(f"routing = {routing!r:.60}: expected 'launch', 'connect' or None")
+        self._routing = routing
+        if not is_exact_int(nodes, at_least=1, at_most=NODES_MAX):
+            raise ConfigError(f"nodes must be between 1 and {NODES_MAX}, got {nodes!r}")
+        for reserved in _RESERVED:
+            if reserved in (settings or {}):
+                raise ConfigError(f"{reserved}: the simulation sets it for each node; remove it from your settings")
+        names = [f"n{number}" for number in range(1, nodes + 1)]
+        world = options.world(nodes=names)
+        has_services = (settings or {}).get("services") or any(slot.startswith(SERVICE_PREFIX) for slot in policies)
+        runner_class = _CapturingRunner if has_services else SimRunner
+        runner = runner_class(world, virtual_s_max=options.virtual_s_max, callbacks_max=options.callbacks_max)
+        super().__init__(options, world, runner)
+        self._observing = runner._turn
+        # The real time that a poll takes grows with the square of the number of nodes, so poll large clusters less
+        # often.
+        self._look_gap_s = min(LOOK_GAP_S * (nodes / NODES_DEFAULT) ** 2, LOOK_GAP_S_MAX)
+        self._secret = hashlib.sha256(f"secret of {options.seed}".encode()).hexdigest()[:32]
+        self._settings = _merged({"cls": {"expect": nodes}, "rest": {"port": REST_PORT}}, settings or {})
+        if policies:
+            self._settings["policies"] = checked_policies(policies, names)
+        self._keep_service_classes(policies)
+        self._shared_classes = self._service_client.shared_classes if self._service_classes else {}
+        self._codec = partial(SharedCodec, encrypts=options.hashed)
+        self._message_counts = MessageCounts()
+        self._node_codec = partial(CountingCodec, encrypts=options.hashed, counts=self._message_counts)
+        self._regional_connections: dict[str, Connection] = {}
+        self._machines: dict[str, Machine] = {}
+        self._ended_statistics: list[Statistics] = []  # of the processes that were replaced or removed
+        self._on_node_running: Callable[[Node], None] = lambda app: None
+        """Called when a process has started, before the tasks of its services run."""
+        self._end_abandoned_faults: Callable[[], None] = lambda: None
+        """Ends the faults at calls of an earlier ``perform`` that will never run."""
+        self._copies = ClusterCopies(self.sim)
+        self.faults = SimFaults(self)
+        for name in names:
+            self._add_machine(name, {})
+
+    def _of(self, name: str) -> Machine:
+        return self._machines[name]
+
+    # node configuration
+
+    def _add_machine(self, name: str, settings: Mapping[str, Any]) -> Machine:
+        """Create the record and the handle of a node, which does not start yet. Raises :class:`ConfigError`."""
+        # The simulation holds `configure`, which therefore uses these locals instead of keeping the cluster alive.
+        cluster = self.name
+        secret = self._secret
+        common = self._settings
+        addresses = self.sim.net.hosts
+
+        def configure(machine: Machine) -> NodeConfig:
+            node_settings = _merged(common, machine.settings)
+            if machine.new:
+                node_settings = _merged(node_settings, {"cls": {"arrival_s": 0.0}})
+            return NodeConfig.from_dict(
+                {
+                    **node_settings,
+                    "name": machine.name,
+                    "cluster": cluster,
+                    "secret": secret,
+                    "data_dir": "disk",
+                    "host": addresses[machine.name].address if machine.name in addresses else "127.0.0.1",
+                    "tcp_port": PORT,
+                    "udp_port": PORT,
+                    "join": machine.join,
+                }
+            )
+
+        machine = Machine(name, settings, configure)
+        config = configure(machine)  # report invalid settings before anything runs
+        if mismatch := config.ring.describe_seed_mismatch(common.get("ring", {}).get("seed")):
+            raise ConfigError(mismatch)
+        self._machines[name] = machine
+        self.nodes.add(NodeHandle(self, self._runner, name))
+        return machine
+
+    # start and stop
+
+    async def _boot(self) -> None:
+        """Connect the client, start all nodes, and wait for them. The others join through the first node."""
+        env = self.sim.client().env
+        env.codec = self._codec
+        self._record_faults(env, lambda: asyncio.get_running_loop().time())
+        connection_class = Connection if self._routing else _AnyNodeConnection
+        self._connection = connection_class(env, cluster=self.name, secret=self._secret, host=self.sim.client().address)
+        weak_answers = weakref.WeakMethod(self._answers)  # the connection must not keep the cluster alive
+
+        def is_usable(name: str) -> bool:
+            answers = weak_answers()
+            return answers is not None and answers(name)
+
+        if self._routing != "connect":
+            self._connection.is_usable = is_usable
+        await self._connection.open()
+        first, *others = self._machines.values()
+        self._power_on(first, (), new=True)
+        for machine in others:
+            self._power_on(machine, (self._joinable(first.name),), new=True)
+        for machine in self._machines.values():
+            await self._wait_started(machine)
+
+    def _power_on(self, machine: Machine, join: tuple[str, ...], *, new: bool = False) -> None:
+        """Start a node's process, which joins through the addresses ``join``. See :attr:`Machine.new` for ``new``."""
+        machine.join = join
+        machine.new = new
+        machine.samplers = None
+        machine.life = ProcessState.STARTING
+        machine.started.clear()
+        machine.on_start = weak_method_callback(self._on_start)
+        machine.on_running = weak_method_callback(self._on_running)
+        machine.on_exit = weak_method_callback(self._on_exit)
+        machine.on_exception = weak_method_callback(self._report_exception)
+        if machine.name in self.sim.nodes:
+            self.sim.node(machine.name).main = machine.main  # a removed node may have had the name before
+            node = self.sim.restart(machine.name)
+        else:
+            node = self.sim.add_node(machine.name, machine.main)
+        assert self._connection is not None
+        if self._routing != "connect" or machine.name not in self._connection.members:
+            self._connection.started(machine.name, Address(node.address, PORT, PORT))
+
+    def _on_running(self, app: Node) -> None:
+        self._on_node_running(app)  # The hook may have changed while the node was starting.
+
+    def _joinable(self, name: str) -> str:
+        """Return the address through which another node can join at this one."""
+        return f"{self.sim.node(name).address}:{PORT}"
+
+    def _join_addresses(self, name: str) -> tuple[str, ...]:
+        """Return the addresses of all nodes other than ``name``, through which it can join the cluster."""
+        return tuple(self._joinable(other) for other in self._machines if other != name)
+
+    async def _wait_started(self, machine: Machine) -> None:
+        """Wait until a node has started. Raises :class:`Timeout`, or :class:`ConfigError` if it has failed."""
+        try:
+            async with asyncio.timeout(self.start_timeout_s):
+                await machine.started.wait()
+        except TimeoutError:
+            end = self._log_end(machine.name)
+            raise Timeout(f"{machine.name} does not answer {self.start_timeout_s:g} s after its start{end}") from None
+        if machine.life is ProcessState.CRASHED:
+            self._unseen_failures.receipt(machine.name).is_read = True  # the following error reports it
+            raise ConfigError(f"{machine.name} {machine.why}{self._log_end(machine.name)}")
+
+    async def _shut_down(self) -> None:
+        for machine in self._machines.values():
+            if machine.life.alive:
+                machine.life = ProcessState.STOPPED
+        self._connection = None
+        self._regional_connections.clear()
+        # All nodes have stopped. Close the simulation when its current step is over.
+        self._sim_runner.over = True
+
+    # observing the nodes from outside the simulation
+
+    def _read(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        return self._sim_runner.read(coroutine)
+
+    def snapshot_sync(self) -> dict[str, Any]:
+        """Return the cluster's current state, as :meth:`snapshot` does. This changes neither the run nor its hash."""
+        return dict(self._read(self.snapshot()))
+
+    def _on_start(self, node: SimNode) -> None:
+        """Prepare a new process before its node starts: its codec, the user's classes, and the subscriptions."""
+        self._keep_statistics(node.name)
+        node.env.codec = self._node_codec
+        python = node.env.python
+        shared = self._shared_classes
+        node.env.python = lambda: {**python(), ORIGINALS: shared}
+        self._machines[node.name].samplers = {
+            subscription.name: self._listen(node, subscription.categories, subscription.messages_per_s)
+            for subscription in self._subscriptions
+        }
+
+    async def _came_up(self) -> None:
+        # Virtual time stands still after the start, so a service would otherwise not have its attributes yet.
+        for node in self.running().values():
+            await node.user.wait_begun()
+
+    async def _follow(self, name: str) -> None:
+        """Do nothing, because a simulated node's events are subscribed to at its start, before it publishes any."""
+
+    async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_per_s: float) -> bool:
+        samplers = self._machines[name].samplers
+        if samplers is not None:  # Otherwise the process subscribes when it begins.
+            if subscription not in samplers:
+                samplers[subscription] = self._listen(self.sim.node(name), categories, messages_per_s)
+            samplers[subscription].rate = messages_per_s
+        return True
+
+    def _event_buses(self) -> dict[str, Events]:
+        return {name: self.sim.node(name).env.events for name in self.running()}
+
+    def watch_client(self) -> None:
+        """Also record the ``send`` and ``recv`` events of the simulated client machine, from which the user calls."""
+        self._listen(self.sim.client(), ("message",), -1.0)
+
+    def _listen(self, node: SimNode, categories: Sequence[str], messages_per_s: float) -> MessageSampler:
+        """Copy a process's events of these categories to the journal, and return the sampler of its message events."""
+        journal = weakref.ref(self.events)
+        sim = self.sim.scheduler
+        sampler = MessageSampler(messages_per_s, sim.now)
+
+        def hear(event: Event) -> None:
+            events = journal()
+            if events is None:
+                return
+            if event.category == "message" and not sampler.admits(sim.now):
+                events.sampled += 1
+                return
+            token = current_output.set(None)  # What a subscriber prints is not the output of a service.
+            try:
+                events.append(_serialized_copy(event))
+            except Exception as error:  # an observer has failed, which must not affect the node that published
+                sim.abort(error, node.name)
+            finally:
+                current_output.reset(token)
+
+        node.env.events.subscribe(hear, categories)
+        return sampler
+
+    async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
+        """Call an ``admin`` function of each node that can answer, without a message and in no virtual time."""
+        answers: dict[str, dict[str, Any] | GoStoreError] = {}
+        for name, machine in self._machines.items():
+            if not machine.life.answers:
+                continue
+            if machine.app is None or machine.life is ProcessState.STARTING:
+                answers[name] = Unavailable(f"{name} is starting")
+                continue
+            answer: dict[str, Any] = _call_admin(machine.app, function)
+            answers[name] = answer
+            if function == "status":
+                self._learn(name, answer)
+        return answers
+
+    def _ask_inventories(self, question: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        answers = {}
+        with self._observing:  # No other thread advances the nodes meanwhile.
+            for name, node in self.running().items():
+                if name in arguments and self.process_state(name) is ProcessState.RUNNING:
+                    with contextlib.suppress(GoStoreError):  # A user's placement may fail.
+                        answers[name] = node.admin.contents.answer(question, arguments[name])
+        return answers
+
+    async def _ask_arcs(self, name: str) -> list[Any]:
+        app = self._machines[name].app
+        if app is None or not hasattr(app, "admin"):
+            raise Unavailable(f"{name} has ended or is starting")
+        return list(_call_admin(app, "arcs"))
+
+    def _keep_statistics(self, name: str) -> None:
+        """Keep the counters of a node's previous process for :meth:`totals`."""
+        if (app := self._machines[name].app) is not None:
+            self._ended_statistics.append(_statistics_of(app))
+
+    @shown_as_table(*TOTALS_SHOWN)
+    async def totals(self) -> dict[str, Any]:
+        present: list[Statistics] = []
+        ended = list(self._ended_statistics)
+        for machine in self._machines.values():
+            if machine.app is not None:
+                is_present = machine.life.alive and machine.life is not ProcessState.STARTING
+                (present if is_present else ended).append(_statistics_of(machine.app))
+                if is_present:
+                    self._warn_of_overrides(machine.name, machine.app.endpoint.pace.described())
+        totals = sum_processes(present, ended)
+        dropped = Counter(totals["dropped"]) + Counter(self.sim.net.drops)
+        return totals | self._message_counts.totals() | {"dropped": dict(dropped), "incomplete": []}
+
+    # operations on single nodes
+
+    def _kill_node(self, name: str, *, power: bool = False) -> None:
+        super()._kill_node(name, power=power)
+        self._on_exit(name, self.why_ended(name))
+
+    async def _restart_node(self, name: str) -> None:
+        machine = self._machines[name]
+        if machine.life.alive:
+            self._kill_node(name)
+        self._power_on(machine, self._join_addresses(name))
+        await self._wait_started(machine)
+
+    async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
+        if len(self._machines) >= NODES_MAX:
+            raise BadRequest(f"there are {NODES_MAX} nodes already")
+        number = len(self._machines) + 1
+        while name is None or name in self._machines:
+            name = f"n{number}"
+            number += 1
+        machine = self._add_machine(name, settings)
+        await cover_new_nodes(self.faults)
+        self._power_on(machine, self._join_addresses(name))
+        await self._wait_started(machine)
+        return name
+
+    async def _can_spare(self, name: str, others: Sequence[str]) -> bool:
+        apps = {node: app for node in (name, *others) if (app := self._machines[node].app) and hasattr(app, "admin")}
+        if len(apps) <= len(others):  # A node is still reading its log.
+            return False
+        has_raft = any(GROUPS_FROM in app.groups.opened for app in apps.values())
+        return has_raft and can_spare(name, apps, self.sim.nodes)
+
+    async def _forget_node(self, name: str) -> None:
+        if self._machines[name].life.alive:
+            self._kill_node(name)
+        self.sim.node(name).disk.lose()
+        self._keep_statistics(name)
+        del self._machines[name]
+        self.nodes.remove(name)
+
+    def _on_exit(self, name: str, why: str) -> None:
+        """Tell the client's connection that a node's process has ended, as a launcher does."""
+        if self._connection is not None and self._routing != "connect":
+            self._connection.ended(name)
+
+    # queries of the testbed
+
+    def _network_model(self) -> Network:
+        return self.sim.net
+
+    def _connected(self) -> Connection:
+        """Return the client's connection, or within a load's request that of its region."""
+        self._sim_runner.refuse_while_reading()
+        shared = super()._connected()
+        owner, region = CLIENT_REGION.get() or (None, None)
+        if owner is not shared or region is None:
+            return shared
+        if region not in self._regional_connections:
+            self._regional_connections[region] = RegionalConnection(shared, self.sim.net, region)
+        return self._regional_connections[region]
+
+    def _answers(self, name: str) -> bool:
+        machine = self._machines.get(name)
+        return machine is not None and machine.life.answers
+
+    def why_ended(self, name: str) -> str:
+        machine = self._machines[name]
+        return machine.why if machine.life is ProcessState.CRASHED else f"is {machine.life}"
+
+    def rest_url_of(self, name: str) -> str | None:
+        machine = self._machines[name]
+        has_started = machine.life.alive and machine.life is not ProcessState.STARTING
+        if machine.app is None or not has_started or machine.app.rest.port <= 0:
+            return None
+        return f"http://{self.sim.node(name).address}:{machine.app.rest.port}"
+
+    def perform(self, schedule: Schedule) -> Coroutine[Any, Any, None]:
+        """Inject the faults of a schedule, each at its time or at its call, then heal and wait for recovery.
+
+        A fault at a call needs your program to run beside this method. If that call does not come, the fault is
+        dropped with a ``NoFaultWarning``.
+
+        Args:
+            schedule: A list of steps, such as that of ``random_faults`` or of a result of ``gs.search_faults``.
+
+        Raises:
+            BadRequest: The schedule is invalid.
+        """
+        from gostore.sim.search.call_faults import is_call_fault  # Most programs need none of the search's code.
+        from gostore.sim.search.observed_program import perform_with_call_faults
+
+        # This is no `async def`, so that `gather(workload(), perform(...))` also sees the workload's first call.
+        if isinstance(schedule, list | tuple) and any(map(is_call_fault, schedule)):
+            self._check_running()
+            return perform_with_call_faults(self, schedule)
+        return super().perform(schedule)
+
+    def _run_copy(self, running: bool) -> None:
+        """Start or stop a second cluster that runs on copies of this cluster's disks."""
+        if running:
+            self._copies.start(self._machines, PORT)
+        else:
+            self._copies.stop()
+
+    def can_spare(self, name: str) -> bool:
+        """Return whether the node can lose its disk without data loss.
+
+        That is the case if the other nodes hold a majority of every Raft group and a copy of every file chunk.
+        """
+        apps = {other: machine.app for other, machine in self._machines.items() if machine.app is not None}
+        return can_spare(name, apps, self.sim.nodes)
+
+    # inspecting nodes without advancing the simulation
+
+    def states(self) -> dict[str, dict[str, Any]]:
+        """Return the current state of every node, by name, without sending a message.
+
+        This also works after the simulation has stopped.
+
+        Each state has the keys ``life`` (state of the process), ``incarnation`` (number of starts), ``tasks`` (number
+        of unfinished tasks), ``ready`` (callbacks waiting for the CPU), ``clock_offset_s`` (how far the clock is
+        ahead), ``unsynced`` (file -> bytes that a power cut may lose) and ``status`` (as reported by the ``admin``
+        service; None while the node is down).
+        """
+        states: dict[str, dict[str, Any]] = {}
+        for name, machine in self._machines.items():
+            node = self.sim.nodes.get(name)
+            if node is None:
+                continue
+            is_serving = machine.life.alive and machine.life is not ProcessState.STARTING
+            states[name] = {
+                "life": str(machine.life),
+                "incarnation": node.incarnation,
+                "tasks": len(node.loop.tasks()),
+                "ready": node.loop.ready,
+                "clock_offset_s": round(node.clock.offset_s(), 6),
+                "unsynced": node.disk.unsynced(),
+                "status": _call_admin(machine.app, "status") if is_serving and machine.app is not None else None,
+            }
+        return states
+
+    def instances(self, service: str | None = None) -> dict[str, Any]:
+        """Return the objects of a service on the running nodes, by node. Read them, but do not modify them.
+
+        ``service`` may be omitted if there is only one.
+        """
+        name = self._chosen_service(service)
+        link_copies()
+        hosted = {node: app.user.instances() for node, app in self.running().items() if hasattr(app, "user")}
+        return {node: objects[name] for node, objects in hosted.items() if name in objects}
+
+    def _user_classes(self) -> tuple[list[type], ClassTable]:
+        """Return the classes of the services, and those of the values in their calls."""
+        return list(self._service_classes.values()), self._service_client.classes
+
+    def _remote_exceptions(self) -> dict[str, str]:
+        """Describe the first exception of each type that a remote function has raised to this program."""
+        return self._service_client.exceptions
+
+    def running(self) -> dict[str, Node]:
+        """Return the :class:`Node` object of each live node, by name, for checks that read node state directly."""
+        return {name: machine.app for name, machine in self._machines.items() if machine.app and machine.life.alive}
+
+    # virtual time
+
+    async def sleep(self, seconds: float) -> None:
+        """Advance virtual time by ``seconds``."""
+        await asyncio.sleep(seconds)
+
+    def sleep_sync(self, seconds: float) -> None:
+        """Advance virtual time by ``seconds``, blocking until the simulation has got there."""
+        self._runner.run_sync(self.sleep(seconds))
+
+    def run(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        """Run your coroutine inside the simulation and return its result. Sleeps and timeouts use virtual time."""
+        return self._runner.run_sync(coroutine)
+
+
+def _merged(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge nested settings into a new dictionary. Where both have a value, that of ``over`` is taken."""
+    merged = dict(base)
+    for key, value in over.items():
+        below = merged.get(key)
+        if isinstance(below, Mapping) and isinstance(value, Mapping):
+            merged[key] = _merged(below, value)
+        else:
+            merged[key] = value
+    return merged
+
+
+def _statistics_of(app: Node) -> Statistics:
+    """Return the statistics of a process, which has none until it has started its endpoint and its services."""
+    return dict(_call_admin(app, "statistics")) if hasattr(app, "admin") and app.endpoint.has_started else {}
+
+
+def _call_admin(app: Node, function: str) -> Any:
+    """Call a function of the node's ``admin`` service directly, without a message, and return its result.
+
+    Raises :class:`NotSupported` if the function suspends.
+    """
+    coroutine = getattr(app.admin, function)(None)
+    try:
+        coroutine.send(None)  # runs it until it returns or first suspends
+    except StopIteration as end:
+        return end.value
+    coroutine.close()
+    raise NotSupported(f"admin.{function} does not return immediately; call it as a remote function instead")

@@ -1,0 +1,246 @@
+"""Injects faults at single calls of a user's program, each of which a real fault can cause.
+
+A call is *refused* if no majority answers, and *slow* if its caller or its link stalls. It has a *timeout* although it
+takes effect if its reply is lost, and takes effect *late* if its request is delayed. Its node may *crash* after it.
+
+In a schedule, such a fault is a :class:`~gostore.faults.Step` whose times count from its call, as in
+``Step(0, 0.3, "call_timeout", {"function": "acquire", "call": "db.set", "number": 2})``. The address has no line
+number, so that it survives edits of the program.
+
+A shard rejects a request once it has seen a later one of the same connection, and so does a service's node. A late
+write therefore arrives before its connection's next write. That leaves out the real case of a write that is overtaken
+by one to another shard. A caller that stalls does not renew its leases either.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Iterable
+from contextlib import suppress
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.client.nodes import ProcessState
+from gostore.client.operations import Operation, Proceed
+from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable
+from gostore.faults.nemesis import Step
+from gostore.faults.scripted_scenario import CALM_S, read_schedule
+from gostore.sim.search.call_log import COMPOSITE, Call, CallLog, StoryRow
+
+if TYPE_CHECKING:
+    from gostore.sim.clusters.store_cluster import SimCluster
+
+REFUSAL: Final = "call_refused"
+SLOW: Final = "call_slow"
+TIMEOUT: Final = "call_timeout"
+LATE: Final = "call_late"
+CRASH: Final = "call_crash"
+CALL_FAULTS: Final = (TIMEOUT, SLOW, CRASH, LATE, REFUSAL)
+"""The faults at calls, in the order in which a search tries them."""
+
+_SERVICE_TIMEOUT_S: Final = 5.0  # the shortest default timeout of a call of a service
+_TIMEOUT_SHARE: Final = 0.9
+"""The share of a call's timeout for which a fault may hold it, because a real call would end by then."""
+
+_LATE_TIMEOUT_S: Final = 0.1
+"""The time after which a late write raises. A real call waits longer, which would only cost the search time."""
+
+_IS_LATE: Final = ContextVar("is late", default=False)
+"""Whether the present task sends a late write, whose parts must not wait for that write."""
+
+_SINGLE_REQUESTS: Final = (
+    *("commit", "db.set", "db.add", "db.delete", "db.run", "service.call"),
+    *("fs.write", "fs.append", "fs.write_at", "fs.truncate", "fs.move", "fs.copy", "fs.delete", "fs.mkdir"),
+)
+"""The writes that one request completes. Only they can take effect after their caller has given up."""
+
+_FAULTS_BY_CALL: Final = {
+    "lock.acquire": (SLOW, CRASH, REFUSAL),  # One that fails leaves the queue, so it has no effect.
+    "lock.release": (TIMEOUT, SLOW, CRASH),  # It always ends the renewal.
+    "lease.grant": (SLOW, CRASH, REFUSAL),
+}
+
+
+def is_call_fault(step: object) -> bool:
+    word = step.get("word") if isinstance(step, dict) else getattr(step, "word", None)
+    return word in CALL_FAULTS
+
+
+def fault_at(call: Call, word: str, lasting_s: float) -> Step:
+    """Return the step that injects a fault at this call."""
+    return Step(0, lasting_s, word, {"function": call.lines[0].function, "call": call.name, "number": call.number})
+
+
+def _address(step: Step) -> tuple[str, str, int]:
+    match step:
+        case Step(0, _, _, {"function": str(function), "call": str(name), "number": int(number), **rest}) if not rest:
+            return function, name, number
+    example = Step(0, 0.3, step.word, {"function": "workload", "call": "db.set", "number": 1})
+    raise BadRequest(f"{step!r:.200}: a fault at a call is written like {example!r}")
+
+
+class CallFaults:
+    """Injects the faults at calls that a ``schedule`` has, while ``is_active``."""
+
+    def __init__(self, cluster: SimCluster, log: CallLog, schedule: Iterable[Any]) -> None:
+        steps = read_schedule(list(filter(is_call_fault, schedule)), math.inf, math.inf)
+        self.planned = {_address(step): step for step in steps if isinstance(step, Step)}
+        if len(self.planned) < len(steps):
+            raise BadRequest("the schedule has two faults at the same call; give them different numbers")
+        self.begun: list[Step] = []
+        self.injected: list[tuple[Call, str]] = []
+        """The calls that have had a fault, each with its kind."""
+        self.is_active = False
+        self._cluster = cluster
+        self._log = log
+        self._ends_s = -math.inf
+        self._stalled_until_s: dict[str, float] = {}
+        self._late: dict[object, tuple[asyncio.Event, asyncio.Task[None]]] = {}
+        """For each connection and receiver, the latest late write, with the event that lets it arrive at once."""
+        self._crash: asyncio.Task[None] | None = None
+
+    async def end(self) -> None:
+        """Inject no more faults. Wait until all have ended, and the program has had its time to recover."""
+        self.is_active = False
+        if self._crash is not None:
+            await self._crash
+        if (left_s := self._ends_s + CALM_S - self._cluster.sim.now) > 0:
+            await asyncio.sleep(left_s)
+
+    async def observe(self, operation: Operation, proceed: Proceed) -> Any:
+        """Perform an operation, with its fault if it has one."""
+
+        async def send() -> Any:
+            if operation.name == "lease.renew":
+                stalled_until_s = self._stalled_until_s.get(self._log.current_client().process, 0.0)
+                if stalled_until_s > self._cluster.sim.now:
+                    await asyncio.sleep(stalled_until_s - self._cluster.sim.now)
+            elif not operation.is_read and operation.name not in COMPOSITE:
+                await self._let_late_write_arrive(operation)
+            return await proceed()
+
+        call = self._log.running.get(operation)
+        if call is None or not self.is_active:
+            return await send()
+        call.possible_faults = self._possible_faults(call, operation)
+        call.faults_before = len(self.begun)
+        step = self.planned.get((call.lines[0].function, call.name, call.number))
+        if step is None or step.word not in call.possible_faults:
+            return await send()
+        self.begun.append(step)
+        return await self._inject(step, call, operation, send)
+
+    def _possible_faults(self, call: Call, operation: Operation) -> tuple[str, ...]:
+        arguments = operation.arguments
+        only_reads = operation.is_read or (call.name == "commit" and not arguments["writes"])
+        possible = list(_FAULTS_BY_CALL.get(call.name, (SLOW, CRASH, REFUSAL) if only_reads else CALL_FAULTS))
+        is_complete = isinstance(arguments.get("content", ""), str | bytes) and not arguments.get("recursive")
+        if LATE in possible and not (call.name in _SINGLE_REQUESTS and is_complete):
+            possible.remove(LATE)
+        # The caller's node crashes, or else the one that the workload has called. The workload itself never does.
+        nodes = [node for node in (call.process, arguments.get("to")) if node and node in self._cluster.nodes]
+        call.crashing_node = nodes[0] if nodes else ""
+        if not call.crashing_node:
+            possible.remove(CRASH)
+        return tuple(possible)
+
+    async def _inject(self, step: Step, call: Call, operation: Operation, send: Proceed) -> Any:
+        timeout_s = operation.arguments.get("timeout_s")
+        if timeout_s is None:
+            timeout_s = _SERVICE_TIMEOUT_S if call.name == "service.call" else math.inf
+        lasting_s = min(step.until_s, _TIMEOUT_SHARE * timeout_s)
+
+        def note(fault: str) -> None:
+            call.fault = fault
+            self.injected.append((call, step.word))
+
+        if step.word == REFUSAL:
+            note(f"is refused after {lasting_s:.1f} s, and has no effect")
+            await self._stall(call, lasting_s)
+            raise Unavailable(f"{call.name}: no node has accepted the request (an injected fault)", definite=True)
+        if step.word == LATE:
+            note("times out, and has no effect yet")
+            await self._let_late_write_arrive(operation)
+            self._send_late(call, operation, send, step.until_s)
+            await self._stall(call, min(lasting_s, _LATE_TIMEOUT_S))
+            raise _timeout(call)
+        if step.word == SLOW and (TIMEOUT in call.possible_faults or call.name == "watch.open"):
+            note(f"is delayed by {lasting_s:.1f} s")
+            await self._stall(call, lasting_s)
+            self._log.rows.append(StoryRow(call.time_s, call.client, call.text, call.lines, fault=call.fault))
+            call.time_s = self._cluster.sim.now
+            call.fault = "arrives only now"
+            return await send()
+
+        result = await send()
+        if not self.is_active:  # The call has waited, as a watch does, until the faults were over.
+            return result
+        if step.word == SLOW:
+            note(f"returns {lasting_s:.1f} s late, and its caller renews no lease meanwhile")
+            await self._stall(call, lasting_s)
+        elif step.word == TIMEOUT:
+            note(f"takes effect, but times out after {lasting_s:.1f} s")
+            await self._stall(call, lasting_s)
+            raise _timeout(call)
+        elif self._may_crash():
+            node = call.crashing_node
+            note(f"succeeds, and then {node} crashes")
+            self._crash = self._cluster.sim.client().spawn(self._crash_for(node, step.until_s), name="crash")
+            await (asyncio.Event().wait() if node == call.process else asyncio.sleep(0))
+        return result
+
+    async def _stall(self, call: Call, seconds: float) -> None:
+        until_s = self._cluster.sim.now + seconds
+        self._ends_s = max(self._ends_s, until_s)
+        self._stalled_until_s[call.process] = max(self._stalled_until_s.get(call.process, 0.0), until_s)
+        await asyncio.sleep(seconds)
+
+    def _send_late(self, call: Call, operation: Operation, send: Proceed, delay_s: float) -> None:
+        hurry = asyncio.Event()
+        given = repr(operation.arguments)
+
+        async def arrive() -> None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(delay_s):
+                    await hurry.wait()
+            if repr(operation.arguments) != given:  # The caller has modified its value, so this request is lost.
+                return
+            _IS_LATE.set(True)
+            row = StoryRow(self._cluster.sim.now, call.client, call.text, call.lines, fault="arrives after its timeout")
+            self._log.rows.append(row)
+            try:
+                await send()
+                row.result = "takes effect"
+            except GoStoreError as error:
+                row.result = f"fails with {type(error).__name__}"
+
+        self._ends_s = max(self._ends_s, self._cluster.sim.now + delay_s)
+        self._late[_route_of(operation)] = hurry, asyncio.create_task(arrive())
+
+    async def _let_late_write_arrive(self, operation: Operation) -> None:
+        hurry, arrival = self._late.get(_route_of(operation), (None, None))
+        if hurry and arrival and not arrival.done() and not _IS_LATE.get():
+            hurry.set()
+            await asyncio.wait([arrival])
+
+    def _may_crash(self) -> bool:
+        """Return whether all nodes are up. Then one more may be down under any ``max_down`` that lets it crash."""
+        are_up = all(self._cluster.process_state(node) is ProcessState.RUNNING for node in self._cluster.nodes)
+        return are_up and (self._crash is None or self._crash.done())
+
+    async def _crash_for(self, node: str, seconds: float) -> None:
+        await self._cluster.faults.kill(node)
+        await asyncio.sleep(seconds)
+        if not self._cluster.process_state(node).alive:  # The end of other faults restarts all nodes.
+            await self._cluster.faults.restart(node)
+        self._ends_s = max(self._ends_s, self._cluster.sim.now)
+
+
+def _route_of(operation: Operation) -> object:
+    """Return a key for the requests whose order a receiver enforces: the process, and the node or the store."""
+    return asyncio.get_running_loop(), operation.arguments.get("to")
+
+
+def _timeout(call: Call) -> Timeout:
+    return Timeout(f"{call.name}: no reply has arrived, so the call may have had its effect (an injected fault)")

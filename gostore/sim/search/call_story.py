@@ -1,0 +1,151 @@
+"""The parts of a fault search's report that are about the user's calls: the story of one run, and the coverage."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from html import escape
+from typing import Final
+
+from gostore.core.plural import plural
+from gostore.sim.search.call_faults import CALL_FAULTS
+from gostore.sim.search.call_log import Call, StoryRow
+from gostore.sim.search.result import Trial
+from gostore.sim.search.user_lines import Line
+
+TEXT_ROWS_MAX: Final = 60
+TABLE_ROWS_MAX: Final = 14
+FOLDED_ROWS_MAX: Final = 400
+"""The most rows that a text, a notebook's table and its folded full version show. ``result.story`` has all."""
+
+LOOP_ROWS_MAX: Final = 4
+"""A row that repeats one of its client's last rows, as in a polling loop, is only counted."""
+
+_MARKED: Final = "background: rgba(255, 150, 0, 0.25); font-weight: bold"
+_COLUMNS: Final = ("time (s)", "client", "line", "call", "result", "fault")
+
+
+@dataclass(frozen=True, slots=True)
+class StoryReport:
+    """Formats the rows of a run whose workload began at ``began_s``. ``failed_line`` has the failed assertion."""
+
+    rows: Sequence[StoryRow]
+    began_s: float
+    failed_line: Line | None
+
+    def text(self) -> Iterator[str]:
+        if not (table := list(self._table(TEXT_ROWS_MAX))):
+            return
+        yield "The run, in seconds from the start of the workload:"
+        widths = [max(len(cells[column]) for cells in table) for column in range(3)]
+        for time, client, place, call, result, fault in table:
+            start = f"  {time:>{widths[0]}}  {client:{widths[1]}}  {place:{widths[2]}}  "
+            yield start + " ".join(filter(None, [call, result, fault and f"<<< FAULT: {fault}"]))
+        yield from self._quotations()
+
+    def html(self) -> str:
+        def row(cells: Iterable[str], tag: str, style: str = "") -> str:
+            content = (f'<{tag} style="text-align: left; padding: 2px 8px">{escape(cell)}</{tag}>' for cell in cells)
+            return f'<tr style="{style}">{"".join(content)}</tr>'
+
+        def table(rows_max: int) -> str:
+            body = "".join(row(cells, "td", _MARKED if cells[-1] else "") for cells in self._table(rows_max))
+            return body and f"<table><thead>{row(_COLUMNS, 'th')}</thead><tbody>{body}</tbody></table>"
+
+        short, full = table(TABLE_ROWS_MAX), table(FOLDED_ROWS_MAX)
+        folded = "" if short == full else f"<details><summary>more rows</summary>{full}</details>"
+        return "<pre>" + escape("\n".join(self._quotations())) + f"</pre>{short}{folded}"
+
+    def _quotations(self) -> Iterator[str]:
+        if faulted := dict.fromkeys(row.lines for row in self.rows if row.fault and row.lines):
+            yield "The lines with a fault:"
+        for line, *callers in faulted:
+            yield f"  {line}"
+            yield from (f"    called by {caller}" for caller in callers)
+        if self.failed_line is not None:
+            yield from ("The line that fails:", f"  {self.failed_line}")
+
+    def _table(self, rows_max: int) -> Iterator[tuple[str, ...]]:
+        counts = _without_repeats(self.rows)
+        kept = set(_rows_near_faults(list(counts), rows_max))
+        left_out = 0
+        for row, count in counts.items():
+            if row not in kept:
+                left_out += count
+                continue
+            if left_out:
+                yield "", "", "", f"({plural(left_out, 'row')} left out)", "", ""
+                left_out = 0
+            result = f"{row.result} ({count:,} times)".strip() if count > 1 else row.result
+            place = " from ".join(line.place for line in row.lines[:2])
+            yield f"{row.time_s - self.began_s:.3f}", row.client, place, row.text, result, row.fault
+
+
+def _without_repeats(rows: Iterable[StoryRow]) -> dict[StoryRow, int]:
+    """Return the rows that say something new, each with the number of times that it occurs in a loop."""
+    counts: dict[StoryRow, int] = {}
+    recent: defaultdict[str, list[StoryRow]] = defaultdict(list)
+    for row in rows:
+        # The calls after a fault or a write are news, even if they look like earlier ones.
+        if row.fault or (isinstance(row, Call) and row.has_succeeded and not row.is_read):
+            recent.clear()
+        content = row.text, row.lines, row.result, row.fault
+        candidates = recent[row.client][-LOOP_ROWS_MAX:]
+        first = next((one for one in candidates if (one.text, one.lines, one.result, one.fault) == content), row)
+        counts[first] = counts.get(first, 0) + 1
+        if first is row:
+            recent[row.client].append(row)
+    return counts
+
+
+def _rows_near_faults(rows: Sequence[StoryRow], count: int) -> list[StoryRow]:
+    """Return the rows that are nearest to a fault or the end. Those that are related to a fault count as nearer."""
+    faults = [(index, row) for index, row in enumerate(rows) if row.fault]
+
+    def distance(index: int) -> float:
+        def from_fault(position: int, fault: StoryRow) -> float:
+            rows_apart = index - position if index >= position else 2 * (position - index)
+            row = rows[index]
+            if row.lines and fault.lines and row.lines[0].function == fault.lines[0].function:
+                return rows_apart / 8  # It shows what the same code does without the fault.
+            return rows_apart / 2 if row.client == fault.client else rows_apart
+
+        return min([2 * (len(rows) - 1 - index), *(from_fault(*fault) for fault in faults)])
+
+    return [rows[index] for index in sorted(range(len(rows)), key=distance)[:count]]
+
+
+@dataclass(slots=True)
+class CallCoverage:
+    """The ``faults`` that each calling line of the program has had, and the ``unhandled`` errors, by line."""
+
+    faults: dict[Line, set[str]] = field(default_factory=dict)
+    unhandled: dict[Line, str] = field(default_factory=dict)
+    failing: dict[Line, str] = field(default_factory=dict)
+    """The lines whose calls all fail in the run without faults, with the first error."""
+
+    def add(self, run: Trial) -> None:
+        for call in run.program.log.calls:
+            if call.possible_faults:
+                self.faults.setdefault(call.lines[0], set())
+        if not run.schedule:
+            calls = [call for call in run.program.log.calls if call.possible_faults]
+            working = {call.lines[0] for call in calls if not call.error}
+            self.failing = {call.lines[0]: call.error for call in calls[::-1] if call.lines[0] not in working}
+        for call, word in run.program.faults.injected:
+            self.faults[call.lines[0]].add(word)
+
+    def describe_faults(self) -> Iterator[str]:
+        if self.faults:
+            yield f"Faults at calls, on {sum(map(bool, self.faults.values()))} of {plural(len(self.faults), 'line')}:"
+        for line, words in self.faults.items():
+            kinds = ", ".join(word.removeprefix("call_") for word in CALL_FAULTS if word in words)
+            yield f"  {line}  [{kinds or 'none'}]"
+            if line in self.failing:
+                yield f"    Even without faults, each of its calls raises {self.failing[line]}"
+
+    def describe_unhandled(self) -> Iterator[str]:
+        if self.unhandled:
+            yield "The program does not handle these errors of injected faults, so their runs were not judged:"
+        yield from (f"  {line}  [{error}]" for line, error in self.unhandled.items())

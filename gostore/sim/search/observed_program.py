@@ -1,0 +1,186 @@
+"""Attaches the fault search's observers to the clients and services of one simulated store."""
+
+from __future__ import annotations
+
+import sys
+import warnings
+import weakref
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.check.history import History
+from gostore.check.request_mapping import MODEL
+from gostore.client.nodes import ProcessState
+from gostore.client.operations import Operation, Proceed
+from gostore.core.call_site import user_stacklevel
+from gostore.core.errors import NotSupported
+from gostore.core.lease_records import LOCKS
+from gostore.core.plural import plural
+from gostore.faults.scripted_scenario import POLL_S
+from gostore.sim.machines import determinism_guard
+from gostore.sim.machines.errors import NoFaultWarning
+from gostore.sim.search.call_faults import CallFaults, is_call_fault
+from gostore.sim.search.call_log import ORIGIN_DEPTH, CallLog, OutputTap
+from gostore.sim.search.user_lines import LineFinder
+from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
+
+if TYPE_CHECKING:
+    from gostore.client.connection import Connection
+    from gostore.node import Node
+    from gostore.sim.clusters.store_cluster import SimCluster
+
+CALL_WAIT_S: Final = 60.0
+"""How long ``cluster.perform`` waits, after all other faults, for the calls that its schedule names."""
+
+
+class DbHistory:
+    """The reads and commits of all clients of ``db``, for a model. ``gap`` names one that no history can describe."""
+
+    def __init__(self, cluster: SimCluster, log: CallLog) -> None:
+        self.history = History(MODEL, now=lambda: cluster.sim.now)
+        self.gap = ""
+        self._cluster = cluster
+        self._log = log
+        self._separators: dict[str, str | None] = {}
+        self._recordings: dict[tuple[Connection, str], RequestRecording] = {}
+
+    async def observe(self, connection: Connection, operation: Operation, proceed: Proceed) -> Any:
+        arguments = operation.arguments
+        if operation.name == "db.create_container":
+            self._separators.setdefault(arguments["name"], arguments.get("separator"))
+        is_about_locks = LOCKS in [
+            arguments.get("container"),
+            *(write.container for write in arguments.get("writes", ())),
+        ]
+        if not operation.name.startswith(("db.", "kv.")) or operation.name == "kv.scan" or is_about_locks:
+            return await proceed()
+        key = connection, self._log.current_client().name
+        if key not in self._recordings:
+            shards = next(iter(self._cluster._machines.values())).configuration.db.shards
+            load = LoadRecording(self.history, connection, "", self._separators, shards)
+            self._recordings[key] = RequestRecording(load, key[1])
+        try:
+            return await self._recordings[key].observe(operation, proceed)
+        except NotSupported as error:
+            if "unrecordable" not in error.details:
+                raise
+            self.gap = error.details["unrecordable"]
+        return await proceed()
+
+    def finish(self) -> History:
+        for recording in self._recordings.values():
+            recording.end_attempts()
+        return self.history
+
+
+class ObservedProgram:
+    """A user's program on a ``cluster`` that has not started, with the faults at calls that ``schedule`` has."""
+
+    def __init__(self, cluster: SimCluster, schedule: Sequence[Any], lines: LineFinder, *, has_model: bool) -> None:
+        self.log = CallLog(cluster, lines)
+        self.faults = CallFaults(cluster, self.log, schedule)
+        self.db_history = DbHistory(cluster, self.log)
+        self._cluster = cluster
+        self._has_model = has_model
+        scheduler = cluster.sim.scheduler
+        self._seeded = determinism_guard.seed_user_code(scheduler)
+        scheduler.around = self._running
+        self._report_uncaught: Callable[[str, BaseException], None] | None = scheduler.on_uncaught
+        scheduler.on_uncaught = self._on_uncaught
+        cluster._on_node_running = self._attach_services
+
+    def attach_client(self) -> None:
+        """Observe the calls of the test itself, once the cluster has started."""
+        self._attach(self._cluster._connected())
+        self._cluster.sim.client().loop.set_task_factory(self.log.create_task)
+
+    def _attach(self, connection: Connection) -> None:
+        connection.observers += [self.log.observe, self.faults.observe]
+        if self._has_model:
+            connection.observers.append(partial(self.db_history.observe, connection))
+
+    def _attach_services(self, node: Node) -> None:
+        if node.user.host is not None:
+            self._attach(node.user.host.connection)
+        for life in node.user.lives.values():
+            life.on_failure = self.log.note_failure
+
+    def _on_uncaught(self, node: str, error: BaseException) -> None:
+        self.log.note_failure(error)
+        if self._report_uncaught is not None:
+            self._report_uncaught(node, error)
+
+    @contextmanager
+    def _running(self) -> Iterator[None]:
+        """Surround each stretch in which the simulation advances."""
+        depth = sys.get_coroutine_origin_tracking_depth()
+        sys.set_coroutine_origin_tracking_depth(max(depth, 1))
+        # The runs with faults at calls are many, so only their report shows what they print.
+        tap = OutputTap(self.log, is_shown=not self.faults.planned)
+        try:
+            with self._seeded(), tap:
+                yield
+        finally:
+            sys.set_coroutine_origin_tracking_depth(depth)
+
+
+def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Coroutine[Any, Any, None]:
+    """Begin to inject a schedule's faults at calls. Return a coroutine that performs the other steps, and ends all."""
+
+    def attach(connection: Connection) -> None:
+        for observer in (before_call, log.observe, faults.observe):
+            connection.observers.append(observer)
+            undo.callback(connection.observers.remove, observer)
+
+    def attach_services(node: Node) -> None:
+        if node.user.host is not None:
+            attach(node.user.host.connection)
+
+    async def perform() -> None:
+        with undo:
+            await cluster.perform([step for step in schedule if not is_call_fault(step)])
+            deadline_s = cluster.sim.now + CALL_WAIT_S
+            while len(faults.injected) < len(faults.planned) and cluster.sim.now < deadline_s:
+                await cluster.sleep(POLL_S)
+            await cluster._sim_runner.run(faults.end())
+        if missed := len(faults.planned) - len(faults.injected):
+            warnings.warn(
+                f"perform has dropped {plural(missed, 'fault')} of the schedule, because no call that could have it "
+                f"came within {CALL_WAIT_S:g} s; run the program beside it, as in "
+                "gather(workload(cluster), cluster.perform(...))",
+                NoFaultWarning,
+                stacklevel=user_stacklevel(),
+            )
+
+    def end_if_abandoned() -> None:
+        """End the faults if the coroutine was cancelled or dropped before its first step, so that it cannot do so."""
+        if getattr(weak_coroutine(), "cr_frame", None) is None:
+            faults.is_active = False
+            undo.close()
+
+    async def before_call(operation: Operation, proceed: Proceed) -> Any:
+        end_if_abandoned()
+        return await proceed()
+
+    cluster._end_abandoned_faults()
+    with ExitStack() as if_invalid:
+        log = CallLog(cluster, LineFinder(cluster._user_classes()[0]))
+        if_invalid.callback(log.unsubscribe)
+        faults = CallFaults(cluster, log, schedule)
+        undo = if_invalid.pop_all()
+    faults.is_active = True
+    undo.callback(sys.set_coroutine_origin_tracking_depth, sys.get_coroutine_origin_tracking_depth())
+    sys.set_coroutine_origin_tracking_depth(ORIGIN_DEPTH)
+    undo.callback(setattr, cluster, "_on_node_running", cluster._on_node_running)
+    cluster._on_node_running = attach_services
+    undo.callback(setattr, cluster, "_end_abandoned_faults", cluster._end_abandoned_faults)
+    cluster._end_abandoned_faults = end_if_abandoned
+    attach(cluster._connected())
+    for name, node in cluster.running().items():
+        if cluster.process_state(name) is not ProcessState.STARTING:
+            attach_services(node)
+    coroutine = perform()
+    weak_coroutine = weakref.ref(coroutine)
+    return coroutine

@@ -1,0 +1,119 @@
+"""The result of a fault search on the store, which tells the story of its run, and can replay and show it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from html import escape
+from textwrap import shorten
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.notebook_markup import html_output
+from gostore.sim.protocol.outside_reader import OutsideReader
+from gostore.sim.search.call_faults import is_call_fault
+from gostore.sim.search.call_log import StoryRow
+from gostore.sim.search.call_story import CallCoverage, StoryReport
+from gostore.sim.search.result import STOPPED, FaultSearchResult
+
+if TYPE_CHECKING:
+    from gostore.public_types import ClusterView
+    from gostore.sim.clusters.store_cluster import SimCluster
+
+_CAPTION_CHARACTERS: Final = 200
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class StoreSearchResult(FaultSearchResult):
+    """The result of :func:`gostore.search_faults` for the store, whose run can be replayed and watched.
+
+    ``call_coverage.faults`` maps each line that makes a call to the faults that it has had, and
+    ``call_coverage.unhandled`` has the injected errors that the program does not handle.
+    """
+
+    _begin_again: Callable[[], SimCluster]
+    call_coverage: CallCoverage
+    _is_replay: bool
+
+    @property
+    def token(self) -> str:
+        """The text with which ``gs.search_faults(..., replay=token)`` or ``gs.replay`` repeats this run."""
+        return self._run.token
+
+    @property
+    def story(self) -> list[StoryRow]:
+        """All calls, output and faults of the run, in order. The report shows those that are nearest to the faults."""
+        rows = (row for row in self._run.program.log.rows if row.time_s >= self._run.began_s)
+        return sorted(rows, key=lambda row: row.time_s)
+
+    def view(self, **options: Any) -> ClusterView:
+        """Repeat the run in a live view, which is paused at its start. ``play`` and ``step`` advance it.
+
+        Its caption names each fault at a call when it occurs.
+
+        Args:
+            **options: What to show, as for ``cluster.view``.
+
+        Returns:
+            The widget.
+        """
+        cluster = self._begin_again()
+        view: ClusterView = cluster.view(**options)
+        view.pause()
+
+        def show(text: str) -> None:
+            view.caption(shorten(text, _CAPTION_CHARACTERS, placeholder=" ..."))
+
+        show(f"This run ends at {self.cluster.sim.now:.0f} s. {self.summary}")
+        for row in self.story:
+            if row.fault and row.lines:
+                text = f"{row.client}, {row.lines[0].place}: {row.text:.80} {row.fault}."
+                OutsideReader(cluster).observe_in(row.time_s - cluster.sim.now, partial(show, text))
+        return view
+
+    def _remedy(self) -> str:
+        return f"A sample proves nothing; raise {'limit_s' if STOPPED in self.checked.bounds else 'seeds'}=."
+
+    def _fault_kinds(self) -> str:
+        kinds = FaultSearchResult._fault_kinds(self)  # `super()` fails in a dataclass with slots.
+        return f"{kinds}, and faults at calls" if any(self.call_coverage.faults.values()) else kinds
+
+    @property
+    def _tells_story(self) -> bool:
+        return self._run.ends_search or self._is_replay
+
+    def _headline(self) -> list[str]:
+        return [self.summary, *self.violation.splitlines()[1:]] if self._run.ends_search else [self._display()]
+
+    def _story_report(self) -> StoryReport:
+        failure = self._run.failure or self._run.error
+        lines = [] if failure is None else self._run.program.log.lines.of_error(failure)
+        return StoryReport(self.story, self._run.began_s, lines[0] if lines else None)
+
+    def _closing_lines(self) -> Iterator[str]:
+        yield from self.call_coverage.describe_unhandled()
+        if not self._tells_story:
+            yield from self.call_coverage.describe_faults()
+        if self._run.ends_search:
+            yield from self._how_to_repeat()
+
+    def _how_to_repeat(self) -> list[str]:
+        timed = [f"  {step}" for step in self.schedule if not is_call_fault(step)]
+        heading = ["The faults of nodes and links, in seconds from the start of the workload:"] if timed else []
+        return [
+            *(heading if self.schedule else ["The run has no fault."]),
+            *timed,
+            "The result's view() shows this run. To repeat it, pass:",
+            f"    replay={self.token!r}",
+        ]
+
+    def __repr__(self) -> str:
+        story = self._story_report().text() if self._tells_story else ()
+        return "\n".join([*self._headline(), *story, *self._closing_lines()])
+
+    @html_output
+    def _repr_html_(self) -> str:
+        verdict, _, details = escape("\n".join(self._headline())).partition("\n")
+        story = self._story_report().html() if self._tells_story else ""
+        closing = escape("\n".join(self._closing_lines()))
+        return f"<p><b>{verdict}</b></p><pre>{details}</pre>{story}<pre>{closing}</pre>".replace("<pre></pre>", "")

@@ -1,0 +1,293 @@
+"""Runs the system and workload of a fault search under one schedule at a time, and judges each run.
+
+A run is recorded in a :class:`~gostore.sim.search.result.Trial`. It has a ``violation`` if a property is
+violated, a ``reason`` if it is inconclusive, and neither if all properties hold. Three sources write these fields, in
+this order, and a later one may overrule an earlier one:
+
+1. the test itself: the assertions of the workload, and ``check`` after the faults have healed;
+2. the specifications, which are watched throughout the run;
+3. an unhandled exception on a node.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from gostore.check import check as check_run
+from gostore.check.predicates import Invariant, Invariants, functions_in
+from gostore.check.property_names import describe_properties
+from gostore.check.specification import Specification, normalize_checks
+from gostore.core.errors import BadRequest
+from gostore.core.usage_hints import needs_await
+from gostore.core.verdict import Verdict
+from gostore.faults.scripted_scenario import Schedule
+from gostore.sim.machines.errors import DeterminismError
+from gostore.sim.protocol.cluster import SimProtocolCluster
+from gostore.sim.search.faulty_run import PATIENCE_S, FaultyRun, RunEnded
+from gostore.sim.search.result import Trial
+from gostore.testbed.base import Cluster
+from gostore.usercode.runtime.error_reports import describe_user_error, quiet
+
+NO_EXCEPTION: Final = "no unhandled exception"
+_ASSERTIONS: Final = "the assertions of the test"
+
+Workload = Callable[[Any], Awaitable[object]]
+
+
+class TrialRunner:
+    """Runs one system and workload under many schedules, and counts what the runs have covered.
+
+    ``create(seed=...)`` returns a new simulated cluster. ``specs`` are watched throughout each run, and ``check`` is
+    evaluated at its end.
+    """
+
+    tests_store = False
+
+    def __init__(
+        self, create: Callable[..., Any], workload: Workload | None, check: Any, specs: Sequence[Specification]
+    ) -> None:
+        self._create = create
+        self._workload = workload
+        self._check = check
+        self._specs = specs
+        self.is_time_over: Callable[[], bool] | None = None
+        """If the search has a time limit, whether it is over. A run of the store then ends early."""
+        self.seen = {"seeds": 0, "runs": 0, "faults": 0, "inconclusive runs": 0}
+        """The totals over all runs, which the result reports."""
+        self.properties = dict.fromkeys(_property_names(specs, workload))
+        """The names of the properties that the runs evaluate, as an ordered set."""
+        self.unreached = [predicate for spec in specs for predicate in functions_in(spec.sometimes)]
+        """The predicates of ``sometimes`` that no run has made true."""
+        self._final_functions = _functions_in_check(check)
+        self.broken_by_arguments: list[str] = []
+        """The assumptions that a cluster breaks before it starts."""
+        self.broken_by_runs: dict[str, None] = {}
+        """The assumptions of the classes and their layers that any run has broken, as an ordered set."""
+        self._has_violation = False
+        self.skipped = ""
+        """The first notice that an invariant was not evaluated because a node was down, or ""."""
+        self.false_earlier = ""
+        """The warning that a function in ``check`` was false before the end of a run, or ""."""
+        self.raised_earlier = ""
+        """The warning that such a function raised an exception before the end of a run, or ""."""
+
+    def run(self, seed: int | str, schedule: Schedule) -> Trial:
+        """Run the workload on a new cluster under the faults of ``schedule``, and return the judged run."""
+        cluster = self._create(seed=seed)
+        trial = Trial(seed, list(schedule), cluster)
+        watchers = self._watch(trial)
+        if isinstance(cluster, SimProtocolCluster):
+            cluster.model_watch.has_random_faults = True
+            cluster.model_watch.may_warn = False  # The result says once what each run would repeat.
+            self.broken_by_arguments = cluster.broken_assumptions
+        with quiet():
+            try:
+                with suppress(RunEnded):  # a watcher has ended the run early, and holds the result
+                    cluster.start_sync()
+                    self._perform(trial, watchers)
+                node_failures = cluster.node_failures()
+            finally:
+                cluster.stop_sync()
+
+        for watcher in watchers:
+            self._note_coverage(watcher)
+            _take_result(trial, watcher)
+        if node_failures:
+            # A node's exception is the likely cause of any other symptom, so it replaces them.
+            trial.fail(NO_EXCEPTION, node_failures[0])
+        self._review(trial)
+
+        if not self._has_violation:  # Later runs try parts of its schedule, which need not be within the model.
+            self.broken_by_runs |= dict.fromkeys(getattr(cluster, "broken_assumptions", ()))
+            self._has_violation = bool(trial.violation)
+        self.seen["runs"] += 1
+        self.seen["faults"] += len(schedule)
+        if trial.reason:
+            self.seen["inconclusive runs"] += 1
+        return trial
+
+    def _review(self, trial: Trial) -> None:
+        """Let a subclass overrule the outcome of a finished run."""
+
+    def _watch(self, trial: Trial) -> list[FaultyRun]:
+        """Attach one watcher for each specification to the trial's cluster, and return the watchers."""
+        cluster = trial.cluster
+        if not isinstance(cluster, SimProtocolCluster):
+            if self._specs:
+                raise BadRequest("always= needs a protocol class, because the objects of a host's program are its own")
+            return []
+        if self._final_functions and not self.false_earlier:
+            # The user may have meant `always=`. To warn of that, also evaluate `check` in every state, by way of an
+            # invariant that only takes notes and never fails.
+            final_check = Invariants(self._final_functions, cluster.nodes, lambda skipped: None)
+            observer = partial(self._note_if_false, final_check, trial)
+            cluster.watch_invariants(Invariants([observer], (), lambda skipped: None))
+        return [FaultyRun(spec, cluster) for spec in self._specs]
+
+    def _note_if_false(self, final: Invariants, run: Trial, nodes: Mapping[str, Any]) -> None:
+        """Prepare a warning if the ``final`` check is false, or raises, in the present state of the ``nodes``."""
+        if self.false_earlier or not run.has_begun:
+            return
+        moment = f"{run.cluster.sim.now:.3f} s of seed {run.seed!r}"
+        messages = run.cluster.messages_in_flight() if final.reads_messages else None
+        try:
+            violation = final.violation(nodes, messages)
+        except Exception as error:  # The function need only be defined after healing, so the run goes on.
+            if not self.raised_earlier:
+                self.raised_earlier = (
+                    f"check= is evaluated only after healing, but at {moment} it raised {describe_user_error(error)}; "
+                    "if it must hold in every state, pass it as always="
+                )
+            return
+        if violation:
+            self.false_earlier = (
+                f"check={violation.invariant} is evaluated only after healing, but it was false at {moment} "
+                f"({violation}); if it must hold in every state, pass always={violation.invariant}"
+            )
+
+    def _perform(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
+        """Run the workload and the faults, evaluate the final checks, and record the outcome in ``trial``."""
+        # A fault excuses a missing reply, and a workload has its own timeouts.
+        expects_replies = self._workload is None and not trial.schedule
+        try:
+            trial.cluster.run(self._scenario(trial, watchers))
+            for watcher in watchers:
+                doubt_about_liveness = watcher.judge(expects_replies=expects_replies)
+                if doubt_about_liveness:
+                    trial.reason = doubt_about_liveness
+                    trial.is_stalled = True
+                    return
+            self._judge(trial)
+        except (BadRequest, DeterminismError, RunEnded):
+            raise
+        except Exception as error:
+            assertion = _failed_assertion(error)
+            if assertion:
+                trial.failure = assertion
+                trial.violated = [_ASSERTIONS]
+                trial.violation = describe_user_error(assertion)
+            else:
+                # Any other exception, such as a timeout, shows a gap in the test, and no bug in the system.
+                trial.error = error
+                trial.reason = f"the test does not handle {describe_user_error(error)}"
+
+    async def _scenario(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
+        """Run the workload, or else the requests of ``ask``, concurrently with the trial's faults."""
+        sim = trial.cluster.sim
+        trial.has_begun = True
+        trial.began_s = sim.now
+        if hasattr(sim.scheduler, "file_changes"):  # only the scheduler of hosts logs them
+            sim.scheduler.file_changes = trial.file_changes
+        requester = next((watcher for watcher in watchers if watcher.spec.ask), None)
+
+        async def work() -> None:
+            if self._workload is not None:
+                await run_workload(self._workload, trial.cluster)
+            elif requester is not None:
+                await requester.send_all_requests(PATIENCE_S)
+            trial.duration_s = sim.now - trial.began_s
+
+        await asyncio.gather(work(), trial.cluster.perform(trial.schedule))
+        if requester is not None and not trial.schedule and not trial.cluster.asked:
+            raise BadRequest("the workload replaces ask=, but sends no request; leave it out to send those of ask=")
+
+    def _note_coverage(self, watcher: FaultyRun) -> None:
+        """Note the first skipped invariant of a finished run, and the ``sometimes`` predicates that it satisfied."""
+        checks = watcher.checks
+        if not self.skipped:
+            self.skipped = str(next(iter(checks.skipped), ""))
+        self.unreached = [predicate for predicate in self.unreached if not checks.is_satisfied("sometimes", predicate)]
+
+    def _judge(self, trial: Trial) -> None:
+        """Evaluate ``check`` on the healed cluster, and record its result in ``trial``."""
+        result = self._evaluate_check(trial.cluster)
+        if isinstance(result, Verdict):
+            self._take_verdict(trial, result)
+        elif result is False:
+            trial.violated = [_ASSERTIONS]
+            trial.violation = "the check returned False"
+        elif result not in (None, True):
+            raise BadRequest(f"the check returned {result!r:.60}; let it assert, or return a result of gs.check")
+
+    def _evaluate_check(self, cluster: Any) -> object:
+        """Return the result of ``check``, or None if there is nothing to check."""
+        check = self._check
+        if inspect.iscoroutinefunction(check):
+            return cluster.run(check(cluster))
+        has_hosts = cluster.protocol == "asyncio"
+        if check is not None:
+            return check_run(cluster.history if has_hosts else cluster, check)
+        if has_hosts and cluster.history:
+            return check_run(cluster.history)
+        return None
+
+    def _take_verdict(self, trial: Trial, verdict: Verdict) -> None:
+        """Record the verdict of ``check`` in ``trial``, and list its properties first among those evaluated."""
+        trial.verdict = verdict
+        trial.violation = verdict.violation
+        trial.reason = verdict.reason
+        names = verdict.checked.properties
+        if self._final_functions:
+            names = tuple(f"{name} after healing" for name in names)
+        trial.violated = names if verdict.violation else ()
+        self.properties = dict.fromkeys(names) | self.properties
+
+
+def _property_names(specs: Sequence[Specification], workload: Workload | None) -> list[str]:
+    """Return the names of the properties that every run evaluates, apart from those of ``check``."""
+    names: list[str] = []
+    for spec in specs:
+        names.extend(describe_properties(spec))
+    if workload:
+        names.append(_ASSERTIONS)
+    names.append(NO_EXCEPTION)
+    return names
+
+
+def _take_result(trial: Trial, watcher: FaultyRun) -> None:
+    """Record in ``trial`` what the watcher of one specification has found: an error, a violation, or a doubt."""
+    checks = watcher.checks
+    if watcher.error is not None:
+        trial.error = watcher.error
+        trial.reason = f"a property raised {describe_user_error(watcher.error)}"
+    elif (violation := watcher.violation) is not None:
+        trial.violated = watcher.subjects()
+        trial.violation = violation.text
+        trial.violated_at_s = violation.time_s
+        trial.verdict = checks.latest if violation.kind == "check" else None
+        trial.reason = ""
+    elif not trial.violation and not trial.reason:
+        check_reason = "" if checks.latest is None else checks.latest.reason
+        reasons = [check_reason, *checks.unevaluated_invariants()]
+        trial.reason = "; ".join(reason for reason in reasons if reason)
+
+
+async def run_workload(workload: Workload, cluster: Cluster) -> None:
+    """Await a user's function of the cluster. Raises :class:`BadRequest` if it is not ``async``."""
+    started = workload(cluster)
+    if not needs_await(started):
+        raise BadRequest(f"the workload returned {started!r:.60}; define it with `async def`")
+    await started
+
+
+def _functions_in_check(check: Any) -> tuple[Invariant, ...]:
+    """Return the plain functions of the nodes that ``check`` consists of; a model or a named check has none."""
+    if inspect.iscoroutinefunction(check):  # a function of the cluster, not of its nodes
+        return ()
+    _, invariants = normalize_checks(check, None)
+    return functions_in(invariants)
+
+
+def _failed_assertion(error: BaseException) -> BaseException | None:
+    """Return the ``AssertionError`` that an exception is, or that the exception of a task group contains."""
+    if isinstance(error, BaseExceptionGroup):
+        for member in error.exceptions:
+            if assertion := _failed_assertion(member):
+                return assertion
+        return None
+    return error if isinstance(error, AssertionError) else None
