@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import reprlib
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import accumulate, islice
 from typing import Final
 
 from gostore.core.keyvalue import Path, Value
@@ -20,9 +21,18 @@ DECODED_BYTES_MAX: Final = 4096
 Fields = Mapping[str, str]
 """The text of each innermost part of a value, by its path, as in ``{"address.city": "'Rome'"}``."""
 
+_REPR: Final = reprlib.Repr()
+_REPR.maxstring = 4 * DECODED_BYTES_MAX  # reprlib would cut a string within a word
 
-def shorten(text: str) -> str:
-    return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX - 1]}…"
+
+def shorten(text: str, letters: int = TEXT_MAX) -> str:
+    """Omit whole words before the last one, which is often the value. Only a word that cannot fit is cut."""
+    if len(text) <= letters:
+        return text
+    *words, last = re.split(r"(?=[ /])", text)
+    end = f"…{last}" if len(last) < letters else "…"
+    length = max(length for length in accumulate(map(len, words), initial=0) if length + len(end) <= max(letters, 1))
+    return text[:length] + end if length or end != "…" else f"{text[: letters - 1]}…"
 
 
 def dotted(path: Sequence[object]) -> str:
@@ -35,7 +45,7 @@ def describe_value(packed: bytes) -> tuple[str, Fields]:
         return f"{len(packed):,} bytes", {}
     try:
         value = unpack(packed)
-        return shorten(reprlib.repr(value)), dict(islice(_fields_of(value, ()), FIELDS_MAX))
+        return shorten(_REPR.repr(value)), dict(islice(_fields_of(value, ()), FIELDS_MAX))
     except (ValueError, TypeError, RecursionError):  # A node stores the bytes that a client has sent.
         return "unreadable", {}
 
@@ -45,7 +55,7 @@ def _fields_of(value: Value, path: Path) -> Iterator[tuple[str, str]]:
         for step, part in value.items() if isinstance(value, dict) else enumerate(value):
             yield from _fields_of(part, (*path, step))
     elif path:
-        yield dotted(path), shorten(reprlib.repr(value))
+        yield dotted(path), shorten(_REPR.repr(value))
 
 
 def record_text(text: str, fields: Fields, versions: Sequence[Fields]) -> str:

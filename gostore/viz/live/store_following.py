@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
 from gostore.core.events import EVENT_KEYS_MAX
+from gostore.core.hlc import stamp_wall_ms
+from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.following import Following
 from gostore.viz.live.simulated_moments import GAP_S, SimulatedMoments
@@ -44,6 +46,7 @@ class StoreFollowing(Following):
     _unmark: Callable[..., None]
     _index: StoreIndex | None = None
     _snapshot: dict[str, Any]
+    _past: RecentEvents
     _selection = Selection()
     _shows_values = True
     _has_requests = False
@@ -290,10 +293,11 @@ class StoreFollowing(Following):
         is_still = clock is not None and not (clock["playing"] or clock["held"])
         self._row.note_activity(self._take_active_rows(index), time.monotonic(), is_still=is_still)
         self._has_request_changed = False
-        table = live_table(index, picture, self._selection, self._row.name, self._requests)
+        fault = self._past.last("fault")
+        fault_ms = stamp_wall_ms(fault.stamp) if fault else 0
+        table = live_table(index, picture, self._selection, self._row.name, self._requests, fault_ms)
         picture["table"] = table | {"choices": self._row.choices}
-        if headline := (database := table["rows"]["database"]).get("headline"):
-            picture["story"] = picture["story"] | {"head": headline, "more": database["news"]}
+        picture["story"] = table["rows"][table["open"]]["story"]
         if self._requests is not None and picture["status"] != "stopped":
             picture["request_kinds"] = ["get", "set 8"]
         if services := service_rows(self._snapshot, picture["table"]["columns"]):

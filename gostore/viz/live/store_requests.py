@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,6 +16,25 @@ if TYPE_CHECKING:
     from gostore.client.connection import Connection
 
 _VALUE_COUNTS: Final = {"get": 0, "set": 1, "add": 1, "delete": 0}
+_ADVICE: Final = 'write get, set 1000, set "a text", add 1 or delete; for a list or a dictionary, write set([1, 2])'
+
+
+def _read_request(text: str, keys: Collection[str]) -> tuple[str, list[Any]]:
+    """Return the verb, in any case, and the arguments. ``set x = 8``, as a log entry reads, equals ``set x 8``."""
+    words = re.sub(r"(?i)^(set\s+[^\s='\"]+)\s*=\s*(?=\S)", r"\1 ", text.strip())
+    try:
+        verb, arguments = parse_request(words)
+    except BadRequest:
+        verb, arguments = "", ()
+    verb = verb.lower()
+    if verb not in _VALUE_COUNTS or len(arguments) - _VALUE_COUNTS[verb] not in (0, 1):
+        raise BadRequest(f"cannot read the request {text!r:.60}; {_ADVICE}")
+    value = words.split()[-1]
+    is_bare = _VALUE_COUNTS[verb] and value[-1] not in "'\")]}"
+    is_only_key = len(arguments) == 1 and arguments[0] in keys
+    if is_bare and (is_only_key or re.search("[=,;#]", value)):
+        raise BadRequest(f"the value {value!r:.40} is ambiguous; write a number as 1000 or 1.5, and a text in quotes")
+    return verb, list(arguments)
 
 
 def send_request(
@@ -25,18 +45,11 @@ def send_request(
 
     Nothing waits for the outcome, which the request's line shows. Raises :class:`BadRequest` if it cannot be sent.
     """
-    advice = "write get, set 8, add 1 or delete; for a list or a dictionary, write set([1, 2])"
-    try:
-        verb, arguments = parse_request(text)
-    except BadRequest:
-        verb, arguments = "", ()
-    if verb not in _VALUE_COUNTS or len(arguments) - _VALUE_COUNTS[verb] not in (0, 1):
-        raise BadRequest(f"cannot read the request {text!r:.60}; {advice}")
-    values = list(arguments)
+    verb, values = _read_request(text, [key for _, key in places])
     if len(values) > _VALUE_COUNTS[verb]:
         key = str(values.pop(0))
         if not (places := [place for place in places if place[1] == key]):
-            raise BadRequest(f"the key {key!r:.40} is not followed; follow it first, or {advice}")
+            raise BadRequest(f"the key {key!r:.40} is not followed; follow it first, or {_ADVICE}")
     if len(keys := sorted({key for _, key in places})) > 1:
         raise BadRequest(f'several keys are followed; name one, as in "get {keys[0]:.40}" or "set {keys[0]:.40} 8"')
     if len(places) > 1:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from gostore.core.health import AVAILABLE, UNKNOWN
 from gostore.core.replica_reports import ReplicaReport
-from gostore.protocol.values import short
+from gostore.core.value_text import shorten
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.store_table.log_lines import AlignedLogs
@@ -18,32 +19,58 @@ if TYPE_CHECKING:
     from gostore.testbed.index.records import Shard
     from gostore.testbed.index.replicas import ShardReplicas
 
+_QUOTED: Final = r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\""""
+
 
 def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed: Mapping[int, ShardReplicas]) -> Row:
-    """Return the row's ``lines``, and the ``news`` that the headline tells in place of the cluster's."""
+    """Return the row's ``lines``, the keys' newest values as its ``state``, and its ``news`` of any trouble."""
     roles = picture["consensus"]["roles"]
     has_leader = "leader" in roles
+    has_log = len(followed) == 1 and has_leader
     lines = []
     news = []
+    states = []
     shards = {shard.number: shard for shard in index.shards()}
     for shard in filter(None, map(shards.get, followed)):
         has_faults = bool(picture["links"]) or shard.health not in AVAILABLE
         replicas = followed[shard.number]
         reports = replicas.reports
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
-        silent |= dict.fromkeys(replicas.unknown, UNKNOWN)
-        members = _members_line(shard, groups, reports)
+        silent |= {node: UNKNOWN for node in replicas.unknown if node in shard.copies}
+        members = _members_line(shard, groups, reports) | {"is_detail": has_log or not has_leader}
+        trouble = {"note": members["note"], "is_troubled": True} if members["is_troubled"] else {}
         logs = AlignedLogs(reports, roles.get("leader", ""))
         news.append(logs.news(has_faults=has_faults))
         for number, (key, place) in enumerate(replicas.keys):
             values = _value_line(replicas, number, silent, shard.copies, has_leader=has_leader)
-            lines += [key_heading(key, place), members, values | {"key": key, "container": place.container}]
+            lines += [key_heading(key, place) | trouble, members, values | {"key": key, "container": place.container}]
             news.append(_describe_stale(key, values, has_faults=has_faults))
-        if len(followed) == 1 and has_leader:
-            lines += [_role_line(reports, silent, roles), *logs.lines()]
+            newest = {values["cells"][node] for node in reports if node not in values["notes"]}
+            states.append(f"{shorten(key, NAME_MAX)} is {' or '.join(sorted(newest)) or UNKNOWN}")
+        if has_log:
+            former = [node for node in members["notes"] if node not in shard.copies]
+            lines.append(_role_line(reports, silent, roles) | {"former": former})
+            only_key = replicas.keys[0][0] if len(replicas.keys) == 1 else None
+            lines += [_with_brief(line, only_key) for line in logs.lines()]
     if not has_leader:
         lines.append(heading("Any replica takes requests", "the latest timestamp wins"))
-    return {"lines": lines, "news": next(filter(None, news), "")}
+    state = f"{names_of(list(dict.fromkeys(states)), 4)}." if states else ""
+    return {"lines": lines, "state": state, "news": next(filter(None, news), "")}
+
+
+def _with_brief(line: Line, key: str | None = None) -> Line:
+    """Add the ``brief`` texts, without a record's braces and quotes, and without "set" and the only ``key``."""
+    brief = {}
+    for node, whole in line["cells"].items():
+        text = whole
+        if key is not None:  # Nodes of every release report an entry only in words. A quoted value stays as it is.
+            name = re.escape(shorten(key))
+            omitted = rf"(?:set )?{name}(?: = |\.(?=\S+ \+?= )| (?=\+= ))|(delete|prepare|check) {name}(?=,|$)"
+            text = re.sub(rf"(?:^|(?<=, ))(?:{omitted})|({_QUOTED})", r"\1\2", text)
+        if record := re.fullmatch(r"\{(?:…, )?([^{}]+)\}", text):
+            text = re.sub(rf"'(\w+)'(?=: )|({_QUOTED})", r"\1\2", record[1])
+        brief[node] = text
+    return line | {"brief": brief}
 
 
 def _members_line(shard: Shard, groups: Groups, reports: Mapping[str, ReplicaReport]) -> Line:
@@ -68,14 +95,16 @@ def _value_line(
     absent = [node for node in values if node in empty]
     if not has_leader and 0 < len(absent) < len(values):
         line |= {"note": "differs", "is_troubled": True, "absent": absent}
-    return line
+    return _with_brief(line)
 
 
 def _describe_stale(key: str, values: Line, *, has_faults: bool) -> str:
     if "absent" in values and has_faults:  # Without faults, they disagree for a moment after the first write.
-        return f"The replicas disagree: {short(key, NAME_MAX)} is absent on {names_of(values['absent'])}."
+        return f"The replicas disagree: {shorten(key, NAME_MAX)} is absent on {names_of(values['absent'])}."
     nodes = [node for node, note in values["notes"].items() if note == "stale"]
-    return f"{short(key, NAME_MAX)} is stale on {names_of(nodes)}: another replica has a later write." if nodes else ""
+    return (
+        f"{shorten(key, NAME_MAX)} is stale on {names_of(nodes)}: another replica has a later write." if nodes else ""
+    )
 
 
 def _role_line(reports: Mapping[str, ReplicaReport], silent: Mapping[str, str], roles: Mapping[str, str]) -> Line:

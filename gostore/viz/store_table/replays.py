@@ -227,7 +227,7 @@ def rumour_replay(index: StoreIndex, picture: Picture, rumour: Rumour) -> Replay
         summary |= {node: {"word": "old", "is_behind": True} for node in audience[count:]}
         summary |= {node: {"word": "down"} for node in silent}
         row = {"lines": lines, "ring": rows.rumour_on_ring(rumour, count), "summary": summary}
-        head = f"{count} of {len(audience)} {'know' if count > 1 else 'knows'} that {rows.news_of(rumour)}."
+        head = rows.describe_spread(rumour, count)
         caption = f"The master, {audience[0]}, decided it. {rumour.caption(arrival) if count > 1 else ''}".strip()
         steps.append(_step(head, caption, arrival.time_s, step_table(moment, picture, "members", row)))
     return _replay("rumour", steps)

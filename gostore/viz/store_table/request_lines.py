@@ -1,4 +1,4 @@
-"""Builds the lines of the followed keys' requests, each in the column of the node that was asked."""
+"""Builds the lines of the followed keys' requests, and tells what they reveal: a stale read or a lost write."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from gostore.core.keyvalue import Path
-from gostore.core.value_text import Fields, describe_value, dotted, record_text
-from gostore.protocol.values import short
+from gostore.core.value_text import Fields, describe_value, dotted, record_text, shorten
 from gostore.viz.cluster.recent_events import format_clock
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.store_table.rows import NAME_MAX, Line, Row, heading
@@ -16,12 +15,12 @@ if TYPE_CHECKING:
     from gostore.testbed.index.replicas import ShardReplicas
     from gostore.viz.store_table.key_requests import KeyRequest, KeyRequests
 
-SHOWN_MAX: Final = 4
-"""A lost update has two reads and two writes."""
+SHOWN_MAX: Final = 8
+"""Two transfers have four reads and four writes. A table that lacks room omits those with the highest ``rank``."""
 CHANGES_MAX: Final = 2
 PINNED_S: Final = 60.0
 HEADLINE_S: Final = 5.0
-"""For how long a stale read is the headline. It stays while it is the latest request, and its replica is stale."""
+"""For how long a stale read is the headline. It also stays while it is the latest request."""
 
 
 class RequestLines:
@@ -40,7 +39,7 @@ class RequestLines:
         }
 
     def add_to(self, row: Row) -> None:
-        """Append the lines to the row Database. A stale read also becomes the row's ``news``, or its ``headline``."""
+        """Append the lines to the row Database. A stale read becomes its ``news``, together with the ``cause``."""
         kept = [one for one in list(self._requests.latest) if one.place in self._versions]
         stale = self._requests.stale
         # Newer requests push out neither the latest stale read, nor the request that has waited longest.
@@ -49,12 +48,25 @@ class RequestLines:
         shown = list(dict.fromkeys([*pinned, *reversed(kept)]))[:SHOWN_MAX]
         if not shown:
             return
-        counts = [f"{len(shown)} of {self._requests.count:,} shown"] if self._requests.count > len(shown) else []
+        counts = [f"{self._requests.count:,} in all"]
         counts += [f"{self._requests.stale_count:,} stale"] if stale else []
-        lines = [self._line(one) for one in sorted(shown, key=lambda one: one.number)]
+        lines = [self._line(one) | {"rank": shown.index(one)} for one in sorted(shown, key=lambda one: one.number)]
         row["lines"] += [heading("This program's requests", ", ".join(counts)), *lines]
-        if stale and stale in shown and (stale in kept[-SHOWN_MAX:] or self._age_s(stale) < HEADLINE_S):
+        row["news"] = row["news"] or self._describe_overwrite(kept)
+        if stale and stale in shown:
             self._explain(stale, row, is_latest=stale in kept[-1:])
+
+    def _describe_overwrite(self, kept: Sequence[KeyRequest]) -> str:
+        """Tell of two reads and two sets. Only the program knows whether it has thereby lost an update."""
+        end = max((number for number, one in enumerate(kept, 1) if one.verb != "get"), default=0)
+        last = [one for one in kept[:end][-4:] if one.ended_after and not one.error and not one.transaction]
+        if [one.changes[0].verb if one.changes else one.verb for one in last] != ["get", "get", "set", "set"]:
+            return ""
+        targets = {(one.place, one.changes[0].path if one.changes else one.path) for one in last}
+        if len(targets) > 1 or last[0].answer != last[1].answer:
+            return ""
+        lost, winner = map(self._text, sorted(last[2:], key=lambda write: list(write.versions.values())))
+        return f'Two reads answered {self._answer(last[0])}, then "{winner}" overwrote "{lost}".'
 
     def _explain(self, read: KeyRequest, row: Row, *, is_latest: bool) -> None:
         assert read.missed is not None
@@ -63,10 +75,8 @@ class RequestLines:
             f'A stale read: {node} answered {self._answer(read)} after "{self._text(read.missed)}" was acknowledged.'
         )
         is_stale = any(line["kind"] == "value" and line["notes"].get(node) == "stale" for line in row["lines"])
-        if self._age_s(read) >= HEADLINE_S and not (is_latest and is_stale):
-            row["news"] = row["news"] or words
+        if not is_latest and (self._age_s(read) >= HEADLINE_S or (row["news"] and not is_stale)):
             return
-        row["headline"] = words
         facts = ["is cut off"] if self._picture["sides"].get(node) else []
         if read.operation.arguments.get("consistency") == "stale":
             facts.append('was asked with consistency="stale"')
@@ -74,8 +84,7 @@ class RequestLines:
             facts.append(f"still believes that it is the {self._picture['consensus']['roles']['leader']}")
         elif is_stale:
             facts.append("has missed that write")
-        cause = f"{node} {', and '.join(facts)}." if facts else self._picture["story"]["head"]
-        row["news"] = cause if is_latest else row["news"] or cause
+        row |= {"news": words, "cause": f"{node} {', and '.join(facts)}." if facts else ""}
 
     def _age_s(self, request: KeyRequest) -> float:
         return float(max(self._picture["time_s"] - (request.begun_ms - self._started_ms) / 1000, 0.0))
@@ -88,7 +97,7 @@ class RequestLines:
         return self._value(read, read.path, read.answer, "absent")
 
     def _text(self, request: KeyRequest) -> str:
-        key = [short(request.place[1], NAME_MAX)] if len(self._versions) > 1 else []
+        key = [shorten(request.place[1], NAME_MAX)] if len(self._versions) > 1 else []
         parts = [
             " ".join(filter(None, [verb, dotted([*key, *path]), self._value(request, path, packed)]))
             for verb, path, packed in tuple(request.changes[:CHANGES_MAX]) or ((request.verb, request.path, None),)

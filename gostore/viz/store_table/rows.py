@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.events import EVENT_KEYS_MAX
 from gostore.core.health import AVAILABLE, HEALTHY, LOST, SHORT, STATES, UNKNOWN, UNREACHABLE
 from gostore.core.plural import plural
-from gostore.protocol.values import short
+from gostore.core.value_text import shorten
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.raft_panel import GROUPS_MAX, LEADERLESS
 from gostore.viz.cluster.view_model import copies, format_bytes
@@ -85,7 +85,18 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         parts: list[Shard | Chunk] = [*shards, *first.chunks]
         each = copies(min(list(part.copies.values()).count("held") for part in parts))
         words = f"{plural(totals.files, 'file')}, {each}{' of each' if totals.files > 1 else ''}."
-    return {"lines": lines, "ring": ring, "words": words}
+    state = f"{shorten(path)}: {lines[0]['note']}." if path else ""
+    if path and first is not None and not _trouble_of(first):
+        state = _describe_file(first, shards[first.shard])
+    return {"lines": lines, "ring": ring, "words": words, "state": state}
+
+
+def _describe_file(file: File, header: Shard) -> str:
+    parts: Sequence[Shard | Chunk] = file.chunks or [header]
+    holders = [[node for node, state in part.copies.items() if state == "held"] for part in parts]
+    if file.chunk_count > 1:
+        return f"{shorten(file.path)} has {file.chunk_count:,} chunks, and {copies(min(map(len, holders)))} of each."
+    return f"{shorten(file.path)} is on {names_of(holders[0] or ['no node'])}."
 
 
 def _no_file_heading(index: StoreIndex, path: str, *, is_known: bool) -> Line:
@@ -231,14 +242,14 @@ def transaction_heading(transaction: Transaction) -> Line:
 
 
 def key_names(keys: Iterable[str]) -> str:
-    names = [short(key, NAME_MAX) for key in keys]
+    names = [shorten(key, NAME_MAX) for key in keys]
     if len(names) >= EVENT_KEYS_MAX:  # An event may have omitted further keys, so their number is unknown.
         return f"{', '.join(names[:2])} and more keys"
     return names_of(names, 2) if names else "no key"
 
 
 def key_heading(key: str, place: KeyPlace) -> Line:
-    container = short(place.container, NAME_MAX)
+    container = shorten(place.container, NAME_MAX)
     notes = {True: f"in {container}", False: f"no such key in {container}", None: "the shard does not answer"}
     return heading(f"{key} → shard {place.shard}", notes[place.exists], is_troubled=not place.exists)
 
@@ -246,7 +257,7 @@ def key_heading(key: str, place: KeyPlace) -> Line:
 def _describe_place(key: str, line: Line) -> str:
     holders = [node for node, state in line["cells"].items() if state in ("held", "leader")]
     leads = "".join(f" {node} leads it." for node in holders if line["cells"][node] == "leader")
-    return f"{short(key, NAME_MAX)} is in {line['id']}, on {names_of(holders or ['no node'])}.{leads}"
+    return f"{shorten(key, NAME_MAX)} is in {line['id']}, on {names_of(holders or ['no node'])}.{leads}"
 
 
 def shards_on_ring(shards: Sequence[Shard], chosen: Sequence[int]) -> dict[str, Any]:
@@ -274,18 +285,21 @@ def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumo
         about = {observer: known[subject] for observer, known in beliefs.items() if subject in known}
         lines.append(belief_line(subject, about) | {"is_chosen": subject == node})
     ring = {}
+    told = {}
     if rumour is not None:
         behind = [name for name, own in index.nodes().items() if own.is_up and (own.epoch or 0) < rumour.epoch]
         rumour = with_uninformed(rumour, behind)
         lines += rumour_lines(rumour, len(rumour.arrivals))
         ring = rumour_on_ring(rumour, len(rumour.arrivals))
+        is_down = rumour.state == "offline" and node not in beliefs
+        told = {"news" if is_down else "state": describe_spread(rumour, len(rumour.arrivals))} if node else {}
     if masters := groups.get("masters"):
         cells = {cell["id"]: _master_state(cell) for cell in masters["cells"]}
         if beliefs:  # The leader's record of a node that has not answered may predate its restart.
             cells |= {name: UNKNOWN for name, state in cells.items() if name not in beliefs and state != "down"}
         note = f"term {masters['term']}" if masters["leader"] else masters["word"]
         lines.append({"kind": "shard", "id": "masters", "label": "masters", "note": note, "cells": cells})
-    return {"lines": lines, "ring": ring, "words": ""}
+    return {"lines": lines, "ring": ring, "words": "", **told}
 
 
 def with_uninformed(rumour: Rumour, behind: Iterable[str]) -> Rumour:
@@ -308,6 +322,11 @@ def belief_line(subject: str, beliefs: Mapping[str, str]) -> Line:
 def news_of(rumour: Rumour) -> str:
     """Return the news in the table's words."""
     return f"{rumour.member} is {BELIEFS[rumour.state]}" if rumour.state in BELIEFS else rumour.news
+
+
+def describe_spread(rumour: Rumour, count: int) -> str:
+    audience = len(rumour.arrivals) + len(rumour.uninformed)
+    return f"{count} of {audience} {'know' if count > 1 else 'knows'} that {news_of(rumour)}."
 
 
 def rumour_lines(rumour: Rumour, count: int) -> list[Line]:

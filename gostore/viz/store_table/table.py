@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.health import HEALTHY
+from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.store_table.key_lines import followed_keys
 from gostore.viz.store_table.request_lines import RequestLines
@@ -62,9 +63,14 @@ def groups_of(picture: Picture) -> Groups:
 
 
 def live_table(
-    index: StoreIndex, picture: Picture, selection: Selection, open_row: str, requests: KeyRequests | None = None
+    index: StoreIndex,
+    picture: Picture,
+    selection: Selection,
+    open_row: str,
+    requests: KeyRequests | None = None,
+    fault_ms: float = 0.0,
 ) -> Table:
-    """Return the table of the present. ``is_calm`` tells that the headline has room for the open row's ``words``."""
+    """Return the table of the present. ``fault_ms`` is the wall time of the latest injected fault."""
     activity = index.activity
     groups = groups_of(picture)
     node = selection.text_in("members")
@@ -78,12 +84,14 @@ def live_table(
     database = rows["database"]
     if selection.replicas is None:
         database["lines"].insert(1, heading("Values are hidden", "see gostore up --show-values"))
-    elif selection.replicas and not is_stopped:
+    elif selection.replicas:
         database |= followed_keys(index, picture, groups, selection.replicas)
+        database["key_ring"] = {"shards": [square for square in database["ring"]["shards"] if square[1]]}
         if requests is not None:
             RequestLines(requests, selection.replicas, picture, activity.started_ms).add_to(database)
         if transaction and (transaction.id or transaction.outcome != "commit"):
-            database["lines"].append(transaction_heading(transaction))
+            database["lines"].append(line := transaction_heading(transaction))
+            database["words"], database["state"] = database["state"], f"{line['label']}: {line['note']}."
     wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]
     columns = _choose_columns(picture, wanted)
     rows["members"] = members_row(index, groups, _order_subjects(picture, columns), rumour, node)
@@ -92,8 +100,26 @@ def live_table(
     rows["members"]["replay"] = "rumour" if rumour else ""
     is_calm = all(look in ("ok", "busy") for look, _ in picture["chips"]) and not picture["links"]
     is_calm &= not is_stopped and all(shard.health == HEALTHY for shard in index.shards())
+    # The news is whatever came last: a fault, or the request or rumour that is followed.
+    news_ms = requests.latest[-1].begun_ms if requests and requests.latest else fault_ms
+    if node and rumour:
+        news_ms = stamp_wall_ms(rumour.arrivals[0].event.stamp)
+    for row in rows.values():
+        row["story"] = _story(row, picture["story"], is_calm=is_calm, is_latest=news_ms >= fault_ms and not is_stopped)
     state = {"open": open_row, "selection": selection.text, "is_calm": is_calm, "sides": picture["sides"]}
     return _table(index.nodes(), picture, rows, columns) | state
+
+
+def _story(row: Row, cluster: dict[str, str], *, is_calm: bool, is_latest: bool) -> dict[str, str]:
+    """Return the headline while a row is open. What is followed comes first, unless the cluster has the news."""
+    news = row.get("news")
+    if news and (is_calm or is_latest):
+        return {"head": news, "more": row.get("cause") or cluster["head"]}
+    if not is_calm:
+        return cluster | {"more": news or cluster["more"]}
+    if row.get("state"):
+        return {"head": row["state"], "more": row["words"] or cluster["head"]}
+    return cluster | {"more": row["words"] or cluster["more"]}
 
 
 def step_table(moment: Moment, picture: Picture, name: str, row: Row) -> Table:
@@ -119,7 +145,7 @@ def _table(nodes: Mapping[str, NodeSummary], picture: Picture, rows: Mapping[str
         columns = [*columns, rest]
     lines = whole["database"]["lines"]
     if any(line["kind"] == "value" for line in lines):  # Words need the room of the nodes that hold nothing.
-        holders = {node for line in lines for node in line.get("cells", ())}
+        holders = {node for line in lines if line["kind"] == "value" for node in line["cells"]}
         whole["database"]["columns"] = [node for node in columns if node in holders]
     return {"columns": columns, "rows": whole, "roles": picture["consensus"]["roles"]}
 
@@ -144,7 +170,8 @@ def _summaries(nodes: Mapping[str, NodeSummary], picture: Picture) -> dict[str, 
 
 
 def _nodes_in(row: Row) -> list[str]:
-    return list(dict.fromkeys(node for line in row["lines"] for node in line.get("cells", ())))[: COLUMNS_MAX - 3]
+    lines = [line for line in row["lines"] if line["kind"] != "request"]
+    return list(dict.fromkeys(node for line in lines for node in line.get("cells", ())))[: COLUMNS_MAX - 3]
 
 
 def _choose_columns(picture: Picture, wanted: Sequence[str]) -> list[str]:
@@ -177,7 +204,7 @@ def _summarized(row: Row, columns: Sequence[str], rest: str) -> Row:
 
 def _summarized_line(line: Line, columns: Sequence[str], rest: str) -> Line:
     states = [state for node, state in line.get("cells", {}).items() if node not in columns]
-    if not states:
+    if not states or line["kind"] == "request":
         return line
     cells = {node: state for node, state in line["cells"].items() if node in columns}
     if line["kind"] in ("chunk", "shard"):

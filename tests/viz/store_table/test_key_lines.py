@@ -240,6 +240,28 @@ def test_a_leaderless_replica_is_stale_also_if_the_key_is_followed_after_the_fau
         assert lines(view, "value")[0]["notes"] == {"n3": "stale"}
 
 
+@pytest.mark.parametrize(
+    ("verb", "arguments", "brief"),
+    [
+        ("set", [20], "20"),
+        ("set", ["a, set x = 1"], "'a, set x = 1'"),
+        ("set", [{"balance": 70}], "balance: 70"),
+        ("set", [70, "balance"], "balance = 70"),
+        ("set", ["words remain whole, however lengthy the sentence"], "'words remain whole,… sentence'"),
+        ("add", [1, "balance"], "balance += 1"),
+        ("delete", [], "delete"),
+    ],
+)
+def test_the_entries_of_a_single_key_omit_its_name(verb, arguments, brief):
+    with following() as (cluster, view):
+        cluster.db.set_sync("demo", "x", {"balance": 100})
+        getattr(cluster.db, f"{verb}_sync")("demo", "x", *arguments)
+        view.step(0.5)
+        assert set(lines(view, "entry")[-1]["brief"].values()) == {brief}
+        view.follow("x, y")
+        assert lines(view, "entry")[-1]["brief"] == lines(view, "entry")[-1]["cells"]
+
+
 def account(balance):
     return {"active": True, "age": 31, "owner": "Alice", "city": "Rome", "wallet": {"balance": balance}}
 

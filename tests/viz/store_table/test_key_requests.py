@@ -73,7 +73,8 @@ def test_a_lecturer_produces_a_stale_read_from_the_view():
         assert f"{old}: get → 30, stale" in still.itertext()
         send(view, old, "set bob 8", 3.5)
         assert requests(view)[-1] == (old, "set 8 … waits 3 s")
-        assert view.picture["story"]["head"].startswith("Network partition")
+        assert view.picture["story"]["head"].startswith(f'"set bob = 8" is stored on {old}')
+        assert view.picture["story"]["more"].startswith("Network partition")
         view.step(40)
         assert texts(view)[-1].endswith(", maybe done")
 
@@ -86,8 +87,8 @@ def test_a_load_pushes_out_neither_a_stale_read_nor_a_waiting_request():
         send(view, old, "get")
         for _ in range(100):
             cluster.db.get_sync("bank", "bob", via=other)
-        assert texts(view) == ["get → 30, stale", "get … waits 0 s", "get → 31", "get → 31"]
-        assert "4 of 103 shown, 1 stale" in [line.get("note") for line in row(view)["lines"]]
+        assert texts(view) == ["get → 30, stale", "get … waits 0 s", *["get → 31"] * 6]
+        assert "103 in all, 1 stale" in [line.get("note") for line in row(view)["lines"]]
 
 
 RECORD = {"owner": "Bob", "balance": 30, "cards": [1, 2, 3]}
@@ -133,7 +134,7 @@ def test_missed_writes_that_cancel_out_leave_a_read_unmarked(back):
         cluster.db.transact_sync(transfer, via=leader)
         cluster.db.get_sync("bank", "bob", via=follower, consistency="stale")
         answer = "get → 30" if back == -10 else "get → 30, stale"
-        assert texts(view) == ["add -1 → ok", "T1 get → 30", f"T1 add 10, add {back} → committed", answer]
+        assert texts(view)[1:] == ["add -1 → ok", "T1 get → 30", f"T1 add 10, add {back} → committed", answer]
 
 
 def test_transactions_show_their_reads_and_outcomes():
@@ -156,7 +157,7 @@ def test_transactions_show_their_reads_and_outcomes():
             cluster.db.transact_sync(refuse)
         with cluster.db.transaction() as reader:
             reader.get_sync("bank", "bob")
-        assert texts(view) == ["T3 get → 20", "T3 end → ValueError", "T4 get → 20", "T4 end → ok"]
+        assert texts(view)[4:] == ["T3 get → 20", "T3 end → ValueError", "T4 get → 20", "T4 end → ok"]
 
 
 def test_each_kind_of_call_has_one_line_with_the_outcome_that_its_caller_got():
@@ -170,7 +171,7 @@ def test_each_kind_of_call_has_one_line_with_the_outcome_that_its_caller_got():
         cluster.db.get_sync("bank", "bob", via=outsider)
         assert texts(view) == ["set 1 → PreconditionFailed", "run a block → ok", "delete → ok", "get → absent"]
         assert requests(view)[-1][0] == outsider
-        assert outsider in row(view)["columns"]
+        assert outsider not in row(view)["columns"]
 
 
 @pytest.mark.parametrize(
@@ -204,6 +205,35 @@ def test_the_request_box_refuses_what_it_cannot_send():
         assert "container=" in send(view, leader, "set 1")
         view.show_nothing()
         assert "press Follow" in send(view, leader, "get")
+
+
+def test_the_request_box_stores_what_was_meant_or_nothing():
+    meant = {"set bob=5": 5, "Set bob = 6": 6, "ADD 1": 7, 'set "x=5"': "x=5", "set bob='1,000'": "1,000"}
+    meant |= {"set [1,2]": [1, 2], "set hello": "hello", 'set "bob"': "bob", "SET(8)": 8, "Get": 8}
+    refused = ["set x=5", "set 1,000", "add 1,5", "set bob", "set bob=", "set =5", "set bob+=1", "set 5;", "set 5#6"]
+    with following() as (cluster, view, leader, _):
+        for text, value in meant.items():
+            assert not send(view, leader, text)
+            assert cluster.db.get_sync("bank", "bob") == value
+        assert [text for text in refused if not send(view, leader, text)] == []
+        assert cluster.db.get_sync("bank", "bob") == 8
+
+
+def test_a_lost_update_is_shown_whole_and_is_the_news_until_a_fault_follows():
+    with following() as (cluster, view, _, follower):
+        assert row(view)["story"]["head"] == "bob is 30."
+        cluster.db.set_sync("bank", "bob", 100)
+        balances = [cluster.db.get_sync("bank", "bob") for _ in range(2)]
+        cluster.db.set_sync("bank", "bob", balances[0] - 30)
+        assert row(view)["story"]["head"] == "bob is 70."
+        cluster.db.set_sync("bank", "bob", balances[1] - 80)
+        cluster.db.get_sync("bank", "bob")
+        assert texts(view) == ["set 100 → ok", "get → 100", "get → 100", "set 70 → ok", "set 20 → ok", "get → 20"]
+        news = 'Two reads answered 100, then "set 20" overwrote "set 70".'
+        assert view.picture["story"] == {"head": news, "more": "Three nodes, all healthy."}
+        view.step(0.1)
+        cluster.faults.kill_sync(follower)
+        assert row(view)["story"] == {"head": f"{follower} is down.", "more": news}
 
 
 def test_a_page_neither_sends_nor_shows_requests():

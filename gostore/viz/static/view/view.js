@@ -512,9 +512,7 @@ class View {
     if (this.store.step) return { head: this.store.step.head, more: this.store.step.caption };
     if (picture.mode === "graph" && this.isReplaying()) return { head: this.walk.data.title, more: this.walk.data.steps[this.walk.index].caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
-    const words = picture.table && (this.store.table.row?.news || (picture.table.is_calm && this.store.table.row?.words));
-    if (words && !isAsked) return { head: picture.story.head, more: words };
-    return isAsked ? { head: picture.news, more: "" } : (picture.story ?? { head: "", more: "" });
+    return isAsked ? { head: picture.news, more: "" } : (picture.table?.rows[this.store.clicked]?.story ?? picture.story ?? { head: "", more: "" });
   }
 
   showFacts(facts) {
