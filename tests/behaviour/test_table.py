@@ -1,0 +1,106 @@
+"""The behaviour table: what each public call of fs, db and cls does under each replication policy, and in outages.
+
+``table/POLICY-SITUATION.txt`` has a row for each call: its result or error, the change of the stored data once all
+faults have ended, and its cost. ``trips`` is the duration in round trips between nodes, ``s`` the same in seconds, and
+``kB`` the nodes' traffic until the cluster has settled.
+
+``pytest tests/behaviour --rewrite`` stores the present behaviour. ``-k raft-healthy`` selects files, the environment
+variable ``CALLS`` selects rows by a regular expression, and ``SEED`` sets another seed.
+"""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from gostore.client.files import FsHandle
+from gostore.client.objects import DbHandle
+from gostore.testbed.membership import ClsHandle
+from tests.behaviour.situations import POLICIES, SITUATIONS, calls_of
+
+ROOT = Path(__file__).parents[2]
+TABLE = Path(__file__).parent / "table"
+PARTS = [(policy, situation) for policy in POLICIES for situation in SITUATIONS if calls_of(policy, situation)]
+
+RELATIVE_TOLERANCE = 0.3
+ABSOLUTE_TOLERANCE = {"trips": 0, "kB": 3, "aborts": 0, "s": 2}
+
+
+class Row(NamedTuple):
+    call: str
+    outcome: str
+    state: str
+    cost: str
+
+    def __str__(self):
+        return f"{self.call:26} | {self.outcome:32} | {self.state:24} | {self.cost}"
+
+    def matches(self, other):
+        return self._replace(cost=other.cost) == other and are_close(self.cost, other.cost)
+
+
+def are_close(*costs):
+    first, second = ({unit: int(number) for unit, number in re.findall(r"(\w+)=(\d+)", cost)} for cost in costs)
+    return first.keys() == second.keys() and all(
+        abs(number - second[unit]) <= ABSOLUTE_TOLERANCE[unit] + RELATIVE_TOLERANCE * max(number, second[unit])
+        for unit, number in first.items()
+    )
+
+
+def parse(text):
+    rows = [Row(*map(str.strip, line.split(" | "))) for line in text.splitlines() if not line.startswith("#")]
+    return {row.call: row for row in rows}
+
+
+def stored_rows(policy, situation):
+    file = TABLE / f"{policy}-{situation}.txt"
+    return parse(file.read_text()) if file.exists() else {}
+
+
+def measure(policy, situation, names):
+    """Measure in another process, because the threads of this one make forking unsafe."""
+    command = [sys.executable, "-m", "tests.behaviour.rows", policy, situation, os.environ.get("SEED", "1"), *names]
+    rows = parse(subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout)
+    assert list(rows) == names
+    return rows
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="each row needs a fork")
+@pytest.mark.parametrize(("policy", "situation"), PARTS)
+def test_the_store_behaves_as_the_table_says(policy, situation, request):
+    names = calls_of(policy, situation)
+    selected = [name for name in names if re.search(os.environ.get("CALLS", ""), name)]
+    if not selected:
+        pytest.skip("CALLS selects none of these rows")
+    stored = stored_rows(policy, situation)
+    measured = measure(policy, situation, selected)
+    changed = {name: row for name, row in measured.items() if name not in stored or not row.matches(stored[name])}
+    if request.config.getoption("--rewrite"):
+        rows = stored | changed
+        lines = [f"# {SITUATIONS[situation]}", *(str(rows[name]) for name in names if name in rows)]
+        (TABLE / f"{policy}-{situation}.txt").write_text("\n".join(lines) + "\n")
+    elif changed:
+        difference = "".join(f"\n- {stored.get(name)}\n+ {row}" for name, row in changed.items())
+        pytest.fail(f"the behaviour has changed; use --rewrite if that is intended{difference}", pytrace=False)
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_every_public_call_has_a_row(policy):
+    public = {
+        f"{service}.{name.removesuffix('_sync')}"
+        for service, handle in {"db": DbHandle, "fs": FsHandle, "cls": ClsHandle}.items()
+        for name in dir(handle)
+        if not name.startswith("_")
+    }
+    assert public == {name.partition(":")[0] for name in stored_rows(policy, "healthy")}
+
+
+@pytest.mark.xfail(reason="conditional writes under quorum, and bulk calls that fail halfway")
+def test_no_definite_error_has_an_effect():
+    rows = [(part, row) for part in PARTS for row in stored_rows(*part).values() if row.outcome.endswith(", definite")]
+    assert rows
+    assert [(part, row) for part, row in rows if row.state != "unchanged"] == []
