@@ -45,20 +45,20 @@ def scenes(store, nodes):
     store.expect("[data-kind=value]", "222")
     yield "write"
     store.execute(STRAND)
-    store.expect("[data-entry=stored]", "x = 8")
+    store.expect("[title^='set x = 8'] [data-entry=stored]", "8")
     store.expect("[data-entry=stale]", "2")
     assert store.find("[data-wall=true]")
     yield "partition"
     store.execute("await cluster.faults.heal()\nawait cluster.wait_settled()")
     store.expect("[data-kind=value]", "333")
-    store.expect("[data-entry=overwritten]", "x = 8")
+    store.expect("[title^='set x = 8'] [data-entry=overwritten]", "8")
     yield "healed"
     store.follow("shared")
     store.execute("for balance in (100, 20, 20):\n    await db.set('bank', 'shared', balance)")
-    store.wait("both withdrawals", lambda: store.text("[data-entry=applied]").count("shared = 20") == 6)
+    store.wait("both withdrawals", lambda: store.text("[data-entry=applied]").count("20") == 6)
     yield "lost_update"
     store.execute(CONFLICT)
-    store.expect("[data-entry='no effect']", "shared = 70")
+    store.expect("[data-entry='no effect']", "70")
     yield "conflict"
     store.execute(TRANSFER)
     store.follow("alice, bob")

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { arrange, overlap } from "../../gostore/viz/static/modules/arrangement.js";
-import { compareValues, fitLabel } from "../../gostore/viz/static/modules/format.js";
+import { compareValues, fitLabel, omitWords } from "../../gostore/viz/static/modules/format.js";
 import { Freshness } from "../../gostore/viz/static/modules/freshness.js";
 import { arrow, between, distanceToSegment, fitInto } from "../../gostore/viz/static/modules/geometry.js";
 import { sortNodes } from "../../gostore/viz/static/modules/node_table.js";
@@ -97,6 +97,15 @@ test("a view is behind while its backlog grows, but not for ever after a clock w
   };
   assert.ok(isBehindAfter((timeS) => timeS / 10));
   assert.ok(!isBehindAfter((timeS) => (timeS < 10 ? 0 : 5)));
+});
+
+test("a shortened text loses whole words, and keeps its value or else its operation", () => {
+  const within = (letters) => (text) => text.length <= letters;
+  assert.equal(omitWords("set shared = 100", within(9)), "set… 100");
+  assert.equal(omitWords("balance: 70", within(9)), "… 70");
+  assert.equal(omitWords("prepare alice", within(9), 1), "prepare…");
+  assert.equal(omitWords("/notes/2026/7.txt", within(14)), "/notes…/7.txt");
+  assert.equal(omitWords("W".repeat(4096), within(4)), "WWW…");
 });
 
 test("a click follows a small file, although its line shows a shard's replicas", () => {

@@ -43,7 +43,8 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
         news.append(logs.news(has_faults=has_faults))
         for number, (key, place) in enumerate(replicas.keys):
             values = _value_line(replicas, number, silent, shard.copies, has_leader=has_leader)
-            lines += [key_heading(key, place) | trouble, members, values | {"key": key, "container": place.container}]
+            lines.append(key_heading(key, place) | trouble | {"id": members["id"]})
+            lines += [members, values | {"key": key, "container": place.container}]
             news.append(_describe_stale(key, values, has_faults=has_faults))
             newest = {values["cells"][node] for node in reports if node not in values["notes"]}
             states.append(f"{shorten(key, NAME_MAX)} is {' or '.join(sorted(newest)) or UNKNOWN}")

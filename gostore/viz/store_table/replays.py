@@ -15,7 +15,7 @@ from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture, copies
 from gostore.viz.store_table import rows
 from gostore.viz.store_table.rows import Line, key_names
-from gostore.viz.store_table.table import UNCOUNTED, Table, step_table
+from gostore.viz.store_table.table import UNCOUNTED, Table, key_ring, step_table
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
@@ -54,7 +54,7 @@ def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transac
         ring = rows.shards_on_ring(moment.shards, list(transaction.keys))
         if cause := _cause_of(transaction, now):
             ring["arrows"] = [[cause.node, step.node, _message_to(step, cause)]]
-        table = step_table(moment, picture, "database", {"lines": lines, "ring": ring})
+        table = step_table(moment, picture, "database", {"lines": lines, "ring": ring, "key_ring": key_ring(ring)})
         steps.append(_step(*_describe_phase(transaction, now), step.offset_s, table))
     return _replay("transaction", steps)
 

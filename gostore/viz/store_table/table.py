@@ -86,7 +86,7 @@ def live_table(
         database["lines"].insert(1, heading("Values are hidden", "see gostore up --show-values"))
     elif selection.replicas:
         database |= followed_keys(index, picture, groups, selection.replicas)
-        database["key_ring"] = {"shards": [square for square in database["ring"]["shards"] if square[1]]}
+        database["key_ring"] = key_ring(database["ring"])
         if requests is not None:
             RequestLines(requests, selection.replicas, picture, activity.started_ms).add_to(database)
         if transaction and (transaction.id or transaction.outcome != "commit"):
@@ -105,21 +105,27 @@ def live_table(
     if node and rumour:
         news_ms = stamp_wall_ms(rumour.arrivals[0].event.stamp)
     for row in rows.values():
-        row["story"] = _story(row, picture["story"], is_calm=is_calm, is_latest=news_ms >= fault_ms and not is_stopped)
+        row["story"] = _story(row, picture, is_calm=is_calm, is_latest=news_ms >= fault_ms and not is_stopped)
     state = {"open": open_row, "selection": selection.text, "is_calm": is_calm, "sides": picture["sides"]}
     return _table(index.nodes(), picture, rows, columns) | state
 
 
-def _story(row: Row, cluster: dict[str, str], *, is_calm: bool, is_latest: bool) -> dict[str, str]:
+def _story(row: Row, picture: Picture, *, is_calm: bool, is_latest: bool) -> dict[str, str]:
     """Return the headline while a row is open. What is followed comes first, unless the cluster has the news."""
     news = row.get("news")
+    cluster: dict[str, str] = picture["story"]
     if news and (is_calm or is_latest):
-        return {"head": news, "more": row.get("cause") or cluster["head"]}
+        return {"head": news, "more": row.get("cause") or picture["news"]}
     if not is_calm:
         return cluster | {"more": news or cluster["more"]}
     if row.get("state"):
         return {"head": row["state"], "more": row["words"] or cluster["head"]}
     return cluster | {"more": row["words"] or cluster["more"]}
+
+
+def key_ring(ring: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ring's data without the shards that are not followed, and without their count."""
+    return {"shards": [square for square in ring["shards"] if square[1]], "arrows": ring.get("arrows", [])}
 
 
 def step_table(moment: Moment, picture: Picture, name: str, row: Row) -> Table:

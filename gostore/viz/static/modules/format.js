@@ -1,5 +1,7 @@
 // Formats and compares the texts that the view shows.
 
+const FITTED_MAX = 100; // the most words, or letters of one word, that a shortened text keeps
+
 /** Return the colour of a message type, or of a client's request for -1. @param {number} index */
 export function tone(index) {
   return index < 0 ? "var(--gs-call)" : `var(--gs-tone-${index})`;
@@ -8,6 +10,24 @@ export function tone(index) {
 /** @param {string} text @param {number} length */
 export function clip(text, length) {
   return text.length > length ? `${text.slice(0, Math.max(length - 1, 1))}…` : text;
+}
+
+/**
+ * Omit whole words until a text fits. The last word stays if it can, because it is often the value, but the `leading`
+ * words have priority. Only a word that cannot fit is cut.
+ * @param {string} text @param {(text: string) => boolean} fits
+ */
+export function omitWords(text, fits, leading = 0) {
+  if (fits(text)) return text;
+  const words = text.split(/(?=[ /])/);
+  const starts = words.slice(0, FITTED_MAX).map((_, count) => `${words.slice(0, count).join("").replace(/…$/, "")}…`);
+  const letters = [...text].slice(0, FITTED_MAX);
+  return (
+    starts.slice(leading).map((start) => start + words.at(-1)).findLast(fits) ??
+    starts.slice(1).findLast(fits) ??
+    letters.map((_, count) => `${letters.slice(0, count).join("")}…`).findLast(fits) ??
+    ""
+  );
 }
 
 /** @param {number} number */

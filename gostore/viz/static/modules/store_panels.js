@@ -18,7 +18,7 @@ import { StoreTable } from "./store_table.js";
  * @property {HTMLElement} root
  * @property {StorePicture} picture
  * @property {{ send: (message: Message) => void }} model
- * @property {{ setData: (data: RingData | null) => void }} stage
+ * @property {{ setData: (data: RingData, isPlain: boolean) => void }} stage
  * @property {{ close: HTMLElement }} walk
  * @property {(node: string | null) => void} select
  * @property {(waiting: string, message: Message) => void} request
@@ -45,6 +45,8 @@ export class StorePanels {
       onReplay: (what) => view.request("looking…", { type: "replay_row", what }),
       onCluster: () => this.toggleDetails("cluster"),
     });
+    const attributeFilter = ["data-folded", "data-layout", "data-details"];
+    new MutationObserver(() => this.draw()).observe(view.root, { attributeFilter });
   }
 
   /** @param {string | null} row */
@@ -60,7 +62,7 @@ export class StorePanels {
   /** @param {TableLine} line */
   pick({ kind, id, follow }) {
     if (follow) this.view.request("looking…", { type: "select", text: follow });
-    else if (kind === "shard" && id) this.toggleDetails(id);
+    else if ((kind === "shard" || kind === "heading") && id) this.toggleDetails(id);
   }
 
   /** @param {string} subject */
@@ -97,7 +99,10 @@ export class StorePanels {
     this.choices = Math.max(this.choices, live.choices);
     const table = this.step?.table ?? { ...live, open: this.clicked ?? live.open };
     put(root, { "data-table": true, "data-replaying": Boolean(this.step) });
+    this.table.isDetailed = Boolean(this.inspected) || root.matches("[data-folded=false]:not([data-layout=lecture])");
     this.table.apply(table, picture.nodes);
-    stage.setData(table.rows[table.open].ring);
+    const { ring, key_ring } = table.rows[table.open];
+    const shown = this.table.isDetailed ? ring : (key_ring ?? ring);
+    stage.setData(shown, shown === key_ring);
   }
 }

@@ -4,17 +4,20 @@
 
 /** @import { NodeData, Table, TableLine, TableRow } from "./types" */
 import { button, html, put, rebuild, say, svg } from "./dom.js";
+import { omitWords } from "./format.js";
 import { drawServices } from "./service_rows.js";
 
 const LINE_PX = { least: 13, paged: 15, scrolling: 18, most: 26 };
 const WORD_COLUMN_PX = 48; // a narrower column has symbols instead of words
 const LETTER_PX = 7;
-const REQUEST_PADDING_PX = 14;
-const REQUEST_TEXT_PX = 80; // the room that a long outcome leaves to its request
+const REQUEST_PADDING_PX = 18;
+const REQUEST_LETTERS_MIN = 16; // the room that a long outcome leaves to its request
+const ENTRIES_MIN = 3;
+const REQUESTS = { least: 4, wanted: 6 }; // a lost update, and with the write before it and the read after it
 /** @type {Record<string, string>} */
 const SYMBOLS = {
   unknown: "·", up: "✓", suspect: "?", down: "×", joining: "+", leaving: "−",
-  "not yet": "no", decided: "self", "former replica": "former", "pre-candidate": "pre-vote",
+  "not yet": "no", decided: "self", "former replica": "former",
 };
 /** @type {Record<string, string>} */
 const KEY_WORDS = { "chunk held": "copy", "shard held": "follower" };
@@ -45,6 +48,16 @@ function heightOf(lines) {
   return lines.length + lines.filter(({ kind, looks }) => kind === "step" || looks).length;
 }
 
+/**
+ * Omit all lines of a kind but the `count` most important ones.
+ * @param {TableLine[]} lines @param {string} kind @param {number} count
+ */
+function foremost(lines, kind, count) {
+  const own = lines.filter((line) => line.kind === kind);
+  const limit = own.map(({ rank = 0 }) => rank).sort((a, b) => a - b)[count - 1] ?? Infinity;
+  return lines.filter((line) => line.kind !== kind || (line.rank ?? 0) <= limit);
+}
+
 export class StoreTable {
   /**
    * @param {object} actions
@@ -63,6 +76,9 @@ export class StoreTable {
     /** @type {Map<string, HTMLElement>} */
     this.bands = new Map();
     this.zoom = 1;
+    this.isDetailed = false;
+    /** @type {Map<string, string>} the term that was drawn last in each column */
+    this.terms = new Map();
     this.columnPx = 0;
     this.linePx = 0;
     this.hiddenLines = 0;
@@ -101,6 +117,10 @@ export class StoreTable {
     return this.table?.rows[this.table.open];
   }
 
+  get keyLinesMax() {
+    return Math.floor(this.size.height / (LINE_PX.least * this.zoom));
+  }
+
   get isNarrow() {
     return this.columnPx < WORD_COLUMN_PX;
   }
@@ -131,7 +151,8 @@ export class StoreTable {
     const band = this.bands.get(open);
     if (band?.nextSibling !== this.lines) band?.after(this.lines, this.foot);
     const { replay } = this.row;
-    const lines = (this.shownLines = this.withFittingEntries(this.row.lines));
+    const lines = (this.shownLines = hasValues ? this.fittingLines(this.row.lines) : this.row.lines);
+    this.terms.clear();
     const elements = keepChildren(this.lines, lines.length, () => this.addLine());
     lines.forEach((line, index) => this.drawLine(elements[index], line, columns));
     this.fitLines(lines);
@@ -142,13 +163,18 @@ export class StoreTable {
     put(this.replay, { title: `Replay the ${replay} step by step` });
   }
 
-  /** Omit the least important log entries, so that a divergence needs no scrolling. @param {TableLine[]} lines */
-  withFittingEntries(lines) {
-    const room = this.size.height / (LINE_PX.least * this.zoom);
-    let kept = lines;
-    for (let limit = Math.max(...lines.map(({ rank = 0 }) => rank)); limit > 0 && heightOf(kept) > room; limit--) {
-      kept = kept.filter(({ rank = 0 }) => rank < limit);
+  /** Share the room between the log and the requests, so that neither needs scrolling. @param {TableLine[]} all */
+  fittingLines(all) {
+    const lines = all.filter(({ is_detail }) => this.isDetailed || !is_detail);
+    const roomFor = (/** @type {TableLine[]} */ others) => this.keyLinesMax - heightOf(others);
+    const reserved = lines.some(({ kind }) => kind === "request") ? REQUESTS.wanted : 0;
+    const entryRoom = roomFor(lines.filter(({ rank }) => rank === undefined)) - reserved;
+    let count = Math.max(Math.floor(entryRoom / 2), ENTRIES_MIN);
+    let kept = foremost(lines, "entry", count);
+    while (count > 1 && roomFor(foremost(kept, "request", REQUESTS.least)) < 0) {
+      kept = foremost(lines, "entry", --count);
     }
+    kept = foremost(kept, "request", Math.max(roomFor(kept.filter(({ kind }) => kind !== "request")), REQUESTS.least));
     return kept.map((line, row) => {
       const skipsIndexes = (line.index ?? 0) > (kept[row - 1]?.index ?? Infinity) + 1;
       return skipsIndexes && !line.note ? { ...line, note: "↑ gap" } : line;
@@ -225,15 +251,15 @@ export class StoreTable {
     return this.isNarrow ? (SYMBOLS[word] ?? word) : word;
   }
 
-  /** Shorten a text in its middle. @param {string} text @param {number} roomPx @param {boolean} isBold */
-  fit(text, roomPx, isBold) {
+  /** @param {string} text @param {boolean} isBold */
+  widthOf(text, isBold) {
     this.pen.font = `${isBold ? 700 : 400} 11px ${this.fontFamily}`;
-    let shown = text;
-    let kept = Math.min(text.length, Math.floor(roomPx / 3));
-    while (--kept > 1 && this.pen.measureText(shown).width > roomPx) {
-      shown = `${text.slice(0, Math.floor(kept / 3))}…${text.slice(Math.floor(kept / 3) - kept)}`;
-    }
-    return shown;
+    return this.pen.measureText(text).width;
+  }
+
+  /** @param {string} text @param {number} roomPx @param {boolean} isBold */
+  fit(text, roomPx, isBold, leading = 0) {
+    return omitWords(text, (shown) => this.widthOf(shown, isBold) <= roomPx, leading);
   }
 
   addLine() {
@@ -246,24 +272,23 @@ export class StoreTable {
   /** @param {HTMLElement} element @param {TableLine} line @param {string[]} columns */
   drawLine(element, line, columns) {
     const { kind, cells = {}, notes = {} } = line;
-    const [header, ...parts] = partsOf(element, kind === "heading" ? 0 : columns.length);
+    const nodes = kind === "heading" || kind === "request" ? Object.keys(cells) : columns;
+    const [header, ...parts] = partsOf(element, nodes.length);
     const label = /** @type {HTMLButtonElement} */ (header.firstChild);
-    label.disabled = !line.follow && kind !== "shard";
-    const roomPx = this.size.width / this.zoom - 20 - parts.length * this.columnPx;
+    label.disabled = !line.follow && kind !== "shard" && !(kind === "heading" && line.id);
+    const roomPx = this.size.width / this.zoom - 14 - (kind === "heading" ? 6 : columns.length * this.columnPx);
     const isBold = kind === "heading" || Boolean(line.is_chosen);
     const isTall = heightOf([line]) > 1;
-    // Beside values, a shard has room for its name or for its trouble. The heading above names it too.
-    const isBrief = kind === "shard" && Boolean(this.row?.columns);
-    const noteRoomPx = isTall || isBrief ? roomPx : 0.7 * roomPx;
-    const shownNote = isBrief && !line.is_troubled ? "" : this.fit(line.note ?? "", noteRoomPx, false);
-    const takenPx = isTall ? 0 : this.pen.measureText(shownNote).width;
-    say(label.children[0], isBrief && shownNote ? "" : this.fit(line.label, roomPx - takenPx, isBold));
+    const isBrief = kind === "shard" && Boolean(this.row?.columns); // The key's heading has the shard's trouble.
+    const shownNote = isBrief ? "" : this.fit(line.note ?? "", isTall ? roomPx : 0.7 * roomPx, false, 1);
+    const takenPx = isTall || !shownNote ? 0 : this.widthOf(shownNote, false) + 6;
+    say(label.children[0], this.fit(line.label, roomPx - takenPx, isBold, kind === "step" ? 2 : 0));
     say(label.children[1], shownNote);
-    this.drawWall(parts, columns);
+    this.drawWall(parts, kind === "request" ? [] : columns);
     put(element, { "data-kind": kind, "data-id": line.id ?? "", title: line.follow ?? line.label });
     put(element, { "data-chosen": Boolean(line.is_chosen), "data-troubled": Boolean(line.is_troubled) });
     parts.forEach((part, index) => {
-      const node = columns[index];
+      const node = nodes[index];
       const state = cells[node] ?? "";
       const note = notes[node] ?? "";
       const isMark = (kind === "chunk" || kind === "shard") && this.nodes.has(node);
@@ -272,10 +297,11 @@ export class StoreTable {
       const words = [state, note, kind === "entry" && look].filter(Boolean);
       put(part, { "aria-label": words.join(" "), title: line.looks || line.look ? words.join(" · ") : "" });
       const from = line.arrow && state ? columns.indexOf(line.arrow[0]) : -1;
-      rebuild(part, [kind, state, note, from, line.arrow, this.columnPx, this.linePx, look, columns], () => {
-        if (kind === "request") return state ? [this.request(state, note, look, index, columns)] : [];
-        if (line.looks) return state ? [this.card(kind, state, note, look)] : [];
-        if (isMark && !state) return [this.fitWord(note)];
+      const texts = line.looks && state ? this.cardTexts(line, node) : null;
+      rebuild(part, [kind, state, note, from, line.arrow, this.columnPx, this.linePx, look, nodes, texts], () => {
+        if (kind === "request") return [this.request(`${node}: ${state}`, note, look, columns.length * this.columnPx)];
+        if (line.looks) return texts ? [this.card(kind, texts, note, look)] : [];
+        if (isMark && !state) return [SYMBOLS[note] ?? note];
         if (isMark) return note && !this.isNarrow ? [html("small", {}, note)] : [];
         if (kind !== "step" || !state) return [this.shorten(state)];
         const pill = html("b", {}, this.isNarrow ? line.label.split(" ")[0] : note);
@@ -284,50 +310,42 @@ export class StoreTable {
     });
   }
 
-  /** Fit a word into a column, by its shorter form if it has one. @param {string} word */
-  fitWord(word, isBold = false) {
-    const roomPx = this.columnPx - 6;
-    return this.fit(this.fit(word, roomPx, isBold) === word ? word : (SYMBOLS[word] ?? word), roomPx, isBold);
+  /** Return the two lines of a replica's value, role or log entry. @param {TableLine} line @param {string} node */
+  cardTexts({ kind, cells = {}, brief = cells, notes = {}, looks = {}, former = [] }, node) {
+    const [text, note = "", look] = [brief[node], notes[node], looks[node]];
+    const isBold = kind === "value" || look === "leader";
+    const fits = (/** @type {string} */ words) => this.widthOf(words, isBold) <= this.columnPx - 4;
+    if (kind === "value" && note) return [omitWords(text, fits), note];
+    if (!fits(text)) {
+      this.terms.delete(node);
+      const words = text.split(/(?<= |\p{L}-)/u);
+      const count = Math.max(1, words.findLastIndex((_, end) => fits(words.slice(0, end).join("").trim())));
+      return [words.slice(0, count), words.slice(count)].map((part) => omitWords(part.join("").trim(), fits));
+    }
+    const state = kind === "entry" && look !== "applied" ? look : "";
+    const isNew = this.isDetailed || note !== this.terms.get(node);
+    const facts = [isNew ? note : "", former.includes(node) ? "former" : state].filter(Boolean);
+    const hasRoom = fits(facts.join(", "));
+    this.terms.set(node, hasRoom ? note : "");
+    return [text, hasRoom ? facts.join(", ") : omitWords(facts.at(-1) ?? "", fits)];
   }
 
-  /**
-   * Return a replica's value, role or log entry, in two lines.
-   * @param {string} kind @param {string} text @param {string} note @param {string} look
-   */
-  card(kind, text, note, look) {
-    let [first, second] = [text, note];
-    let style = "";
-    if (kind === "entry") {
-      style = `--c: ${TERM_COLORS[Number(note.replace(/\D/g, "")) % TERM_COLORS.length]}`;
-      const both = `${note}, ${look}`;
-      if (look !== "applied") second = note && this.fitWord(both) === both ? both : look;
-      if (this.fitWord(text) !== text) first = text.replace(/^set /, "");
-      const hasOneKey = this.shownLines.filter((line) => line.kind === "value").length === 1;
-      if (hasOneKey && this.fitWord(first) !== first) first = text.replace(/^set \S+ = (?=\{)/, "");
-    } else if (kind === "value" && !note && look !== "none") {
-      const middle = text.lastIndexOf(" ", 0.8 * text.length) + 1 || Math.ceil(text.length / 2);
-      if (this.fitWord(text, true) !== text) [first, second] = [text.slice(0, middle).trim(), text.slice(middle)];
-      if (this.fit(text, (this.columnPx - 6) / LARGE_VALUE, true) === text) style = `font-size: ${LARGE_VALUE}em`;
-    }
-    const isBold = kind === "value" || look === "leader";
-    const parts = [first, second].map((words) => html("span", {}, this.fitWord(words, isBold)));
+  /** @param {string} kind @param {string[]} texts @param {string} note @param {string} look */
+  card(kind, texts, note, look) {
+    const isShort = !texts[1] && LARGE_VALUE * this.widthOf(texts[0], true) <= this.columnPx - 6;
+    let style = kind === "value" && look !== "none" && isShort ? `font-size: ${LARGE_VALUE}em` : "";
+    if (kind === "entry") style = `--c: ${TERM_COLORS[Number(note.replace(/\D/g, "")) % TERM_COLORS.length]}`;
+    const parts = texts.map((words) => html("span", {}, words));
     return html("div", { class: "gs-replica", "data-entry": look, style }, ...parts);
   }
 
-  /**
-   * Return a request and its outcome. If they are wider than the column, they name the node and spread out.
-   * @param {string} text @param {string} outcome @param {string} look @param {number} index @param {string[]} columns
-   */
-  request(text, outcome, look, index, columns) {
-    const widthOf = (/** @type {string} */ words) => this.pen.measureText(words).width + REQUEST_PADDING_PX;
-    const roomPx = columns.length * this.columnPx;
-    const end = this.fit(outcome, roomPx - REQUEST_TEXT_PX, look === "stale");
-    const node = widthOf(`${text} ${end}`) > this.columnPx ? `${columns[index]}: ` : "";
-    const words = `${node}${this.fit(text, roomPx - widthOf(`${node} ${end}`), look === "stale")} ${end}`;
-    const width = Math.max(widthOf(words), this.columnPx);
-    const left = Math.max(0, Math.min((index + 0.5) * this.columnPx - width / 2, roomPx - width));
-    const style = `left: ${(left - index * this.columnPx) * this.zoom}px; width: ${width * this.zoom - 4}px`;
-    return html("div", { class: "gs-request-line", "data-look": look, style }, words);
+  /** @param {string} text @param {string} outcome @param {string} look @param {number} roomPx */
+  request(text, outcome, look, roomPx) {
+    const fits = (/** @type {string} */ words) => this.widthOf(words, look === "stale") <= roomPx - REQUEST_PADDING_PX;
+    const leading = 3; // the node, the transaction and the operation
+    const end = omitWords(outcome, (words) => fits(`${text.slice(0, REQUEST_LETTERS_MIN)}… ${words}`), 1);
+    const start = omitWords(text, (words) => fits(`${words} ${end}`), leading);
+    return html("div", { class: "gs-request-line", "data-look": look }, `${start} ${end}`);
   }
 
   /** Return the message from the previous step. @param {number} from @param {number} to @param {string} words */
@@ -350,12 +368,11 @@ export class StoreTable {
     // All shards and members matter, but the list of files is only a sample.
     const leastPx = this.table?.open === "files" ? LINE_PX.scrolling : LINE_PX.least;
     const fitsAll = count * leastPx * this.zoom <= height;
-    const hasValues = Boolean(this.row?.columns); // whose lines come in pairs
-    const pairs = Math.floor(height / (2 * LINE_PX.least * this.zoom));
-    const page = hasValues ? 2 * pairs : Math.floor(height / (Math.max(leastPx, LINE_PX.paged) * this.zoom));
-    const shown = fitsAll ? count : page;
-    const linePx = Math.min(height / Math.max(shown, 1), (hasValues ? LINE_PX.scrolling : LINE_PX.most) * this.zoom);
-    this.hiddenLines = count - shown;
+    const page = Math.floor(height / (Math.max(leastPx, LINE_PX.paged) * this.zoom));
+    // The lines of a followed key keep their height while entries and requests arrive.
+    const shown = this.row?.columns ? this.keyLinesMax : fitsAll ? count : page;
+    const linePx = Math.min(height / Math.max(shown, 1), LINE_PX.most * this.zoom);
+    this.hiddenLines = Math.max(count - shown, 0);
     this.drawScroll();
     if (linePx === this.linePx) return;
     this.linePx = linePx;

@@ -123,11 +123,17 @@ export interface TableLine {
   follow?: string;
   cells?: Record<string, string>;
   notes?: Record<string, string>;
+  /** The cells without the words that the key's heading implies. */
+  brief?: Record<string, string>;
+  /** The nodes that have a role, but are no longer replicas. */
+  former?: string[];
+  /** Whether the line appears only under More. */
+  is_detail?: boolean;
   /** The state of each value, role or log entry, such as "stale" or "committed". */
   looks?: Record<string, string>;
   /** The state of a request, whose cell has its text, and whose note has its outcome. */
   look?: "answered" | "waiting" | "failed" | "stale";
-  /** Without room for all log entries, those with the highest ranks are left out. */
+  /** Without room for all log entries or requests, those with the highest ranks are left out. */
   rank?: number;
   index?: number;
   /** The node from which a step's message comes, and the message. */
@@ -153,9 +159,10 @@ export interface TableRow {
   summary: Record<string, { count?: number; missing?: number; is_behind?: boolean; word?: string }>;
   lines: TableLine[];
   ring: RingData;
-  words: string;
-  /** What has happened to a followed key. Unlike the words, this is told during faults too. */
-  news?: string;
+  /** The ring's data beside a followed key or a transaction. */
+  key_ring?: RingData;
+  /** The headline while this row is open. */
+  story?: { head: string; more: string };
   /** The holders of the followed keys, which alone have columns while this row is open. */
   columns?: string[];
   /** What the row offers to replay, or "". */

@@ -91,6 +91,20 @@ extend(
       say(parts.rank.lastChild, String(rank + 1));
     }
 
+    // Put the nodes on one circle, in their order and as near to their own angles as their discs allow.
+    spreadNodes() {
+      const nodes = [...this.nodes.values()].sort((a, b) => turnOf(a) - turnOf(b));
+      const turns = nodes.map(turnOf);
+      const gap = (this.disc + this.zoom) / (Math.PI * this.reach);
+      for (let step = 0; step < nodes.length ** 3; step++) {
+        const [i, next] = [step % nodes.length, (step + 1) % nodes.length];
+        const overlap = Math.max(gap - (turns[next] + (next ? 0 : 1) - turns[i]), 0);
+        turns[i] -= overlap / 2;
+        turns[next] += overlap / 2;
+      }
+      nodes.forEach((node, i) => ([node.x, node.y] = at(this.cx, this.cy, this.reach, turns[i])));
+    }
+
     // Return whether a name of this many letters fits into a disc of radius r.
     fits(letters, r) {
       const [letter, rim] = this.tight ? [6.4, 1] : [7.2, 5];

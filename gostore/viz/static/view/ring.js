@@ -11,11 +11,11 @@ extend(
       this.drawChunks();
     }
 
-    setData(data) {
+    setData(data, isPlain) {
       const isFirst = !this.data;
       this.data = data;
       const isLettered = !this.ring.tokens?.length && Boolean(data.path) && data.path === this.tokens?.name;
-      put(this.element, { "data-lettered": isLettered });
+      put(this.element, { "data-lettered": isLettered, "data-plain": isPlain, "data-slivers": !this.ring.tokens?.length });
       put(this.element, { "data-large": Boolean(this.ring.tokens?.length || (this.tokens?.walk && !isLettered)) || this.nodes.size > COMPACT_MAX });
       if (isFirst) this.layout();
       else this.drawData();

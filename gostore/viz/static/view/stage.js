@@ -143,6 +143,12 @@ class Stage {
       }
     } else if (ringed && !isCompact && !this.tight && !this.discShare) this.disc = Math.min(this.disc, this.outer - this.band - reach - 9 * k);
     else if (!ringed && !this.discShare) this.disc = Math.max(6, Math.min(26 * k, (0.42 * this.outer) / Math.sqrt(count || 1)));
+    // On a small textbook ring, the discs keep the size of their names, and make room for each other.
+    const named = Math.max(3.2 * longest + 2, 11) * k;
+    const spread = side / 2 - 34 * k - named;
+    const isSpread = this.data && !hasStacks && this.disc < named && !this.bare && (named + k) * count < Math.PI * spread;
+    if (isSpread) Object.assign(this, { outer: side / 2 - 22 * k, band: 6 * k, disc: named, tight: true, spokes: false, columns: false });
+    if (isSpread) reach = spread;
     // Compute the radius at which a partition's boundary passes behind the nodes.
     const name = this.spokes ? Math.min(longest * 6.6 * k + 10 * k, reach * 0.6) : this.disc < 23 * k && !this.columns && !isCompact ? 18 * k : 0;
     this.front.classList.toggle("gs-tight", this.tight && !this.spokes && !this.columns);
@@ -160,6 +166,7 @@ class Stage {
       node.y = this.cy + node.data.y * reachY;
       node.r = node.data.r ? Math.min(node.data.r * k, (node.data.room ?? Infinity) * reachY) : this.disc;
     }
+    if (isSpread) this.spreadNodes();
     this.tree = this.walking?.walkthrough.places;
     if (this.tree) this.placeTree();
     put(this.leaders, { d: this.columns ? this.placeColumns() : "" });

@@ -1,6 +1,7 @@
 // -- the view: combines the stage, the panels and the time bar, and communicates with the kernel
 
 const TOLD_MS = 8000;
+const POINTING_MS = 3000; // for how long a lecture shows its buttons after the pointer has moved
 const LAYOUTS = ["page", "beside", "lecture"];
 // Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
 const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", m: ".gs-more", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back", 1: "[data-row=files]", 2: "[data-row=database]", 3: "[data-row=members]" };
@@ -88,6 +89,7 @@ class View {
     if (this.recorded) this.buildFilmControls();
     this.root.addEventListener("keydown", (event) => this.key(event));
     this.root.addEventListener("click", (event) => this.explain(event.target.closest("[data-term]")));
+    for (const type of ["pointermove", "pointerdown"]) this.root.addEventListener(type, (event) => this.showButtons(event));
     // Remember the focus: updating the cell's output detaches the view from the page, which loses it.
     this.root.addEventListener("focusin", (event) => (this.focused = event.target));
     this.root.addEventListener("focusout", () => setTimeout(() => {
@@ -95,6 +97,13 @@ class View {
     }));
     this.home = el;
     el.append(this.root);
+  }
+
+  // A finger cannot hover, so a touch screen keeps its buttons.
+  showButtons({ pointerType }) {
+    put(this.root, { "data-pointing": true });
+    clearTimeout(this.pointingTimer);
+    if (pointerType !== "touch") this.pointingTimer = setTimeout(() => put(this.root, { "data-pointing": false }), POINTING_MS);
   }
 
   buildFilmControls() {
