@@ -9,8 +9,9 @@ const view = arguments[1] ?? document.querySelector(".gs-view");
 const isVisible = (element) => element.checkVisibility({ visibilityProperty: true, opacityProperty: true });
 const common = (a, b, from, to) => Math.min(a[to], b[to]) - Math.max(a[from], b[from]);
 
-// The store's lists scroll. A line that is partly in sight still counts as clipped.
+// The store's lists scroll. A line that is partly in sight still counts as clipped, except beside a current step.
 function isScrolledAway(element, box) {
+  if (element.closest("[data-table] .gs-walk-steps li:not([data-when=now])")) return isClipped({ element, box });
   const list = element.closest("[data-table] :is(.gs-lines, .gs-events-list, .gs-detail-body)");
   return list && common(box, list.getBoundingClientRect(), "top", "bottom") < 2 * TOLERANCE_PX;
 }

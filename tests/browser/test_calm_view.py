@@ -94,7 +94,8 @@ def scenes(cluster, view, page):
     yield "rumour", "know that n2 is down"
     view.follow_rumour("n2")
     page.wait("the tree without the table", lambda: not page.visible(".gs-table"))
-    yield "tree", "n2"
+    page.driver.execute_script("arguments[0].click()", page.find(".gs-walk-steps li")[-1])
+    yield "tree", "Which nodes know that n2 is offline?"
 
 
 @pytest.mark.parametrize("tokens", [32, 1])

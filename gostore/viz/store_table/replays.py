@@ -56,6 +56,10 @@ def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transac
             ring["arrows"] = [[cause.node, step.node, _message_to(step, cause)]]
         table = step_table(moment, picture, "database", {"lines": lines, "ring": ring, "key_ring": key_ring(ring)})
         steps.append(_step(*_describe_phase(transaction, now), step.offset_s, table))
+    tables = [one["table"] for one in steps]
+    holders = {node for table in tables for line in table["rows"]["database"]["lines"] for node in line["cells"]}
+    for table in tables:
+        table["columns"] = [node for node in table["columns"] if node in holders]
     return _replay("transaction", steps)
 
 

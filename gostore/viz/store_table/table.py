@@ -115,7 +115,8 @@ def _story(row: Row, picture: Picture, *, is_calm: bool, is_latest: bool) -> dic
     news = row.get("news")
     cluster: dict[str, str] = picture["story"]
     if news and (is_calm or is_latest):
-        return {"head": news, "more": row.get("cause") or picture["news"]}
+        context = cluster["more"] if picture["news"] in news else picture["news"]
+        return {"head": news, "more": row.get("cause") or context}
     if not is_calm:
         return cluster | {"more": news or cluster["more"]}
     if row.get("state"):

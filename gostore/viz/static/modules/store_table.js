@@ -304,7 +304,7 @@ export class StoreTable {
         if (isMark && !state) return [SYMBOLS[note] ?? note];
         if (isMark) return note && !this.isNarrow ? [html("small", {}, note)] : [];
         if (kind !== "step" || !state) return [this.shorten(state)];
-        const pill = html("b", {}, this.isNarrow ? line.label.split(" ")[0] : note);
+        const pill = html("b", {}, this.widthOf(note, false) > this.columnPx ? line.label.split(" ")[0] : note);
         return from < 0 ? [pill] : [pill, this.arrow(from, index, line.arrow?.[1] ?? "")];
       });
     });
@@ -314,7 +314,8 @@ export class StoreTable {
   cardTexts({ kind, cells = {}, brief = cells, notes = {}, looks = {}, former = [] }, node) {
     const [text, note = "", look] = [brief[node], notes[node], looks[node]];
     const isBold = kind === "value" || look === "leader";
-    const fits = (/** @type {string} */ words) => this.widthOf(words, isBold) <= this.columnPx - 4;
+    const roomPx = this.columnPx - (kind === "role" ? 1 : 4);
+    const fits = (/** @type {string} */ words) => this.widthOf(words, isBold) <= roomPx;
     if (kind === "value" && note) return [omitWords(text, fits), note];
     if (!fits(text)) {
       this.terms.delete(node);
@@ -332,7 +333,7 @@ export class StoreTable {
 
   /** @param {string} kind @param {string[]} texts @param {string} note @param {string} look */
   card(kind, texts, note, look) {
-    const isShort = !texts[1] && LARGE_VALUE * this.widthOf(texts[0], true) <= this.columnPx - 6;
+    const isShort = !texts[1] && LARGE_VALUE * this.widthOf(texts[0], true) <= WORD_COLUMN_PX && !this.isNarrow;
     let style = kind === "value" && look !== "none" && isShort ? `font-size: ${LARGE_VALUE}em` : "";
     if (kind === "entry") style = `--c: ${TERM_COLORS[Number(note.replace(/\D/g, "")) % TERM_COLORS.length]}`;
     const parts = texts.map((words) => html("span", {}, words));

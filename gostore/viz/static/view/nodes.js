@@ -187,8 +187,9 @@ extend(
         const node = run[Math.floor(run.length / 2)];
         const [width, height] = [(5.9 * node.data.state.length + 4) * k, 14 * k];
         const between = run.length % 2 ? 0 : 0.5 / nodes.length;
-        const [ux, uy] = at(0, 0, 1, turnOf(node) - between);
-        let far = Math.hypot(node.data.x, node.data.y) * this.reach - node.r - 8 * k - (Math.abs(ux) * width + Math.abs(uy) * height) / 2;
+        const place = { x: node.x - this.cx, y: node.y - this.cy };
+        const [ux, uy] = at(0, 0, 1, turnOf({ data: place }) - between);
+        let far = Math.hypot(place.x, place.y) - node.r - 8 * k - (Math.abs(ux) * width + Math.abs(uy) * height) / 2;
         if (node.data.look === "cut" && this.walls.length) far = this.data ? Math.max(far - 3 * k, 1) : this.behind; // beside or on the partition's boundary
         const box = () => [this.cx + ux * far, this.cy + uy * far];
         const meets = ([x, y]) => taken.some(([a, b, w]) => Math.abs(x - a) < (width + w) / 2 && Math.abs(y - b) < height);

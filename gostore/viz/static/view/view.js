@@ -2,6 +2,7 @@
 
 const TOLD_MS = 8000;
 const POINTING_MS = 3000; // for how long a lecture shows its buttons after the pointer has moved
+const HINTED_LETTERS_MAX = 105; // after a longer headline, the hint to press Play would move the ring
 const LAYOUTS = ["page", "beside", "lecture"];
 // Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
 const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", m: ".gs-more", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back", 1: "[data-row=files]", 2: "[data-row=database]", 3: "[data-row=members]" };
@@ -426,7 +427,7 @@ class View {
       this.scenes.apply(picture);
       this.clock.apply(picture.clock);
       this.pause.hidden = Boolean(picture.clock); // a simulation pauses its time instead of its picture
-      this.bar.meanwhile(picture.motion || this.store.step ? picture.news : this.storyOf(picture).head);
+      this.bar.meanwhile(picture.motion || (picture.table && this.walk.data) ? picture.news : this.storyOf(picture).head);
       this.toScenes.hidden = !picture.scenes?.length;
       say(this.join.lastChild, picture.join ? `gs.join("${picture.join}")` : "");
     }
@@ -521,6 +522,7 @@ class View {
     if (this.store.step) return { head: this.store.step.head, more: this.store.step.caption };
     if (picture.mode === "graph" && this.isReplaying()) return { head: this.walk.data.title, more: this.walk.data.steps[this.walk.index].caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
+    if (picture.table && this.walk.data && !isAsked) return { head: this.walk.data.title, more: picture.news };
     return isAsked ? { head: picture.news, more: "" } : (picture.table?.rows[this.store.clicked]?.story ?? picture.story ?? { head: "", more: "" });
   }
 
@@ -568,7 +570,8 @@ class View {
     say(this.storyHead, head && status === "lost" && !note ? `Disconnected. Last update: ${head}` : head);
     const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
     const hasPlay = this.picture.mode !== "graph" && !this.store.step && !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
-    say(this.storyMore, waits && hasPlay ? `${more} Press Play to let time pass.` : more);
+    const hasRoom = !this.picture.table || this.layout === "page" || head.length + more.length <= HINTED_LETTERS_MAX;
+    say(this.storyMore, waits && hasPlay && hasRoom ? `${more} Press Play to let time pass.` : more);
     put(this.story, { "data-length": storyLength(head, more) });
     put(this.storyHead, { title: head }); // a long sentence is cut
     this.replay.hidden = !(this.picture.is_finished && this.picture.cursor && this.bar.t === null);
