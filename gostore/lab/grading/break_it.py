@@ -31,6 +31,7 @@ from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
 from gostore.lab.known_bugs import Mistake, mistakes_of, reference_for_mistakes, solutions_of
 from gostore.lab.labs import NO_SOLUTIONS, SCHEDULES, Lab, load_module
 from gostore.lab.submissions import Submission, extract_class_source
+from gostore.trace import Journal
 from gostore.usercode.capture.from_text import Cell, source_in_text
 from gostore.usercode.runtime.error_reports import quiet
 
@@ -137,20 +138,21 @@ class Game:
         about = first.end_lineno or 0 if isinstance(first, ast.Expr) else 0
         return MultilineText("\n".join(text.splitlines()[about:]).strip("\n") + "\n")
 
-    def run(self, number: int, schedule: Schedule) -> Finding:
+    def run(self, number: int, schedule: Schedule, keep: Callable[[Journal], None] | None = None) -> Finding:
         """Run a schedule of requests and faults against buggy class ``number``, and return whether it exposed the bug.
 
         If that class fails, the schedule also runs against the lab's solutions, which must pass. The result is a
-        :class:`Finding`. Raises :class:`BadRequest` if ``schedule`` is malformed.
+        :class:`Finding`. Raises :class:`BadRequest` if ``schedule`` is malformed. ``keep`` receives the journal of a
+        run that may be shown, while the sandbox of its class still exists.
         """
         steps = read_schedule(schedule)
-        wrong, cluster = self._play(self.source(number), steps)
+        wrong, cluster = self._play(self.source(number), steps, keep)
         if wrong is None:
             text = f"This schedule does not expose the bug of class {number}. Property to violate: {self.promise}"
             return Finding(False, text, cluster)
         solutions = self.solutions()
         for solution in solutions:
-            fault, correct = self._play(solution, steps)
+            fault, correct = self._play(solution, steps, keep)
             if fault is not None:
                 text = f"The schedule is outside the lab's fault model: a correct solution fails too. {fault.text}"
                 return Finding(False, text, correct, fault.time_s, fault.about)
@@ -158,7 +160,9 @@ class Game:
         caveat = "" if solutions else f"\n{NOT_COMPARED}"
         return Finding(True, f"Bug exposed{when}: {wrong.text}{caveat}", cluster, wrong.time_s, wrong.about)
 
-    def _play(self, source: str | Submission, steps: Sequence[PlannedStep | Step]) -> tuple[Wrong | None, Any]:
+    def _play(
+        self, source: str | Submission, steps: Sequence[PlannedStep | Step], keep: Callable[[Journal], None] | None
+    ) -> tuple[Wrong | None, Any]:
         subject = ProtocolSubject(extract_class_source(source, self.lab.class_name))
         subject.shown = True
         try:
@@ -167,6 +171,8 @@ class Game:
                     cluster.run(perform(cluster, steps, self.poll))
                 except BaseExceptionGroup as errors:  # from the task group; the first error is the cause
                     raise errors.exceptions[0] from None
+            if keep is not None:
+                keep(cluster.events)
             try:
                 self.judge(cluster)
             except AssertionError as error:

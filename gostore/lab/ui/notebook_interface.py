@@ -307,7 +307,9 @@ class OpenLab:
         game = open_game(self.lab)
         if node is None:
             return game.rules()
-        return game.excerpt(node) if schedule is None else game.run(node, schedule)
+        if schedule is None:
+            return game.excerpt(node)
+        return game.run(node, schedule, keep=lambda journal: _keep_states(journal, is_minimized=True))
 
     def _source(self, cls: Solution) -> PolicySource:
         from gostore.usercode.capture.from_object import policy_source

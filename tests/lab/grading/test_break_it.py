@@ -75,6 +75,14 @@ def test_a_notebook_shows_the_rules_and_the_source() -> None:
     assert "class Turn" in repr(lab.break_it(2))
 
 
+def test_a_finding_has_the_states_of_its_run_after_the_sandbox_has_ended() -> None:
+    found = open_lab("07", str(LABS)).break_it(1, [(0.0, "ask", "n1", "enter")])
+    found.cluster.message_diagram()
+    history = found.cluster.events.states()
+    assert history.changes
+    assert history.gaps == {}
+
+
 @pytest.mark.slow
 def test_the_rules_say_when_faults_end() -> None:
     """A cut without a later step lasts hardly at all."""
