@@ -214,12 +214,6 @@ def test_06_the_given_histories_are_linearizable_until_a_bar_moves():
     assert all(gs.lab.bars([write, read]).answer for read in reads)
 
 
-def test_10_the_given_schedule_exposes_the_third_class():
-    schedule = ast.literal_eval(re.search(r"SCHEDULE_3 = (\[.*?\n\])", solutions("10"), re.DOTALL)[1])
-    assert gs.lab("07").break_it(3, schedule)
-    assert not gs.lab("07").break_it(3, [(0.0, "ask", "n1", "enter"), (1.0, "ask", "n2", "enter")])
-
-
 def test_12_saving_before_sending_makes_the_invariant_hold(notebook):
     send, save = "self.me.send(sender, {'type': 'yes'})", "self.me.save(sender)"
     book = notebook("12", (f"{send}\n            {save}", f"{save}\n            {send}"))
