@@ -46,18 +46,18 @@ def draw_pulses(pulses: Sequence[Sequence[Any]], places: Places) -> list[str]:
 
 
 def walkthrough_places(
-    walkthrough: Mapping[str, Any], picture: Picture, middle: tuple[float, float], reach: float
+    walkthrough: Mapping[str, Any], picture: Picture, middle: tuple[float, float], reach: float, half_height: float
 ) -> Places:
     """Return the places of the nodes in a rumour's tree, which has a row for each hop."""
     tree = walkthrough["places"]
     widest = max(Counter(y for _, y in tree.values()).values())
     half_width = reach - HEADINGS_PX / 2
-    radius = round(max(4.0, min(24.0, 0.85 * half_width / widest, 0.6 * reach / len(walkthrough["rows"]))), 1)
+    radius = round(max(4.0, min(24.0, 0.85 * half_width / widest, 0.55 * half_height / len(walkthrough["rows"]))), 1)
     places = {}
     for node in picture["nodes"]:
         x, y = tree.get(node["id"], (1, -1))  # a node that has joined since
         left = middle[0] + HEADINGS_PX / 2 + x * (half_width - radius)
-        places[node["id"]] = left, middle[1] + y * (reach - radius - 12), radius
+        places[node["id"]] = left, middle[1] + y * (half_height - radius - 12), radius
     return places
 
 

@@ -23,7 +23,7 @@ LEFT_PX = 12
 TOP_PX = 40
 WIDTH_PX = 464
 HEIGHT_PX = 424
-"""The area of the nodes. The key is below it."""
+"""The area of the nodes. The key is below it. A picture may ask for another ``height_px``."""
 LINE_PX: Final = 13
 LETTER_PX: Final = 6.4
 LABELLED_MAX: Final = 150
@@ -111,6 +111,10 @@ def _messages(
             yield _backed_text(at.real, at.imag - size - 4, short(own_label(label), 16), color)
 
 
+def _height_px(picture: Picture) -> float:
+    return float(picture.get("height_px", HEIGHT_PX))
+
+
 def _projection(picture: Picture) -> Callable[[complex], complex]:
     nodes = picture["nodes"]
     xs = [node["x"] for node in nodes] or [0]
@@ -119,14 +123,14 @@ def _projection(picture: Picture) -> Callable[[complex], complex]:
     scale_x = (WIDTH_PX - 2 * margin) / (max(xs) - min(xs) or 1e-12)
     if len(nodes) <= MESH_MAX:  # a label that had to move aside would seem to belong to the neighbour
         margin = max(margin, 26 + LINE_PX * max((len(node["labels"]) for node in nodes), default=0))
-    scale_y = (HEIGHT_PX - 2 * margin) / (max(ys) - min(ys) or 1e-12)
+    scale_y = (_height_px(picture) - 2 * margin) / (max(ys) - min(ys) or 1e-12)
     stretch = 2 if picture["shape"] == "free" else 1
     scale_x_max = stretch * scale_y
     scale_y_max = stretch * scale_x
     scale_x = min(scale_x, scale_x_max)
     scale_y = min(scale_y, scale_y_max)
     middle = complex(max(xs) + min(xs), max(ys) + min(ys)) / 2
-    centre = complex(LEFT_PX + WIDTH_PX / 2, TOP_PX + HEIGHT_PX / 2)
+    centre = complex(LEFT_PX + WIDTH_PX / 2, TOP_PX + _height_px(picture) / 2)
     return lambda point: centre + complex((point - middle).real * scale_x, (point - middle).imag * scale_y)
 
 
@@ -220,9 +224,8 @@ def _disc(node: Node, at: complex, radius: float) -> str:
     lines = [node["label"], word] if word and radius > 20 else [node["label"]]
     lines = [line for line in lines if _fits(line, radius)]
     top = at.imag + 9.5 - 6 * len(lines)
-    size = 11 if radius > 12 else 9
     texts = (
-        text_at(at.real, top + 12 * row, line, size=size, color=node["ink"], anchor="middle")
+        text_at(at.real, top + 12 * row, line, size=11, color=node["ink"], anchor="middle")
         for row, line in enumerate(lines)
     )
     return (
@@ -327,7 +330,7 @@ def _place_labels(
 
     def is_free(at: complex, half: complex) -> bool:
         is_inside = half.real <= at.real <= 2 * LEFT_PX + WIDTH_PX - half.real
-        is_inside &= at.imag - half.imag >= TOP_PX - 6 and at.imag + half.imag <= TOP_PX + HEIGHT_PX + 4
+        is_inside &= at.imag - half.imag >= TOP_PX - 6 and at.imag + half.imag <= TOP_PX + _height_px(picture) + 4
         gaps = ((at - other, half + size) for other, size in taken)
         return is_inside and all(abs(gap.real) >= least.real or abs(gap.imag) >= least.imag for gap, least in gaps)
 
@@ -344,7 +347,7 @@ def _place_labels(
             continue
         point = points[node]
         half = complex(max(map(len, lines)) * LETTER_PX + 4, len(lines) * LINE_PX) / 2
-        down = (radius + 2 + half.imag) * (-1j if is_round and point.imag < TOP_PX + HEIGHT_PX / 2 else 1j)
+        down = (radius + 2 + half.imag) * (-1j if is_round and point.imag < TOP_PX + _height_px(picture) / 2 else 1j)
         aside = math.copysign(radius + 2 + half.real, point.real - LEFT_PX - WIDTH_PX / 2)
         offsets = sorted((down, aside, -aside, -down), key=partial(_arrows_behind, directions[node]))
         at = next((point + offset for offset in offsets if is_free(point + offset, half)), None)
@@ -372,7 +375,7 @@ def _key(picture: Picture, remark: str) -> Iterator[str]:
     entries.append(((), f"and {key['unlisted']} more" if key["unlisted"] else "", MUTED))
     entries += [((), f"→ {one['name']}", color) for one, color in zip(picture["arrows"], ARROW_COLORS, strict=False)]
     x = 2.0 * LEFT_PX
-    y = TOP_PX + HEIGHT_PX + 16
+    y = TOP_PX + _height_px(picture) + 16
     for swatches, text, ink in [*entries, ((), short(remark, 70), MUTED)]:
         indent = 10 * len(swatches) + 4 * bool(swatches)
         if not text:

@@ -1,7 +1,7 @@
 """Renders the view model of a cluster or graph as static SVG in pure Python, for files and pages without widgets.
 
 ``stable=True`` omits everything that would differ in another run of the same notebook (addresses, rates, times, the
-winner of an election). A saved notebook stores this version next to the widget.
+winner of an election). :mod:`gostore.viz.cluster.page_svg` arranges the same parts for a notebook.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from gostore.viz.cluster.animation import Moment, animate_frames
 from gostore.viz.cluster.message_svg import draw_pulses, draw_walkthrough, walkthrough_places
 from gostore.viz.cluster.protocol_svg import draw_protocol
 from gostore.viz.cluster.ring_svg import NAMES_PX, RingAnnotations, rank_badge
-from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.table_svg import TABLE_PX, draw_ring_data, draw_table
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS
@@ -44,9 +44,6 @@ HEADLINE_PX: Final = 30
 HEADLINE_CHARACTERS: Final = 80
 
 TROUBLES: Final = ("suspect", "cut", "paused", "busy", "alone")
-TROUBLE: Final = "#b34e00"
-"""The text colour for unhealthy states: a vermilion that is dark enough to read."""
-
 
 TEXTURES: Final = (
     "M0 8L8 0M-2 2L2-2M6 10L10 6", "M0 0L8 8M-2 6L2 10M6-2L10 2", "M4 0V8", "M0 4H8", "M0 8L8 0M0 0L8 8",
@@ -79,24 +76,47 @@ def svg_of(
     if full and "table" in picture:
         width += TABLE_PX + MARGIN_PX - SIDE_PX
     if walkthrough and "table" in walkthrough["steps"][0]:
-        step = walkthrough["steps"][: walkthrough.get("hop", len(walkthrough["steps"])) + 1][-1]
-        story = {"head": f"Replay. {step['head']}", "more": step["caption"]}
-        picture = picture | {"table": step["table"], "story": story}
+        head, more = headline_of(picture | {"caption": ""}, walkthrough)
+        picture = replayed(picture, walkthrough) | {"story": {"head": f"Replay. {head}", "more": more}}
         walkthrough = None
     height = RING_PX + 2 * MARGIN_PX + 30 + (HEADLINE_PX if full else 0)
     legend, legend_px = draw_legend(picture, height)
     height += legend_px
     frames = [_moment(frame, frame_ring, stable=stable) for frame, frame_ring in before]
     frames.append(_moment(picture, ring or {}, stable=stable, pulses=pulses, walkthrough=walkthrough))
-    parts = [
+    return document([animate_frames(frames), *legend], width, height, picture_alt_text(picture, stable=stable), paper)
+
+
+def document(parts: Sequence[str], width: int, height: int, about: str, paper: str = PAPER) -> str:
+    """Return an SVG document of these elements, with ``about`` as its alternative text."""
+    body = "".join(parts)
+    return printable(
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}" height="{height}" '
-        f'role="img" aria-label={quoteattr(picture_alt_text(picture, stable=stable))} style="{FONT}">',
-        _textures(picture),
-        f'<rect width="{width}" height="{height}" fill="{paper}"/>',
-        animate_frames(frames),
-        *legend,
-    ]
-    return printable("".join([*parts, "</svg>"]))
+        f'role="img" aria-label={quoteattr(about)} style="{FONT}">{_textures(body)}'
+        f'<rect width="{width}" height="{height}" fill="{paper}"/>{body}</svg>'
+    )
+
+
+def _shown_step(walkthrough: Mapping[str, Any]) -> Any:
+    return walkthrough["steps"][: walkthrough.get("hop", len(walkthrough["steps"])) + 1][-1]
+
+
+def replayed(picture: Picture, walkthrough: Mapping[str, Any]) -> Picture:
+    """Return the picture with the table of a replay's step, if the walkthrough is a replay."""
+    step = _shown_step(walkthrough) if walkthrough else {}
+    return picture | {"table": step["table"]} if "table" in step else picture
+
+
+def headline_of(picture: Picture, walkthrough: Mapping[str, Any] | None) -> tuple[str, str]:
+    """Return the bold part of the headline, which is the author's caption if there is one, and the rest."""
+    story = picture.get("story") or {"head": picture["title"], "more": " · ".join(picture["facts"])}
+    head, more = story["head"], story["more"]
+    if walkthrough:
+        step = _shown_step(walkthrough)
+        is_step = "table" in step or walkthrough.get("hop", math.inf) < len(walkthrough["steps"])
+        head = step.get("head", walkthrough["title"])
+        more = step["caption"] if is_step else walkthrough["note"]
+    return (picture["caption"], head) if picture.get("caption") else (head, more)
 
 
 def draw_legend(picture: Picture, top: int) -> tuple[list[str], int]:
@@ -109,7 +129,7 @@ def draw_legend(picture: Picture, top: int) -> tuple[list[str], int]:
     x = math.inf
     height = 0
     for words, color, shape in [*picture.get("legend", ()), *notes]:
-        width = 30 + 6.2 * len(words)
+        width = 30 + text_px(words)
         if x + width > RING_PX + MARGIN_PX:
             x = MARGIN_PX
             height += 16
@@ -136,10 +156,14 @@ def _moment(
     if "shape" in picture:
         parts = draw_protocol(picture, ring.get("topology"), pulses, has_motion=not stable)
     elif walkthrough and walkthrough["kind"] == "rumour":
-        places = walkthrough_places(walkthrough, picture, MIDDLE, RING_PX / 2)
-        parts = [*draw_walkthrough(walkthrough, places), *_nodes(picture, places, stable=stable, has_ring=False)]
+        places = walkthrough_places(walkthrough, picture, MIDDLE, RING_PX / 2, RING_PX / 2)
+        parts = [*draw_walkthrough(walkthrough, places), *draw_nodes(picture, places, stable=stable, has_ring=False)]
     else:
-        parts = _ring_stage(picture, ring, stable, pulses, walkthrough)
+        parts = ring_stage(picture, ring, stable, pulses, walkthrough)
+        if mark := picture.get("mark"):
+            parts.append(text_at(MARGIN_PX, 46, short(mark["words"], 70), size=11, halo=True))
+        if joined := ring.get("joined"):
+            parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 8, short(joined["words"], 80), size=11))
     if not stable and picture["mode"] == "graph" and "story" in picture:
         head, more = (picture["caption"], "") if picture["caption"] else (picture["news"], picture["story"]["more"])
         parts.append(text_at(MARGIN_PX, 20, short(head, 56), size=14, weight=600))
@@ -158,15 +182,15 @@ def _moment(
     return f'{_headline(picture, walkthrough)}<g transform="translate(0 {HEADLINE_PX})">{"".join(parts)}</g>'
 
 
-def _ring_stage(
+def ring_stage(
     picture: Picture,
     ring: Mapping[str, Any],
-    stable: bool,
-    pulses: Sequence[Sequence[Any]],
-    walkthrough: Mapping[str, Any] | None,
+    stable: bool = False,
+    pulses: Sequence[Sequence[Any]] = (),
+    walkthrough: Mapping[str, Any] | None = None,
+    radius: float = RING_PX / 2,
 ) -> list[str]:
     """Return the store's ring and nodes, or those of a graph."""
-    radius = RING_PX / 2
     table = None if stable or walkthrough else picture.get("table")
     # Names outside the ring need room: those of many nodes, or of a few tokens.
     if len(picture["nodes"]) >= ON_RING_MIN:
@@ -187,7 +211,7 @@ def _ring_stage(
     parts += draw_walkthrough(walkthrough, positions) if walkthrough else draw_pulses(pulses, positions)
     if mark.get("walk") and not walkthrough:
         parts += [*annotations.walk(mark["walk"], is_outside=is_at_tokens), *annotations.strip(mark["walk"])]
-    parts += _nodes(picture, positions, stable=stable)
+    parts += draw_nodes(picture, positions, stable=stable)
     if table:
         data = table["rows"][table["open"]]["ring"] | ({"dots": ()} if picture.get("chunks") else {})
         parts += draw_ring_data(data, complex(*MIDDLE), radius, positions)
@@ -195,22 +219,12 @@ def _ring_stage(
         if name in mark["owners"] and name in positions:
             x, y, disc = positions[name]
             parts.append(rank_badge(complex(x + 0.8 * disc, y - 0.8 * disc), rank))
-    if joined := ring.get("joined"):
-        parts.append(text_at(MARGIN_PX, RING_PX + 2 * MARGIN_PX + 8, short(joined["words"], 80), size=11))
     return parts
 
 
 def _headline(picture: Picture, walkthrough: Mapping[str, Any] | None) -> str:
     """Return three lines: the author's caption or else the headline, and then as much of the rest as fits."""
-    head = picture["story"]["head"]
-    more = picture["story"]["more"]
-    if walkthrough:
-        steps = walkthrough["steps"]
-        hop = walkthrough.get("hop", math.inf)
-        head = walkthrough["title"]
-        more = steps[hop]["caption"] if hop < len(steps) else walkthrough["note"]
-    if picture.get("caption"):
-        head, more = picture["caption"], head
+    head, more = headline_of(picture, walkthrough)
     lines = textwrap.wrap(head, HEADLINE_CHARACTERS, max_lines=3, placeholder=" …")
     parts = [text_at(MARGIN_PX, 22 + 17 * row, line, size=14, weight=600) for row, line in enumerate(lines)]
     if len(lines) < 3:
@@ -222,8 +236,8 @@ def _headline(picture: Picture, walkthrough: Mapping[str, Any] | None) -> str:
 def _replica_marks(
     mark: Mapping[str, Any], radius: float, places: Mapping[str, tuple[float, float, float]]
 ) -> list[str]:
-    """Return the position of a key or file on the ring, a halo around each of its replicas, and a caption."""
-    out = [text_at(MARGIN_PX, 46, short(mark["words"], 70), size=11, halo=True)]
+    """Return the position of a key or file on the ring, and a halo around each of its replicas."""
+    out = []
     for tick in mark["ticks"]:
         x1, y1 = _at(MIDDLE, radius - BAND_PX - 5, tick["turn"])
         x2, y2 = _at(MIDDLE, radius + 5, tick["turn"])
@@ -282,7 +296,7 @@ def _reach_and_disc(picture: Picture, radius: float, *, ringed: bool) -> tuple[f
         on_ring = False
         reach = radius * 0.88
     gap = 2 * math.pi * reach / max(len(nodes), 1)
-    disc = 26.0
+    disc = min(26.0, 0.17 * radius)
     if len(nodes) > 1:
         share_of_gap = 0.3 if on_ring else 0.38
         disc = min(disc, gap * share_of_gap)
@@ -321,8 +335,8 @@ def _at(middle: tuple[float, float], radius: float, turn: float) -> tuple[float,
     return middle[0] + radius * math.sin(2 * math.pi * turn), middle[1] - radius * math.cos(2 * math.pi * turn)
 
 
-def _textures(picture: Picture) -> str:
-    used = sorted({node.get("texture", 0) for node in picture["nodes"]} - {0})
+def _textures(body: str) -> str:
+    used = [number for number in range(1, len(TEXTURES) + 1) if f"url(#gs-texture-{number})" in body]
     return "".join(
         f'<pattern id="gs-texture-{number}" width="8" height="8" patternUnits="userSpaceOnUse">'
         f'<path d="{TEXTURES[number - 1]}" fill="none" stroke="{PAPER}" stroke-width="2.4"/></pattern>'
@@ -444,7 +458,7 @@ def _edge(link: Mapping[str, Any], start: Sequence[float], end: Sequence[float])
     return out
 
 
-def _nodes(
+def draw_nodes(
     picture: Picture, places: Mapping[str, tuple[float, float, float]], *, stable: bool, has_ring: bool = True
 ) -> list[str]:
     out = []
@@ -484,7 +498,7 @@ def _nodes(
     return out
 
 
-def _protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], float]:
+def protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], float]:
     """Return a protocol's message types, invariants and first log, and the y coordinate below them."""
     out = []
     for number, (label, _) in enumerate(picture["types"][:8]):
@@ -576,14 +590,24 @@ def _color_of(look: str) -> str:
 
 
 def _store_side(picture: Picture, x: float) -> list[str]:
-    """Return the store's table between its states and rates, and its latest events."""
-    states = " · ".join(words for _, words in picture["chips"])
-    rates = " · ".join(f"{gauge['text']} {gauge['label']}" for gauge in picture["gauges"])
-    out = [text_at(x, y, short(text, 76), size=11, color=MUTED) for y, text in ((44, states), (58, rates))]
-    out += draw_table(picture["table"], {node["id"]: node["color"] for node in picture["nodes"]}, x, 78)
-    for row, line in enumerate(picture["ticker"][:5]):
-        out.append(text_at(x, 454 + 14 * row, short(f"{line['time']}  {line['text']}", 72), size=11, color=MUTED))
-    return out
+    sheet = Sheet(x, 36, TABLE_PX)
+    draw_table(sheet, picture, RING_PX + MARGIN_PX)
+    sheet.y += 8
+    write_status(sheet, picture, RING_PX + 3 * MARGIN_PX)
+    return sheet.parts
+
+
+def write_status(sheet: Sheet, picture: Picture, bottom: float) -> None:
+    """Append the nodes' states, the rates and the latest events, as far as they end above ``bottom``."""
+    states = " · ".join([*(words for look, words in picture["chips"] if look != "busy"), *picture["facts"]])
+    rates = " · ".join(f"{gauge['text']} {gauge['label']}" for gauge in picture["gauges"] if "types" not in picture)
+    events = [f"{line['time']} {line['text']}" for line in picture["ticker"][:EVENTS_SHOWN]]
+    for text in filter(None, [states, rates, *events]):
+        paragraph = Sheet(sheet.left, sheet.y + 3, sheet.width)
+        paragraph.write(text, INK if text == states else MUTED)
+        if paragraph.y > bottom:
+            break
+        sheet.join(paragraph)
 
 
 def _side(picture: Picture, x: float) -> list[str]:
@@ -595,7 +619,7 @@ def _side(picture: Picture, x: float) -> list[str]:
         y += 20
     y += 8
     if "types" in picture:
-        panels, y = _protocol_panels(picture, x, y)
+        panels, y = protocol_panels(picture, x, y)
         out += panels
         y += 10
     else:

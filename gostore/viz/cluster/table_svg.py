@@ -4,118 +4,200 @@ from __future__ import annotations
 
 import cmath
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from gostore.protocol.values import short
+from gostore.core.plural import plural
 from gostore.viz.cluster.message_svg import Places
 from gostore.viz.cluster.protocol_svg import arrow_paths
-from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
+from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
 
 TABLE_PX: Final = 430
-LABEL_PX: Final = 154
-LOG_LABEL_PX: Final = 90
-LETTER_PX: Final = 6.2
-LINE_PX: Final = 15
-LINES_MAX: Final = 18
-LOG_INDEXES_MAX: Final = 4
+LABEL_PX: Final = 170
+"""The greatest width of the lines' labels."""
+PITCH_PX_MIN: Final = 38
+FOOT_PX: Final = 36
+"""The room below the lines for the legend, and for the number of lines that are left out."""
 DOT_PX: Final = 4.5
-WORD_COLUMNS_MAX: Final = 6
+
+Line = Mapping[str, Any]
 
 _DOT: Final = "m-5 0a5 5 0 0 0 10 0a5 5 0 0 0-10 0"
 _SQUARE: Final = "m-4-4h8v8h-8z"
 _SHAPES: Final = {"leader": "m0-7l4 13l-11-8h14l-11 8z", "down": "m-3-3l6 6m0-6l-6 6"}
 _SYMBOLS: Final = {"suspect": "?", "unknown": "?", "down": "\u00d7", "not yet": "no", "decided": "self"}
+"""Replace the words that are wider than their column."""
+_TROUBLES: Final = ("stale", "failed", "overwritten", "no effect", "refused", "abort", "down", "suspect", "not yet")
+_SHADE: Final = "#edf0f3"
 
 
-def draw_table(table: Mapping[str, Any], colors: Mapping[str, str], left: float, top: float) -> list[str]:
-    """Return the three summaries, and the first lines of the open row."""
-    holders = table["rows"][table["open"]].get("columns")
-    columns, label_px = (holders, LOG_LABEL_PX) if holders else (table["columns"], LABEL_PX)
-    pitch = (TABLE_PX - label_px) / max(len(columns), 1)
-    xs = {node: left + label_px + pitch * (number + 0.5) for number, node in enumerate(columns)}
-    parts = _texts({node: node for node in xs}, xs, top)
-    y = top + 6
-    for name, row in table["rows"].items():
-        parts.append(f'<path d="M{left:g} {y:g}h{TABLE_PX}v19h-{TABLE_PX}z" fill="{LINE}" opacity=".6"/>')
-        title = row["title"] if holders else f"{row['title']}: {row['unit']}"
-        parts.append(text_at(left + 3, y + 14, title, size=11, weight=600))
+def draw_table(sheet: Sheet, picture: Picture, bottom: float) -> None:
+    """Append the summaries of the rows and services, and the lines of the open row that end above ``bottom``."""
+    table = picture["table"]
+    lines = []
+    for row in table["rows"].values():
         counts = {node: str(cell.get("word", cell.get("count"))) for node, cell in row["summary"].items()}
-        parts += [] if holders else _texts(counts, xs, y + 14)
-        y += 21
-        if name != table["open"]:
-            continue
-        lines = _split_words(row["lines"], int(pitch / LETTER_PX)) if holders else row["lines"]
-        lines_max = max(1, LINES_MAX - 2 * len(table.get("services", ())))
-        if len(lines) > lines_max:
-            lines = [*lines[: lines_max - 1], {"kind": "heading", "label": "…"}]
-        for line in lines:
-            parts += _line(line, xs, colors, left + 3, y + 11)
-            y += LINE_PX
-        roles = table["roles"] if name != "members" else {"leader": "leader", "follower": "follower"}
-        star = f"★ {roles['leader']}   " if "leader" in roles else ""
-        key = f"● copy   {star}■ {roles['follower']}   ◌ missing   \u00d7 down"
-        parts.append(text_at(left + 3, y + 12, key, size=11, color=MUTED))
-        y += LINE_PX + 4
+        lines.append({"kind": "text", "label": f"{row['title']}: {row['unit']}", "cells": counts})
     for service in table.get("services", ()):
         for key, unit in (("calls", "calls"), ("failures", "failed tasks")):
-            y += LINE_PX
-            parts.append(text_at(left + 3, y, f"{short(service['name'], 10)}: {unit}", size=11, weight=600))
-            parts += _texts({node: str(cell[key]) for node, cell in service["cells"].items()}, xs, y)
-    return parts
+            counts = {node: str(cell[key]) for node, cell in service["cells"].items()}
+            lines.append({"kind": "text", "label": f"{service['name']}: {unit}", "cells": counts})
+    row = table["rows"][table["open"]]
+    if row.get("columns"):  # Only the holders of a followed key have a column, so the summaries would be incomplete.
+        lines = lines[len(table["rows"]) :]
+    NodeColumns(sheet, picture, row.get("columns") or table["columns"], [*lines, *row["lines"]]).draw(bottom)
 
 
-def _split_words(lines: list[Any], letters: int) -> list[Any]:
-    """Give the values, roles and entries of a followed key a second line, for their terms and states."""
-    split = []
-    indexes = LOG_INDEXES_MAX - (2 if any(line["kind"] == "request" for line in lines) else 0)
-    for line in lines:
-        if "looks" not in line:
-            split.append(line | {"note": ""} if line["kind"] == "shard" else line)
-        elif line.get("rank", 0) < indexes:
-            states = line["looks"] if line["kind"] == "entry" else {}
-            notes = line["notes"] | {node: state for node, state in states.items() if state != "applied"}
-            for label, words, color in ((line["label"], line["cells"], INK), (line.get("note", ""), notes, MUTED)):
-                cells = {node: short(text, letters) for node, text in words.items()}
-                split += [{"kind": "words", "label": label, "cells": cells, "color": color}] if cells else []
-    return split
+class NodeColumns:
+    """Draws lines of the table on a sheet, with a column for each of the ``nodes``."""
 
+    def __init__(self, sheet: Sheet, picture: Picture, nodes: Sequence[str], lines: Sequence[Line]) -> None:
+        self._sheet = sheet
+        self._lines = lines = [line for line in lines if not line.get("is_detail")]
+        self._nodes = {node["id"]: node for node in picture["nodes"]}
+        self._roles = picture["consensus"]["roles"]
+        widest = max((text_px(_label_of(line)) for line in lines if line["kind"] != "heading"), default=0)
+        self._label_px = max(64, min(widest + 12, LABEL_PX, sheet.width - PITCH_PX_MIN * len(nodes)))
+        self._pitch = (sheet.width - self._label_px) / max(len(nodes), 1)
+        self._xs = {node: self._label_px + self._pitch * (number + 0.5) for number, node in enumerate(nodes)}
+        self._legend: dict[str, str] = {}
+        self._terms: dict[str, str] = {}  # the term that each column has shown last
 
-def _texts(words: Mapping[str, str], xs: Mapping[str, float], y: float) -> list[str]:
-    if len(xs) > WORD_COLUMNS_MAX:
-        words = {node: short(_SYMBOLS.get(word, word), 4) for node, word in words.items()}
-    return [text_at(xs[node], y, short(words[node], 8), size=11, anchor="middle") for node in xs if node in words]
+    def draw(self, bottom: float) -> None:
+        """Draw the lines that end above ``bottom``. The least important log entries give way first."""
+        sheet = self._sheet
+        self._draw_header()
+        heights = [self._strip(line).y for line in self._lines]
+        kept = sorted(range(len(heights)), key=lambda number: self._lines[number].get("rank", 0))
+        while kept and sheet.y + sum(heights[number] for number in kept) > bottom - FOOT_PX:
+            kept.pop()
+        self._terms.clear()  # A line that is left out may have had a term.
+        for number in sorted(kept):
+            strip = self._strip(self._lines[number])
+            sheet.place(strip.parts, sheet.left, 0, strip.y)
+        sheet.y += 4
+        if omitted := len(heights) - len(kept):
+            sheet.write(f"no room for {plural(omitted, 'more line')}", MUTED)
+        sheet.write("\u2003".join(f"{symbol} {words}" for symbol, words in self._legend.items()), MUTED)
 
+    def _cell(self, node: str) -> Sheet:
+        return Sheet(self._xs[node] - self._pitch / 2 + 2, 3, self._pitch - 4)
 
-def _line(line: Mapping[str, Any], xs: Mapping[str, float], colors: Mapping[str, str], x: float, y: float) -> list[str]:
-    kind = line["kind"]
-    words = " · ".join(filter(None, [line["label"], kind != "step" and line.get("note")]))
-    if kind == "heading":
-        return [text_at(x, y, short(words, 62), size=11, weight=600)]
-    parts = [text_at(x, y, short(words, 24), size=11, weight=600 if line.get("is_chosen") else 400)]
-    for node in filter(line["cells"].__contains__, xs):
-        state = line["cells"][node]
-        if kind == "request":  # Its neighbours are empty, so it may be wider than its column.
-            text = short(
-                f"{node}: {short(state, 20)} {line['notes'][node]}", int((TABLE_PX - LOG_LABEL_PX) / LETTER_PX)
+    def _draw_header(self) -> None:
+        strip = Sheet(0, 0, self._sheet.width)
+        for name in self._xs:
+            node = self._nodes.get(name, {"color": GONE, "state": "online"})
+            cell = self._cell(name)
+            cell.write(name, size=12, weight=600, anchor="middle")
+            cell.parts.append(_box(cell.left, cell.y + 1, cell.width, 3, f'fill="{node["color"]}"'))
+            cell.y += 5
+            if node["state"] != "online":
+                cell.write(self._fitted(node["state"]), TROUBLE, anchor="middle")
+            strip.join(cell)
+        self._sheet.place(strip.parts, self._sheet.left, 0, strip.y + 2)
+
+    def _fitted(self, word: str) -> str:
+        """Return a node's state or belief or, in a narrow column, a symbol that the legend explains."""
+        if max(map(text_px, word.split()), default=0) <= self._pitch - 4:
+            return word
+        symbol = _SYMBOLS.get(word, word[:1].upper())
+        self._legend[f"{symbol}:"] = word
+        return symbol
+
+    def _strip(self, line: Line) -> Sheet:
+        color = TROUBLE if line.get("is_troubled") else INK
+        if line["kind"] == "heading":
+            strip = Sheet(0, 6, self._sheet.width)
+            strip.write(_label_of(line), color, weight=600)
+            strip.y += 2
+            return strip
+        strip = Sheet(0, 8 if line["kind"] == "step" else 3, self._label_px - 4)
+        strip.write(_label_of(line), TROUBLE if line.get("is_troubled") else MUTED)
+        for node, text in (line["cells"] | line.get("brief", {})).items():
+            if line["kind"] == "request":
+                cell = Sheet(self._label_px + 2, 2, self._sheet.width - self._label_px)
+                cell.write(f"via {node}: {text} {line['notes'][node]}", _color_of(line["look"]), 12)
+                strip.join(cell)
+            elif node in self._xs:
+                draw = {"step": self._step, "chunk": self._copy, "shard": self._copy}.get(line["kind"], self._words)
+                strip.join(draw(line, node, text))
+        strip.y += 2
+        if line["kind"] == "step":
+            lifelines = "".join(f"M{x:.1f} 0v{strip.y:g}" for x in self._xs.values())
+            strip.parts.insert(0, f'<path d="{lifelines}" stroke="{LINE}"/>')
+        return strip
+
+    def _words(self, line: Line, node: str, text: str) -> Sheet:
+        cell = self._cell(node)
+        look = line.get("looks", {}).get(node, "" if "looks" in line else text)
+        notes = [line.get("notes", {}).get(node)]
+        if line["kind"] in ("role", "entry"):
+            is_repeated = self._terms.get(node) == notes[0]
+            self._terms[node] = notes[0]
+            notes = [] if is_repeated else notes
+        notes += ["former replica"] if node in line.get("former", ()) else []
+        if line["kind"] == "belief" or text in _SYMBOLS:
+            text = self._fitted(text)
+        is_large = line["kind"] == "value" and look != "none" and text_px(text, 15, 600) <= cell.width
+        cell.write(
+            text, _color_of(look), 15 if is_large else 11, 600 if is_large or look == "leader" else 400, "middle"
+        )
+        if line["kind"] == "entry" and look != "applied":
+            notes.append(look)
+        cell.write(", ".join(filter(None, notes)), _color_of(look, MUTED), anchor="middle")
+        if line["kind"] == "entry":
+            dashes = "" if look in ("committed", "no effect") else ' stroke-dasharray="3 2"'
+            outline = f'fill="none" stroke="{_color_of(look, MUTED)}"{dashes}'
+            cell.parts.insert(
+                0, _box(cell.left, 2, cell.width, cell.y, f'fill="{_SHADE}"' if look == "applied" else outline)
             )
-            half = len(text) * LETTER_PX / 2
-            middle = min(max(xs[node], x + LOG_LABEL_PX + half), x + TABLE_PX - half)
-            color = INK if line["look"] == "answered" else DROP
-            parts.append(text_at(middle, y, text, size=11, color=color, anchor="middle"))
-            continue
-        if kind == "words":
-            parts.append(text_at(xs[node], y, state, size=11, color=line["color"], anchor="middle"))
-            continue
-        if kind not in ("chunk", "shard") or node not in colors or state == "unknown":
-            parts += _texts({node: state}, xs, y)
-            continue
-        shape = _SHAPES.get(state, _DOT if kind == "chunk" else _SQUARE)
+            cell.y += 1
+        return cell
+
+    def _copy(self, line: Line, node: str, state: str) -> Sheet:
+        if node not in self._nodes or state == "unknown":
+            return self._words(line, node, state)
+        roles = {} if line.get("id") == "masters" else self._roles
+        held = ("●", "copy") if line["kind"] == "chunk" else ("■", "follower")
+        symbol, word = {"leader": ("★", state), "missing": ("◌", state), "down": ("\u00d7", state)}.get(state, held)
+        self._legend[symbol] = roles.get(word, word)
+        shape = _SHAPES.get(state, _DOT if line["kind"] == "chunk" else _SQUARE)
         looks = {"down": f'stroke="{MUTED}"', "missing": f'fill="none" stroke="{DROP}" stroke-dasharray="3 2"'}
-        look = looks.get(state, f'fill="{colors[node]}"')
-        parts.append(f'<path d="M{xs[node]:.0f} {y - 4:.0f}{shape}" {look}/>')
-    return parts
+        look = looks.get(state, f'fill="{self._nodes[node]["color"]}"')
+        cell = self._cell(node)
+        cell.parts.append(f'<path d="M{self._xs[node]:.0f} 10{shape}" {look}/>')
+        cell.y += 13
+        cell.write(line.get("notes", {}).get(node, ""), MUTED, anchor="middle")
+        return cell
+
+    def _step(self, line: Line, node: str, outcome: str) -> Sheet:
+        """Return an event on a node's lifeline, and the message that has caused it."""
+        cell = Sheet(0, 24 if outcome else 20, 0)
+        x = self._xs[node]
+        half = text_px(outcome) / 2 + 4 if outcome else 0
+        source, words = line.get("arrow", (node, ""))
+        if source != node and (start := self._xs.get(source)):
+            cell.parts += arrow_paths([(start + 16j, x + 16j)], half, DROP if words == "lost" else INK, 1.2)
+            middle = (start + x - math.copysign(half, x - start)) / 2
+            cell.parts.append(text_at(middle, 11, words, size=11, color=MUTED, anchor="middle", halo=True))
+        if outcome:
+            cell.parts.append(_box(x - half, 7, 2 * half, 17, f'fill="{_SHADE}" stroke="{_color_of(outcome, MUTED)}"'))
+            cell.parts.append(text_at(x, 19.5, outcome, size=11, color=_color_of(outcome), anchor="middle"))
+        return cell
+
+
+def _label_of(line: Line) -> str:
+    return " · ".join(filter(None, [line["label"], line.get("note")]))
+
+
+def _color_of(look: str, usual: str = INK) -> str:
+    return TROUBLE if look in _TROUBLES else usual
+
+
+def _box(x: float, y: float, width: float, height: float, look: str) -> str:
+    return f'<rect x="{x:.1f}" y="{y:g}" width="{width:.1f}" height="{height:g}" rx="2" {look}/>'
 
 
 def draw_ring_data(data: Mapping[str, Any], middle: complex, radius: float, places: Places) -> list[str]:

@@ -23,6 +23,7 @@ import traitlets
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, TooLarge
 from gostore.core.events import CALLBACK_TRIGGERS, Event
+from gostore.core.notebook_markup import volatile
 from gostore.core.plural import plural
 from gostore.core.view_arguments import UPDATE_S
 from gostore.sim.clusters.base import SimulatedCluster
@@ -110,8 +111,8 @@ class LiveGraphView(GraphView, LiveViewController):
     def __repr__(self) -> str:
         return "<GraphView of a cluster>"
 
-    def still(self) -> str:
-        return live(self.place, image(self.svg(), picture_alt_text(self.picture)) + NOT_LIVE)
+    def stored_html(self) -> str:
+        return volatile(live(self.place, image(self.svg(), picture_alt_text(self.picture)) + NOT_LIVE))
 
     def refresh(self) -> None:
         self._draw_snapshot()

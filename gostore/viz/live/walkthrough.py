@@ -3,7 +3,8 @@
 A walkthrough is a dictionary of JSON values. Each of its ``steps`` has a ``label``, a ``time``, a ``caption``,
 ``arrows`` (``[source, target, kind]``), ``roles`` (node -> word), and ``failed``. The front end restarts its player
 when ``id`` changes; otherwise it keeps its position, as when a rumour reaches another node. A rumour also has ``rows``
-(their headings), and ``places`` (node -> position), which lay its tree out by hop.
+(their headings), and ``places`` (node -> position), which lay its tree out by hop. ``outcome`` is the plain
+text of its still.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from gostore.core.events import Event
 from gostore.trace.followed_write import FollowedWrite, format_duration
 from gostore.trace.rumour import Rumour, is_decision
 from gostore.viz.cluster.tree_layout import row_positions, rows_by_hop
+from gostore.viz.store_table.replays import rumour_outcome
 
 CHOICES_MAX: Final = 20
 """The number of recent membership changes from which the user can choose."""
@@ -61,6 +63,7 @@ def write_walkthrough(write: FollowedWrite, number: int) -> Walkthrough:
         "id": number,
         "kind": "write",
         "title": f"Writing {write.subject}",
+        "outcome": f"the write of {write.subject}: {_OUTCOMES[write.outcome]}",
         "steps": steps,
         "note": " ".join([summary, *write.notes]),
     }
@@ -89,6 +92,7 @@ def rumour_walkthrough(rumour: Rumour, number: int, events: Iterable[Event], nod
         "id": number,
         "kind": "rumour",
         "title": f"Which nodes know that {rumour.news}?",
+        "outcome": rumour_outcome(rumour),
         "steps": steps,
         "note": rumour.summary,
         **_tree_of(rumour, nodes),

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest
+from gostore.core.notebook_markup import volatile
 from gostore.core.plural import plural
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
@@ -37,6 +38,7 @@ from gostore.viz.film.picture_view import PictureView
 from gostore.viz.film.playback import Shot, stored_animation
 from gostore.viz.live.controller import LiveViewController
 from gostore.viz.live.film_player import FilmPlayer
+from gostore.viz.live.still import take_still, wait_for_messages
 from gostore.viz.static_image import can_be_replaced, image, live
 
 if TYPE_CHECKING:
@@ -191,7 +193,16 @@ class ClusterView(PictureView, LiveViewController):
         super().send_state("docking")  # also if the view is out of sight
 
     def still(self) -> str:
-        return live(self.place, image(self._moving(), picture_alt_text(self.picture)) + NOT_LIVE)
+        """Return a compact picture of what the view follows now: an HTML string that a notebook displays.
+
+        Its plain text states the subject and its outcome, and omits leaders, terms and times, so that nbval can compare
+        it. A simulation does not advance. Real processes get up to two seconds to deliver a write or a rumour.
+        """
+        wait_for_messages(self)
+        return take_still(self)
+
+    def stored_html(self) -> str:
+        return volatile(live(self.place, image(self._moving(), picture_alt_text(self.picture)) + NOT_LIVE))
 
     def _show_debugger(self, debugger: Any) -> None:
         if not can_be_replaced():
@@ -393,6 +404,14 @@ class GraphView(PictureView):
     def _receive(self, content: Any) -> None:
         if content == {"type": "close"}:
             self.close()
+
+    def still(self) -> str:
+        """Return a picture of the graph as it is now: an HTML string that a notebook displays."""
+        self.refresh()
+        return take_still(self, self.graph)
+
+    def stored_html(self) -> str:
+        return volatile(super().still())
 
     def refresh(self) -> None:
         """Draw the graph again. A view of a cluster first reads it anew, even while it is out of sight."""

@@ -35,8 +35,8 @@ def _step(head: str, caption: str, offset_s: float, table: Table) -> dict[str, A
     return {**texts, "table": table, "arrows": [], "roles": {}, "failed": False}
 
 
-def _replay(kind: str, steps: list[dict[str, Any]]) -> Replay:
-    return {"kind": kind, "title": f"Replay of a {kind}", "steps": steps, "note": steps[-1]["head"]}
+def _replay(kind: str, steps: list[dict[str, Any]], outcome: str) -> Replay:
+    return {"kind": kind, "title": f"Replay of a {kind}", "steps": steps, "note": steps[-1]["head"], "outcome": outcome}
 
 
 def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transaction) -> Replay:
@@ -60,7 +60,8 @@ def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transac
     holders = {node for table in tables for line in table["rows"]["database"]["lines"] for node in line["cells"]}
     for table in tables:
         table["columns"] = [node for node in table["columns"] if node in holders]
-    return _replay("transaction", steps)
+    keys = key_names(sorted(key for keys in transaction.keys.values() for key in keys))
+    return _replay("transaction", steps, f"the transaction on {keys}: {rows.transaction_heading(transaction)['note']}")
 
 
 def _participant_line(transaction: Transaction, shard: Shard, now: int, *, has_leader: bool) -> Line:
@@ -174,7 +175,8 @@ def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str
         head = f"Repair: {done:,} of {copies(len(made))} made."
         caption = _describe_progress(index, earlier, repair, done)
         steps.append(_step(head, caption, made[max(done - 1, 0)].offset_s, step_table(moment, picture, "files", row)))
-    return _replay("repair", steps)
+    outcome = "copies are still missing" if index.totals().short_chunks else "every chunk has all its copies"
+    return _replay("repair", steps, f"the repair: {outcome}")
 
 
 def _describe_progress(present: StoreIndex, earlier: StoreIndex, repair: Repair, done: int) -> str:
@@ -234,4 +236,8 @@ def rumour_replay(index: StoreIndex, picture: Picture, rumour: Rumour) -> Replay
         head = rows.describe_spread(rumour, count)
         caption = f"The master, {audience[0]}, decided it. {rumour.caption(arrival) if count > 1 else ''}".strip()
         steps.append(_step(head, caption, arrival.time_s, step_table(moment, picture, "members", row)))
-    return _replay("rumour", steps)
+    return _replay("rumour", steps, rumour_outcome(rumour))
+
+
+def rumour_outcome(rumour: Rumour) -> str:
+    return f"the rumour that {rumour.news}: {'not ' if rumour.uninformed else ''}all members have heard it"

@@ -135,7 +135,8 @@ def _trouble_of(file: File) -> str:
 def _file_lines(file: File, chunks: Sequence[Chunk], header: Line) -> list[Line]:
     size = format_bytes(file.size) + ("" if file.chunk_count else ", kept in its header")
     trouble = _trouble_of(file)
-    lines = [heading(file.path, trouble or size, follow=file.path, is_troubled=bool(trouble))]
+    access = "readable" if file.access.is_universal else "partly readable" if file.access.is_possible else "unreadable"
+    lines = [heading(file.path, trouble or size, follow=file.path, is_troubled=bool(trouble), access=access)]
     lines.append(header | {"label": "header", "note": f"in shard {file.shard}"})
     lines += [_chunk_line(chunk) for chunk in sorted(chunks, key=lambda chunk: chunk.number)]
     if unlisted := file.chunk_count - len(chunks):

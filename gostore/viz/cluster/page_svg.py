@@ -1,0 +1,195 @@
+"""Lays out a view for a notebook and its printed page. :mod:`gostore.viz.cluster.svg` has the wide layout for slides.
+
+The *complete* picture is the one that a view's output stores. The *compact* one, of ``view.still()``, has only the
+headline and what the view follows.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from itertools import takewhile
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.viz.cluster import protocol_svg, svg
+from gostore.viz.cluster.animation import animate_frames
+from gostore.viz.cluster.message_svg import draw_walkthrough, walkthrough_places
+from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at
+from gostore.viz.cluster.table_svg import NodeColumns, draw_table
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.palette import MUTED
+from gostore.viz.state_figures.shapes import draw_figures
+
+if TYPE_CHECKING:
+    from gostore.viz.film.frames import Frame
+
+WIDTH_PX: Final = 576
+HEIGHT_PX_MAX: Final = 880
+"""nbconvert's page has 421 x 650 pt for a picture. Up to this size, type of 11 px is printed in at least 8 pt."""
+MARGIN_PX: Final = 10
+COLUMN_PX: Final = WIDTH_PX // 2 - MARGIN_PX
+SMALL_STAGE_PX: Final = 340
+SMALL_NODES_MAX: Final = 12
+HOP_PX: Final = 66
+_CENTRED_X: Final = WIDTH_PX / 2 - svg.MIDDLE[0]
+
+
+def page_svg(frame: Frame, before: Sequence[Frame] = (), *, is_compact: bool = False) -> str:
+    """Return the SVG document of a frame. The frames ``before`` it are animated."""
+    return _document(frame, _film([*before, frame], 0, HEIGHT_PX_MAX, is_compact=is_compact))
+
+
+def page_with_sequel(frame: Frame, label: str, later: Sequence[Frame]) -> str:
+    """Return a frame above the labelled film of ``later`` ones. Each is compact only if the page lacks room."""
+    for is_compact, is_film_compact in ((False, False), (False, True), (True, True)):
+        sheet = _film([frame], 0, HEIGHT_PX_MAX / 2 if is_compact else HEIGHT_PX_MAX, is_compact=is_compact)
+        sheet.parts.append(f'<path d="M{MARGIN_PX} {sheet.y:g}h{sheet.width:g}" stroke="{MUTED}"/>')
+        sheet.y += 6
+        sheet.write(label, MUTED, 12, 600)
+        bottom = HEIGHT_PX_MAX + (0 if is_compact else sheet.y)
+        sheet.join(_film(later, sheet.y, bottom, is_compact=is_film_compact))
+        if sheet.y <= HEIGHT_PX_MAX:
+            break
+    return _document(frame, sheet)
+
+
+def _document(frame: Frame, sheet: Sheet) -> str:
+    return svg.document(sheet.parts, WIDTH_PX, math.ceil(sheet.y), svg.picture_alt_text(frame.picture))
+
+
+def _film(frames: Sequence[Frame], top: float, bottom: float, *, is_compact: bool) -> Sheet:
+    pages = [_Page(frame, top + 6, bottom - MARGIN_PX, is_compact=is_compact) for frame in frames]
+    sheet = Sheet(MARGIN_PX, max(page.y for page in pages) + MARGIN_PX, 2 * COLUMN_PX)
+    sheet.parts.append(animate_frames(["".join(page.parts) for page in pages]))
+    return sheet
+
+
+class _Page(Sheet):
+    """The drawing of one frame, which ends above ``bottom``."""
+
+    def __init__(self, frame: Frame, top: float, bottom: float, *, is_compact: bool) -> None:
+        super().__init__(MARGIN_PX, top, 2 * COLUMN_PX)
+        walkthrough = frame.walkthrough if frame.picture["mode"] == "cluster" else {}
+        self._picture = picture = svg.replayed(frame.picture, walkthrough)
+        self._ring = frame.ring
+        self._bottom = bottom
+        self._is_compact = is_compact
+        head, more = svg.headline_of(picture, walkthrough)
+        self.write(head, size=14, weight=600)
+        self.write(more, MUTED, 12)
+        self.write(picture["note"] if picture["mode"] == "cluster" else "", TROUBLE)
+        self.y += 10
+        if picture["mode"] == "graph":
+            self._draw_graph()
+        elif "places" in walkthrough:
+            self._draw_rumour(walkthrough)
+        elif walkthrough.get("kind") == "write":
+            self._draw_write(walkthrough["steps"])
+        elif "table" in picture:
+            self._draw_store(walkthrough)
+        else:
+            self._draw_protocol(frame.pulses)
+
+    def _stage_px(self, *, reserved_px: float) -> float:
+        is_small = len(self._picture["nodes"]) <= SMALL_NODES_MAX and not self._picture["mark"]
+        return min(SMALL_STAGE_PX if is_small else svg.RING_PX, self._bottom - self.y - reserved_px)
+
+    def _draw_ring(self, size_px: float, x: float = _CENTRED_X) -> None:
+        parts = svg.ring_stage(self._picture, self._ring, radius=size_px / 2 - 4)
+        self.place(parts, x, svg.MIDDLE[1] - size_px / 2, svg.MIDDLE[1] + size_px / 2 + 6)
+        for remark in filter(None, (self._picture["mark"], self._ring.get("joined"))):
+            self.write(remark["words"])
+            self.y += 6
+
+    def _draw_graph(self) -> None:
+        legend, legend_px = svg.draw_legend(self._picture, 8)
+        self._draw_ring(self._stage_px(reserved_px=legend_px + 6))
+        self.place(legend, _CENTRED_X, 0, legend_px)
+
+    def _draw_rumour(self, rumour: Mapping[str, Any]) -> None:
+        half_px = min(HOP_PX * len(rumour["rows"]), self._bottom - self.y) / 2
+        middle = WIDTH_PX / 2, self.y + half_px
+        places = walkthrough_places(rumour, self._picture, middle, COLUMN_PX - 40, half_px)
+        self.parts += draw_walkthrough(rumour, places)
+        self.parts += svg.draw_nodes(self._picture, places, stable=False, has_ring=False)
+        for step in rumour["steps"][1:] if len(places) <= SMALL_NODES_MAX else ():
+            if place := places.get(step["informed"]):
+                x, y, radius = place
+                self.parts.append(text_at(x, y + radius + 13, step["time"], size=11, anchor="middle", halo=True))
+        self.y += 2 * half_px
+
+    def _draw_write(self, steps: Sequence[Mapping[str, Any]]) -> None:
+        lines = []
+        for number, step in enumerate(steps, 1):
+            arrows = [_message(a, b, kind) for a, b, kind in step["arrows"] if a != b]
+            first, *others = arrows or [{"kind": "step", "cells": step["roles"]}]
+            lines += [first | {"label": f"{number} {step['label']}"}, *others]
+        ends = (end for step in steps for arrow in step["arrows"] for end in arrow[:2])
+        NodeColumns(self, self._picture, list(dict.fromkeys(ends)), lines).draw(self._bottom)
+
+    def _draw_store(self, replay: Mapping[str, Any]) -> None:
+        picture = self._picture
+        table = picture["table"]
+        if not self._is_compact:
+            self._draw_overview()
+            draw_table(self, picture, self._bottom)
+        elif replay or table["selection"]:
+            if picture["mark"] and not replay and self._bottom - self.y > 1.5 * svg.RING_PX:
+                self._draw_ring(SMALL_STAGE_PX if self._ring.get("tokens") else svg.RING_PX)
+            row = table["rows"][table["open"]]
+            lines = first_file_lines(row["lines"]) if table["open"] == "files" else row["lines"]
+            if replay.get("kind") == "repair":
+                copies = replay["steps"][0]["table"]["rows"]["files"]["ring"]["arrows"]
+                lines = [*lines, *(_message(*copy) for copy in copies)]
+            NodeColumns(self, picture, row.get("columns") or table["columns"], lines).draw(self._bottom)
+        else:
+            self._draw_ring(self._stage_px(reserved_px=50))
+
+    def _draw_overview(self) -> None:
+        """Draw the ring beside the status, or above it if many nodes or a key's walk need a large ring."""
+        if len(self._picture["nodes"]) > SMALL_NODES_MAX or self._picture["mark"]:
+            self._draw_ring(svg.RING_PX)
+            svg.write_status(self, self._picture, self.y + 80)
+            return
+        side = Sheet(WIDTH_PX / 2 + MARGIN_PX, self.y + 20, COLUMN_PX - MARGIN_PX)
+        svg.write_status(side, self._picture, self.y + COLUMN_PX)
+        self._draw_ring(COLUMN_PX, _CENTRED_X - COLUMN_PX / 2)
+        self.join(side)
+
+    def _draw_protocol(self, pulses: Sequence[Sequence[Any]]) -> None:
+        picture = self._picture
+        size_px = self._stage_px(reserved_px=36)
+        if "shape" in picture:
+            sized = picture | {"height_px": size_px}
+            parts = protocol_svg.draw_protocol(sized, self._ring.get("topology"), pulses, has_motion=True)
+            self.place(parts, _CENTRED_X, protocol_svg.TOP_PX, protocol_svg.TOP_PX + size_px + 36)
+        else:
+            self._draw_ring(size_px)
+        side = Sheet(WIDTH_PX / 2 + MARGIN_PX, self.y, COLUMN_PX - MARGIN_PX)
+        if "types" in picture:
+            self._add_panel(self, *svg.protocol_panels(picture, 0, 12))
+        for figure in picture.get("figures") or ():
+            is_wide = figure["width"] > COLUMN_PX
+            column = self if is_wide or self.y <= side.y else side
+            self.y = max(self.y, side.y) if is_wide else self.y
+            self._add_panel(column, *draw_figures([figure], 0, 0, math.inf))
+            side.y = self.y if is_wide else side.y
+        if not self._is_compact:
+            svg.write_status(side, picture, self._bottom)
+        self.join(side)
+
+    def _add_panel(self, column: Sheet, parts: list[str], height: float) -> None:
+        if column.y + height + 8 <= self._bottom:
+            column.place(parts, column.left, 0, height + 8)
+        elif column.y < self._bottom:
+            column.write("no room for a further panel", MUTED)
+
+
+def first_file_lines(lines: Sequence[Picture]) -> list[Picture]:
+    """Return the lines of the row Files that are about its first file."""
+    path = lines[0]["label"]
+    return [lines[0], *takewhile(lambda line: line["kind"] != "heading" or line.get("follow") == path, lines[1:])]
+
+
+def _message(source: str, target: str, words: str) -> dict[str, Any]:
+    return {"kind": "step", "label": "", "cells": {target: ""}, "arrow": [source, words]}

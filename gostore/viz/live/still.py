@@ -1,0 +1,146 @@
+"""``view.still()``: a compact picture of the present, with a plain text that nbval can compare between runs."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.core.notebook_markup import volatile
+from gostore.core.plural import plural
+from gostore.viz.cluster.page_svg import first_file_lines, page_svg
+from gostore.viz.cluster.view_model import Picture, copies
+from gostore.viz.static_image import image, live
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+    from gostore.viz.film.frames import Frame
+
+TRANSIT_S: Final = 2.0
+"""How long a still of real processes waits for messages that are under way."""
+POLL_S: Final = 0.05
+
+_STEADY_STATES: Final = {"online": "up", "suspected": "up", "starting": "up", "joining": "up", "leaving": "up"}
+
+
+class Still(str):
+    """An HTML string that a notebook displays as a picture."""
+
+    __slots__ = ("_svg", "_text")
+    _svg: str
+    _text: str
+
+    def __repr__(self) -> str:
+        return f"<Still of {self._text}>"
+
+    def _repr_mimebundle_(self, **_: object) -> dict[str, str]:
+        # Unlike the string, the output has no placeholder, in which the live view would replace it.
+        return {"text/html": volatile(image(self._svg, self._text)), "image/svg+xml": volatile(self._svg)}
+
+
+def take_still(view: Any, graph: nx.Graph | None = None) -> Still:
+    """Return the still of a view, which may be that of a ``graph``."""
+    frame = view._shot().frame
+    svg = page_svg(frame, is_compact=True)
+    text = _describe(frame) if graph is None else _describe_graph(graph, frame.picture)
+    still = Still(live(view.place, image(svg, text)))
+    still._svg = svg
+    still._text = text
+    return still
+
+
+def wait_for_messages(view: Any) -> None:
+    """Update a cluster's view. On real processes, first let a write or a rumour reach the nodes that it can reach."""
+    deadline_s = time.monotonic() + TRANSIT_S
+    while view.live:
+        if view._index is None:
+            view._show_now()
+            return
+        view._current_index()
+        view._extend_rumour()
+        if view._clock is not None or time.monotonic() > deadline_s or not _is_in_transit(view):
+            return
+        time.sleep(POLL_S)
+
+
+def _is_in_transit(view: Any) -> bool:
+    table = view.picture["table"]
+    if view.walkthrough or not table["selection"]:
+        return bool(view._rumour and view._rumour.uninformed)
+    lines = table["rows"][table["open"]]["lines"]
+    if table["open"] == "database":
+        is_locked = any(one.outcome == "pending" for one in view._index.activity.transactions(view._selection.places))
+        return is_locked or any("lags" in line.get("looks", {}).values() for line in lines)
+    if table["open"] == "members":
+        return any("not yet" in line.get("cells", {}).values() for line in lines)
+    # After a fault, a missing copy is what the still is meant to show.
+    return table["is_calm"] and any("missing" in line.get("cells", {}).values() for line in first_file_lines(lines))
+
+
+def _describe(frame: Frame) -> str:
+    """Return the subject and its outcome, without leaders, terms, times, or the nodes that a placement has chosen."""
+    picture = frame.picture
+    if frame.walkthrough:
+        return str(frame.walkthrough["outcome"])
+    table = picture.get("table", {})
+    lines = table["rows"][table["open"]]["lines"] if table.get("selection") else []
+    if any(line["kind"] == "value" for line in lines):
+        return "; ".join(_describe_keys(lines))
+    if lines and lines[0]["label"] == table["selection"]:
+        return f"the {'file' if table['open'] == 'files' else 'key'} {table['selection']}: {_describe_data(lines)}"
+    for line in lines:
+        if line["kind"] == "belief" and line["id"] == table["selection"]:
+            beliefs = {"up" if belief == "suspect" else belief for belief in line["cells"].values()}
+            return f"the node {line['id']}: believed to be {' or '.join(sorted(beliefs)) or 'unknown'}"
+    if (mark := picture["mark"]) and mark["owners"] is not None:
+        return f"{mark['name']} on the ring: on {plural(len(mark['owners']), 'running node')}"
+    states = _tally(_STEADY_STATES.get(node["state"], node["state"]) for node in picture["nodes"])
+    verdicts = (f"{name}: {outcome}" for name, outcome, _ in picture.get("invariants", ()))
+    return "; ".join([f"{plural(len(picture['nodes']), 'node')}: {states}", *verdicts])
+
+
+def _describe_keys(lines: list[Picture]) -> Iterator[str]:
+    for line in lines:
+        if line["kind"] == "value":
+            values = [(line["looks"].get(node), text) for node, text in line["cells"].items()]
+            current = {text for look, text in values if look is None or (look, text) == ("none", "absent")}
+            yield f"the key {line['key']}: {' or '.join(sorted(current)) or 'no replica answers'}"
+            yield from sorted({f"stale replica: {text}" for look, text in values if look == "stale"})
+    if any(line.get("look") == "stale" for line in lines):
+        yield "a read was stale"
+
+
+def _describe_data(lines: list[Picture]) -> str:
+    heading, *others = first_file_lines(lines)
+    if "follow" not in heading:
+        return str(heading["note"])
+    parts = [line for line in others if line["kind"] == "chunk"] or others[:1]
+    held = min(sum(state in ("held", "leader") for state in line["cells"].values()) for line in parts)
+    return f"{heading['access']}, {copies(held)}"
+
+
+def _describe_graph(graph: nx.Graph, picture: Picture) -> str:
+    vertices = graph.nodes.values()
+    outcome = f"{len(graph):,} {'vertex' if len(graph) == 1 else 'vertices'}"
+    match graph.graph.get("store_graph"):
+        case _ if picture.get("error"):
+            outcome = "not updated"
+        case "ring":
+            outcome = f"{plural(len(graph), 'token')} of {plural(len({one.get('node') for one in vertices}), 'node')}"
+        case "replicas":
+            kind = "file" if any(one.get("kind") == "file" for one in vertices) else "shard"
+            states = [str(one.get("health")) for one in vertices if one.get("kind") == kind]
+            outcome = f"{plural(len(states), kind)}, {_tally(states)}" if states else outcome
+        case "gossip":
+            outcome = _tally(str(one.get("state")) for one in vertices)
+        case _ if "sides" in graph.graph:  # cluster.graph() has a random name, and its edges depend on the traffic.
+            return f"the cluster's graph: {outcome}"
+        case _:
+            outcome += f", {plural(graph.number_of_edges(), 'edge')}"
+    return f"the graph {picture['title']!r}: {outcome}"
+
+
+def _tally(words: Iterable[str]) -> str:
+    return ", ".join(f"{count:,} {word}" for word, count in sorted(Counter(words).items(), reverse=True))
