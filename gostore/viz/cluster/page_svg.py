@@ -7,6 +7,7 @@ headline and what the view follows.
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Final
@@ -31,6 +32,8 @@ COLUMN_PX: Final = WIDTH_PX // 2 - MARGIN_PX
 SMALL_STAGE_PX: Final = 340
 SMALL_NODES_MAX: Final = 12
 HOP_PX: Final = 66
+TIMED_MAX: Final = 5
+"""A rumour's tree has room for the times of arrival if no hop has more nodes."""
 _CENTRED_X: Final = WIDTH_PX / 2 - svg.MIDDLE[0]
 
 
@@ -112,10 +115,10 @@ class _Page(Sheet):
         places = walkthrough_places(rumour, self._picture, middle, COLUMN_PX - 40, half_px)
         self.parts += draw_walkthrough(rumour, places)
         self.parts += svg.draw_nodes(self._picture, places, stable=False, has_ring=False)
-        for step in rumour["steps"][1:] if len(places) <= SMALL_NODES_MAX else ():
+        for step in rumour["steps"][1:] if max(Counter(y for _, y, _ in places.values()).values()) <= TIMED_MAX else ():
             if place := places.get(step["informed"]):
                 x, y, radius = place
-                self.parts.append(text_at(x, y + radius + 13, step["time"], size=11, anchor="middle", halo=True))
+                self.parts.append(text_at(x + radius + 5, y + 4, step["time"], size=11, color=MUTED, halo=True))
         self.y += 2 * half_px
 
     def _draw_write(self, steps: Sequence[Mapping[str, Any]]) -> None:
@@ -138,12 +141,13 @@ class _Page(Sheet):
                 self._draw_ring(SMALL_STAGE_PX if self._ring.get("tokens") else svg.RING_PX)
             row = table["rows"][table["open"]]
             lines = first_file_lines(row["lines"]) if table["open"] == "files" else row["lines"]
+            lines = [line for line in lines if line["kind"] != "belief" or line.get("is_chosen", True)]
             if replay.get("kind") == "repair":
                 copies = replay["steps"][0]["table"]["rows"]["files"]["ring"]["arrows"]
                 lines = [*lines, *(_message(*copy) for copy in copies)]
             NodeColumns(self, picture, row.get("columns") or table["columns"], lines).draw(self._bottom)
         else:
-            self._draw_ring(self._stage_px(reserved_px=50))
+            self._draw_ring(self._stage_px(reserved_px=40 if picture["mark"] or "joined" in self._ring else 6))
 
     def _draw_overview(self) -> None:
         """Draw the ring beside the status, or above it if many nodes or a key's walk need a large ring."""
@@ -152,7 +156,7 @@ class _Page(Sheet):
             svg.write_status(self, self._picture, self.y + 80)
             return
         side = Sheet(WIDTH_PX / 2 + MARGIN_PX, self.y + 20, COLUMN_PX - MARGIN_PX)
-        svg.write_status(side, self._picture, self.y + COLUMN_PX)
+        svg.write_status(side, self._picture, self.y + COLUMN_PX - 40)
         self._draw_ring(COLUMN_PX, _CENTRED_X - COLUMN_PX / 2)
         self.join(side)
 

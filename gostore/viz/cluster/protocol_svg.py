@@ -15,7 +15,7 @@ from xml.sax.saxutils import escape, quoteattr
 from gostore.core.plural import plural
 from gostore.protocol.layer_messages import own_label
 from gostore.protocol.values import short
-from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.cluster.svg_text import text_at, text_px
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
 
@@ -380,10 +380,10 @@ def _key(picture: Picture, remark: str) -> Iterator[str]:
         indent = 10 * len(swatches) + 4 * bool(swatches)
         if not text:
             continue
-        if x + indent + len(text) * LETTER_PX > LEFT_PX + WIDTH_PX:
+        if x + indent + text_px(text) > LEFT_PX + WIDTH_PX:
             x = 2.0 * LEFT_PX
             y = y + LINE_PX + 1
         for number, color in enumerate(swatches):
             yield f'<rect x="{x + 10 * number:.1f}" y="{y - 9}" width="10.4" height="10" fill="{color}"/>'
         yield text_at(x + indent, y, text, size=11, color=ink)
-        x += indent + len(text) * LETTER_PX + 9
+        x += indent + text_px(text) + 9

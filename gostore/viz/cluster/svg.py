@@ -102,9 +102,17 @@ def _shown_step(walkthrough: Mapping[str, Any]) -> Any:
 
 
 def replayed(picture: Picture, walkthrough: Mapping[str, Any]) -> Picture:
-    """Return the picture with the table of a replay's step, if the walkthrough is a replay."""
+    """Return the picture with the table and the nodes' states of a replay's step, if the walkthrough is a replay."""
     step = _shown_step(walkthrough) if walkthrough else {}
-    return picture | {"table": step["table"]} if "table" in step else picture
+    if "table" not in step:
+        return picture
+    then = step["table"]["rows"]["files"]["summary"]
+    down, up = {"state": "down", "look": "gone"}, {"state": "online", "look": "ok"}
+    nodes = [
+        node | (down if then[node["id"]].get("word") == "down" else up) if node["id"] in then else node
+        for node in picture["nodes"]
+    ]
+    return picture | {"table": step["table"], "nodes": nodes}
 
 
 def headline_of(picture: Picture, walkthrough: Mapping[str, Any] | None) -> tuple[str, str]:
@@ -202,7 +210,11 @@ def ring_stage(
     annotations = RingAnnotations(complex(*MIDDLE), radius - BAND_PX, radius, colors)
     mark = picture.get("mark") or {}
     is_at_tokens = bool(picture.get("disc"))
-    parts = [*_ring(ring, picture, MIDDLE, radius), *annotations.joined(ring)]
+    row = table["rows"][table["open"]] if table else {}
+    if "key_ring" in row and not (mark or ring.get("tokens")):
+        parts = [f'<path d="{arc_path(MIDDLE, radius - BAND_PX / 2, radius, 0, 1)}" fill="{LINE}"/>']
+    else:
+        parts = [*_ring(ring, picture, MIDDLE, radius), *annotations.joined(ring)]
     parts += annotations.stems(ring, positions) if is_at_tokens else annotations.tokens(ring)
     parts += annotations.chunks(picture.get("chunks", ()))
     parts += _links(picture, positions)
@@ -211,10 +223,10 @@ def ring_stage(
     parts += draw_walkthrough(walkthrough, positions) if walkthrough else draw_pulses(pulses, positions)
     if mark.get("walk") and not walkthrough:
         parts += [*annotations.walk(mark["walk"], is_outside=is_at_tokens), *annotations.strip(mark["walk"])]
-    parts += draw_nodes(picture, positions, stable=stable)
     if table:
-        data = table["rows"][table["open"]]["ring"] | ({"dots": ()} if picture.get("chunks") else {})
+        data = row.get("key_ring", row["ring"]) | ({"dots": ()} if picture.get("chunks") else {})
         parts += draw_ring_data(data, complex(*MIDDLE), radius, positions)
+    parts += draw_nodes(picture, positions, stable=stable)
     for rank, name in enumerate(mark.get("ranks", ()), 1):
         if name in mark["owners"] and name in positions:
             x, y, disc = positions[name]

@@ -15,7 +15,7 @@ from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
 
 TABLE_PX: Final = 430
-LABEL_PX: Final = 170
+LABEL_PX: Final = 230
 """The greatest width of the lines' labels."""
 PITCH_PX_MIN: Final = 38
 FOOT_PX: Final = 36
@@ -59,7 +59,7 @@ class NodeColumns:
         self._nodes = {node["id"]: node for node in picture["nodes"]}
         self._roles = picture["consensus"]["roles"]
         widest = max((text_px(_label_of(line)) for line in lines if line["kind"] != "heading"), default=0)
-        self._label_px = max(64, min(widest + 12, LABEL_PX, sheet.width - PITCH_PX_MIN * len(nodes)))
+        self._label_px = max(64, min(widest + 12, LABEL_PX, sheet.width - PITCH_PX_MIN * len(nodes), 0.4 * sheet.width))
         self._pitch = (sheet.width - self._label_px) / max(len(nodes), 1)
         self._xs = {node: self._label_px + self._pitch * (number + 0.5) for number, node in enumerate(nodes)}
         self._legend: dict[str, str] = {}
@@ -169,7 +169,9 @@ class NodeColumns:
         cell = self._cell(node)
         cell.parts.append(f'<path d="M{self._xs[node]:.0f} 10{shape}" {look}/>')
         cell.y += 13
-        cell.write(line.get("notes", {}).get(node, ""), MUTED, anchor="middle")
+        if note := line.get("notes", {}).get(node):
+            cell.write(note, MUTED, anchor="middle")
+            self._legend |= {"\u2212n": "log entries behind"} if line["kind"] == "shard" else {}
         return cell
 
     def _step(self, line: Line, node: str, outcome: str) -> Sheet:

@@ -139,7 +139,7 @@ def _describe_graph(graph: nx.Graph, picture: Picture) -> str:
             return f"the cluster's graph: {outcome}"
         case _:
             outcome += f", {plural(graph.number_of_edges(), 'edge')}"
-    return f"the graph {picture['title']!r}: {outcome}"
+    return f"the graph {graph.name!r}: {outcome}" if graph.name else f"a graph: {outcome}"
 
 
 def _tally(words: Iterable[str]) -> str:

@@ -60,7 +60,7 @@ def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transac
     holders = {node for table in tables for line in table["rows"]["database"]["lines"] for node in line["cells"]}
     for table in tables:
         table["columns"] = [node for node in table["columns"] if node in holders]
-    keys = key_names(sorted(key for keys in transaction.keys.values() for key in keys))
+    keys = names_of(sorted(key for keys in transaction.keys.values() for key in keys) or ["no key"], 4)
     return _replay("transaction", steps, f"the transaction on {keys}: {rows.transaction_heading(transaction)['note']}")
 
 

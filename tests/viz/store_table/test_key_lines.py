@@ -13,7 +13,7 @@ from gostore.core.errors import BadRequest, Conflict, GoStoreError
 from gostore.services.admin.inventory import Inventory
 from gostore.services.db.replica_description import _describe_entry
 from gostore.services.db.state_machine import ShardMachine, pack_command
-from gostore.viz.cluster.table_svg import draw_table
+from gostore.viz.cluster.page_svg import page_svg
 from gostore.viz.live.page_controller import PageController
 from tests.support.replica_oracle import check_replicas
 
@@ -136,7 +136,11 @@ def test_a_leaderless_policy_shows_a_stale_value_and_no_word_of_raft():
         assert values["cells"] == {node: repr(cluster.db.get_sync("demo", "x", via=node)) for node in cluster.nodes}
         assert values["notes"] == {"n3": "stale"}
         group = view.picture["consensus"]["rows"][-1]
-        texts = [row(view), draw_table(view.picture["table"], {}, 0, 0), [p["title"] for p in (group, *group["cells"])]]
+        texts = [
+            row(view),
+            page_svg(view._shot().frame, is_compact=True),
+            [p["title"] for p in (group, *group["cells"])],
+        ]
         assert [word for word in ("lead", "follow", "term", "applied") if word in json.dumps(texts)] == []
 
 
@@ -193,7 +197,7 @@ def test_several_keys_show_their_values_shortened_and_as_text(shards):
         shown = {line["key"]: line["cells"]["n1"] for line in lines(view, "value")}
         assert len(shown.pop("bob")) <= 32
         assert shown == {"alice": "'<b>&'", "carol": "100,005 bytes", "dave": "absent"}
-        still = ElementTree.fromstring(f"<g>{''.join(draw_table(view.picture['table'], {}, 0, 0))}</g>")
+        still = ElementTree.fromstring(page_svg(view._shot().frame, is_compact=True))
         assert "'<b>&'" in still.itertext()
 
 

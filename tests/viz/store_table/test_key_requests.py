@@ -12,7 +12,7 @@ import gostore as gs
 from gostore.check import History, check_linearizable
 from gostore.core.errors import Conflict, GoStoreError, PreconditionFailed
 from gostore.core.transaction_blocks import Block
-from gostore.viz.cluster.table_svg import draw_table
+from gostore.viz.cluster.page_svg import page_svg
 from gostore.viz.live.page_controller import PageController
 from gostore.viz.store_table.key_requests import KeyRequests
 
@@ -69,8 +69,8 @@ def test_a_lecturer_produces_a_stale_read_from_the_view():
         story = view.picture["story"]
         assert story["head"] == f'A stale read: {old} answered 30 after "set 31" was acknowledged.'
         assert story["more"] == f"{old} is cut off, and still believes that it is the primary."
-        still = ElementTree.fromstring(f"<g>{''.join(draw_table(view.picture['table'], {}, 0, 0))}</g>")
-        assert f"{old}: get → 30, stale" in still.itertext()
+        still = ElementTree.fromstring(page_svg(view._shot().frame, is_compact=True))
+        assert f"via {old}: get → 30, stale" in still.itertext()
         send(view, old, "set bob 8", 3.5)
         assert requests(view)[-1] == (old, "set 8 … waits 3 s")
         assert view.picture["story"]["head"].startswith(f'"set bob = 8" is stored on {old}')
