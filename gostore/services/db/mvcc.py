@@ -115,11 +115,8 @@ class Store:
         self._changes: deque[Change] = deque()  # the history, oldest first
         self._changes_size = 0  # the sum of _change_size over the history
         self._frozen: list[weakref.ref[FrozenStore]] = []  # weak, because a snapshot may be abandoned at any time
-        self.floor = 0
-        """The oldest index at which a snapshot can be read."""
         self.history_floor = 0
-        """The index after which every change is in the history. It is below ``floor`` if a container was dropped since.
-        """
+        """The index after which every change is in the history, and so the oldest snapshot that can be read."""
         self.size_bytes = 0
         """The total size of all current keys and serialized values."""
         self.objects = 0
@@ -223,20 +220,19 @@ class Store:
     def drop(self, container: str, index: int) -> None:
         """Remove a whole container (key-value collection).
 
-        Afterwards, snapshots older than ``index`` can no longer be read. The history is kept, so watches of other
-        containers are not affected.
+        The history does not record the removed objects, so the caller must refuse all later reads of this container.
+        Snapshots and watches of other containers are not affected.
         """
         for key, stored in self._containers.pop(container, {}).items():
             self.objects -= 1
             self.size_bytes -= _size(key, stored.packed)
         self.newest = index
-        self.floor = index  # The history does not record the removed objects, so no earlier state can be rebuilt.
 
     def forget_history(self, floor: int) -> None:
         """Discard the whole history, so that ``floor`` becomes the oldest index that can be read or watched from."""
         self._changes.clear()
         self._changes_size = 0
-        self.floor = self.history_floor = floor
+        self.history_floor = floor
 
     def trim_history(self, through: int, keep_bytes: int) -> None:
         """Discard the oldest changes, up to the index ``through``, until the history takes at most ``keep_bytes``."""
@@ -245,7 +241,6 @@ class Store:
             oldest = changes.popleft()
             self._changes_size -= _change_size(oldest)
             self.history_floor = oldest.index  # The state before this index can no longer be rebuilt.
-            self.floor = max(self.floor, oldest.index)
 
     def _remember(self, change: Change, size: int) -> None:
         """Add a change of ``size`` bytes to the history, and evict the oldest ones while it exceeds its bounds."""
@@ -261,7 +256,6 @@ class Store:
             total_size -= _change_size(oldest)
             # The state before this index can no longer be rebuilt.
             self.history_floor = evicted_index
-            self.floor = max(self.floor, evicted_index)
         self._changes_size = total_size
 
     def read(self, container: str, key: str, at: int | None = None) -> StoredValue | None:
@@ -381,9 +375,9 @@ class Store:
 
     def _check_snapshot(self, at: int) -> None:
         """Raise ``Conflict`` if the state at the index ``at`` can no longer be read."""
-        if at < self.floor:
+        if at < self.history_floor:
             raise Conflict(
-                f"the snapshot of index {at} is no longer kept (the oldest is {self.floor}): "
+                f"the snapshot of index {at} is no longer kept (the oldest is {self.history_floor}): "
                 "run the transaction again, and make it shorter"
             )
 

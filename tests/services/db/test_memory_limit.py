@@ -169,7 +169,7 @@ def test_a_trimmed_history_refuses_what_it_has_lost_and_serves_the_rest() -> Non
     for index in range(1, 5):
         store.write("c", "k", bytes([index]), index)
     store.trim_history(through=4, keep_bytes=store.history_bytes)
-    assert store.floor == 0
+    assert store.history_floor == 0
     store.trim_history(through=2, keep_bytes=0)
     assert store.read("c", "k", at=2) == (2, b"\2")
     assert [change.index for change in store.written("c", "", None, after=2)] == [3, 4]

@@ -81,7 +81,7 @@ def test_history_is_bounded_and_an_old_snapshot_is_refused(monkeypatch: pytest.M
     store = Store()
     for index in range(1, 8):
         store.write("c", "k", b"%d" % index, index)
-    assert store.floor == 4
+    assert store.history_floor == 4
     assert store.read("c", "k", 4) == (4, b"4")
     with pytest.raises(Conflict, match="no longer kept"):
         store.read("c", "k", 3)
@@ -132,25 +132,26 @@ def test_history_is_bounded_by_what_the_constants_say(lived: bool) -> None:
             for index in range(1, 100):
                 store.write("c", "k", b"value", index)
             store.drop("c", 100)
-        assert store.floor == (100 if lived else 0)
+            store.forget_history(100)
+        assert store.history_floor == (100 if lived else 0)
         return store
 
     store, began = fresh(), 101
     for index in range(began, began + 4096):
         store.write("c", "k", b"", index)
-    assert store.floor == (100 if lived else 0)
+    assert store.history_floor == (100 if lived else 0)
     store.write("c", "k", b"", began + 4096)
-    assert store.floor == began
+    assert store.history_floor == began
 
     store = fresh()
     mebibyte = bytes((1 << 20) - len("k"))
     for index in range(began, began + 8):  # the first change replaced nothing and takes the one byte of its key
         store.write("c", "k", mebibyte, index)
-    assert store.floor == (100 if lived else 0)
+    assert store.history_floor == (100 if lived else 0)
     store.write("c", "k", mebibyte, began + 8)
-    assert store.floor == began, "8 MiB and one byte are too much, 8 MiB are not"
+    assert store.history_floor == began, "8 MiB and one byte are too much, 8 MiB are not"
     store.write("c", "k", mebibyte, began + 9)
-    assert store.floor == began + 1
+    assert store.history_floor == began + 1
 
 
 @given(writes, st.integers(1, 8), st.integers(1, 20))
@@ -169,7 +170,7 @@ def test_history_keeps_as_much_as_fits(steps: list[tuple[str, str, bytes | None]
         kept.append((index, len(key) + (0 if previous is None else len(previous[1]))))
         while (len(kept) > count or sum(size for _, size in kept) > size) and len(kept) > 1:
             floor = kept.pop(0)[0]
-    assert store.floor == floor
+    assert store.history_floor == floor
     for index, state in enumerate(states):
         if index < floor:
             with pytest.raises(Conflict):
@@ -302,15 +303,14 @@ def test_trimming_stops_at_the_index_or_the_size(through: int, keep_bytes: int, 
     store, _ = build([("one", f"key-{number:03}", b"v") for number in range(5)])
     store.trim_history(through, keep_bytes)
     assert store.history_bytes == 207 * kept
-    assert store.floor == store.history_floor == 5 - kept
+    assert store.history_floor == 5 - kept
     assert len(store.written("one", "", None, 5 - kept)) == kept
 
 
-def test_trimming_keeps_the_floor_of_a_dropped_container() -> None:
-    store, _ = build([("one", "a", b"1"), ("two", "a", b"2")])
-    store.drop("two", 3)
-    store.trim_history(1, 0)
-    assert (store.floor, store.history_floor) == (3, 1)
+def test_a_drop_keeps_the_snapshots_of_other_containers() -> None:
+    store, _ = build([("one", "a", b"1"), ("one", "a", b"2"), ("two", "a", b"3")])
+    store.drop("two", 4)
+    assert store.read("one", "a", at=1) == (1, b"1")
 
 
 OPERATIONS = st.lists(
