@@ -8,8 +8,9 @@ between nodes.
 from __future__ import annotations
 
 from functools import cached_property
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
+from gostore.core import retry_hints
 from gostore.core.glossary import pointer
 from gostore.core.tracebacks import chain_of, render
 
@@ -66,6 +67,16 @@ class GoStoreError(ErrorWithGlossary):
             self.receipt.is_read = True
         return super().__str__()
 
+    def with_hint(self, hint: str, value: object = True) -> Self:
+        """Add a detail that steers retries, and return this error.
+
+        Args:
+            hint: A key from :mod:`gostore.core.retry_hints`.
+            value: The value of the detail.
+        """
+        self.details[hint] = value
+        return self
+
     def to_wire(self) -> list[Any]:
         """Serialize the error as a list for msgpack. :func:`error_from_wire` is the inverse."""
         return [self.code, self.message, self.definite, self.details]
@@ -98,12 +109,13 @@ class Forgotten(GoStoreError):
 
 def lost_result(what: str) -> Timeout:
     """Return the error for a request that has taken effect, if only a node that has failed knew its result."""
-    return Timeout(f"{what} has taken effect, but its result was lost with a node: do not repeat it", is_final=True)
+    message = f"{what} has taken effect, but its result was lost with a node: do not repeat it"
+    return Timeout(message).with_hint(retry_hints.IS_FINAL).with_hint(retry_hints.COMMITTED)
 
 
 def ended_request(what: str) -> Unavailable:
     """Return the answer to a repeat that has fenced off all attempts. The client then draws a new request id."""
-    return Unavailable(f"{what} was interrupted, and had no effect", ended=True)
+    return Unavailable(f"{what} was interrupted, and had no effect").with_hint(retry_hints.ENDED)
 
 
 class Unreachable(GoStoreError):

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.connection import TASK_TIMEOUT_S
 from gostore.comm.call_constants import BACKOFF_S
-from gostore.core import errors
+from gostore.core import errors, retry_hints
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.core.limits import size_at_least
 from gostore.core.user_arguments import accepted_arguments
@@ -227,7 +227,7 @@ class StoreLoadGenerator(BaseLoadGenerator):
 def _outcome_of(error: GoStoreError) -> str:
     if isinstance(error, errors.Conflict):
         return "conflict"
-    if error.details.get("unsent") and error.definite:
+    if error.details.get(retry_hints.UNSENT) and error.definite:
         return "unavailable"
     if isinstance(error, errors.Timeout) or not error.definite:
         return "timeout"
