@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from gostore.client.connection import Connection
 from gostore.client.retries import Numbering, Request
+from gostore.client.tree.partial_failure import MultiStepCall
 from gostore.core.errors import BadRequest, Conflict, NotADirectory, TooLarge
 
 FOLDERS_MAX: Final = 128
@@ -25,8 +26,10 @@ async def request_mkdir_once(connection: Connection, function: str, *args: Any, 
     return (await connection.send(Request("fs", function, args, via=via, numbering=numbering))).value
 
 
-async def mkdir_in_batches(connection: Connection, folders: Mapping[str, dict[str, Any]]) -> list[str]:
-    """Create directories in batches. ``folders`` maps each path to its attributes.
+async def mkdir_in_batches(
+    connection: Connection, folders: Mapping[str, dict[str, Any]], call: MultiStepCall | None = None
+) -> list[str]:
+    """Create directories in batches. ``folders`` maps each path to its attributes, and ``call`` counts the effects.
 
     Returns the directories that must be created individually instead, parents first.
     """
@@ -40,5 +43,7 @@ async def mkdir_in_batches(connection: Connection, folders: Mapping[str, dict[st
         except ONE_BY_ONE:
             remaining += batch
         else:
+            if call is not None:  # A full batch may have created only parents.
+                call.effects += any(outcomes) or sum(path.count("/") for path in batch) >= FOLDERS_MAX
             remaining += [path for path, created in zip(batch, outcomes, strict=True) if not created]
     return remaining

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.transfer.batch_read import Known, read_each
 from gostore.client.transfer.batch_write import SMALL_SIZE_BYTES, SmallFile, batch_small_files
-from gostore.client.transfer.bounded_tasks import run_all
+from gostore.client.transfer.bounded_tasks import check_in_flight, run_all
 from gostore.client.transfer.local_files import (
     LINK_TYPE,
     NAME_NOT_ALLOWED,
@@ -38,6 +38,7 @@ from gostore.client.transfer.upload import write_options
 from gostore.client.tree.batch_mkdir import mkdir_in_batches
 from gostore.client.tree.listing import ListedEntry, list_tree
 from gostore.client.tree.name_collisions import find_unstorable_names
+from gostore.client.tree.partial_failure import MultiStepCall
 from gostore.client.tree.saved_attributes import report_omitted
 from gostore.core import file_name_encoding
 from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge
@@ -72,13 +73,16 @@ async def put_tree(
     """Upload a local directory tree to ``path`` in the cluster. See :meth:`FileOperations.put_tree`."""
     if not os.path.isdir(extended_path(os.fsencode(source))):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
+    check_in_flight(in_flight)
     await fs.mkdir(path)
     base = file_name_encoding.from_text(path).rstrip("/")
     skipped = SkippedEntries(log.warning)
     entries = list(scan(source, skipped))
-    await make_directories(fs, base, [entry for entry in entries if entry.kind == "dir"], skipped, in_flight=in_flight)
+    folders = [entry for entry in entries if entry.kind == "dir"]
     others = [entry for entry in entries if entry.kind != "dir"]
-    stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
+    with MultiStepCall(f"the upload to {path}"):
+        await make_directories(fs, base, folders, skipped, in_flight=in_flight)
+        stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
     return {"files": stored.files, "bytes": stored.size_bytes, **skipped.to_figures()}
 
 
@@ -200,6 +204,7 @@ async def get_tree(
     fs: FileOperations, path: str, target: Local, *, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
     """Download the directory tree at ``path`` into a local directory. See :meth:`FileOperations.get_tree`."""
+    check_in_flight(in_flight)
     skipped = SkippedEntries(log.warning)
     folders: list[tuple[bytes, dict[str, Any]]] = []
     with temporarily_writable() as unlock:
@@ -277,7 +282,8 @@ async def _get_tree(
     # Create links last, so that nothing is written through one.
     for link in (False, True):
         selected = [file for file in files if (file[2].kind == "link") is link]
-        await read_each(fs._connection, selected, lambda file: (file[0], file[2].size), fetch, in_flight)
+        with MultiStepCall(f"the download of {top}"):
+            await read_each(fs._connection, selected, lambda file: (file[0], file[2].size), fetch, in_flight)
     return total
 
 

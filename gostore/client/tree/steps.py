@@ -5,12 +5,14 @@ A node answers a step with the key ``remaining`` if more are needed. One of an e
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncGenerator
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from gostore.client.transfer.bounded_tasks import run_all
 from gostore.client.transfer.upload import Header, write_options
+from gostore.client.tree.partial_failure import MultiStepCall
+from gostore.core import retry_hints
 from gostore.core.errors import GoStoreError, NotADirectory, NotFound, PreconditionFailed
 
 if TYPE_CHECKING:
@@ -37,8 +39,11 @@ async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | N
         return dict(await fs._writer.change(path, "delete", *args, via=via, tree_s=TREE_TIMEOUT_S, is_long=True))
 
     for attempt in range(1, REPLACEMENTS_MAX + 1):
-        with _errors(are_definite=True):  # No step has had an effect.
+        try:
             etag = (await fs._ask("header", path))["etag"] if if_match in ("", "*") else if_match
+        except GoStoreError as error:
+            error.definite = True  # No step has had an effect.
+            raise
         try:
             report = await step(etag)
             break
@@ -46,7 +51,8 @@ async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | N
             if etag == if_match or attempt == REPLACEMENTS_MAX:
                 raise
     entries: int = report["entries"]
-    with _errors(are_definite=False), suppress(NotFound, NotADirectory, PreconditionFailed):  # The tree is gone.
+    tree_is_gone = (NotFound, NotADirectory, PreconditionFailed)
+    with MultiStepCall(f"the deletion of {path}"), suppress(*tree_is_gone):
         while "remaining" in report:
             report = await step(etag)
             entries += report["entries"]
@@ -55,11 +61,21 @@ async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | N
 
 async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool, overwrite: bool) -> Header:
     """Copy a file or a directory, and return the header of the copy."""
+    if not recursive:
+        return dict(await fs._writer.change(target, "duplicate", path, target, recursive, overwrite))
+    call = MultiStepCall(f"the copy of {path} to {target}", effects=0)
     unlisted: list[tuple[str, str]] = []
 
     async def step(paths: tuple[str, str]) -> Header:
-        tree_s = TREE_TIMEOUT_S if recursive else 0.0
-        header = dict(await fs._writer.change(paths[1], "duplicate", *paths, recursive, overwrite, tree_s=tree_s))
+        args = (*paths, recursive, overwrite)
+        try:
+            header: Header = await fs._writer.change(paths[1], "duplicate", *args, tree_s=TREE_TIMEOUT_S)
+        except GoStoreError as error:
+            if retry_hints.COMMITTED not in error.details:
+                raise
+            call.effects += 1
+            header = await fs._ask("header", paths[1])
+            header["remaining"] = header["directory"]
         if header.pop("remaining", False):
             unlisted.append(paths)
         return header
@@ -74,18 +90,8 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
                     yield f"{source}/{child['name']}", f"{copy}/{child['name']}"
                 start = page["next_start"]
 
-    top = await step((path, target))
-    with _errors(are_definite=False):
+    with call:
+        top = await call.step(step((path, target)))
         while unlisted:  # The last steps may find further directories.
             await run_all(listed(), step, COPIES_IN_FLIGHT)
     return top
-
-
-@contextmanager
-def _errors(*, are_definite: bool) -> Iterator[None]:
-    """Make the errors of a part of a tree call definite, or indefinite once a step has taken effect."""
-    try:
-        yield
-    except GoStoreError as error:
-        error.definite = are_definite
-        raise

@@ -42,6 +42,7 @@ from gostore.client.tree.name_collisions import (
     match_stored_spelling,
     why_no_links,
 )
+from gostore.client.tree.partial_failure import MultiStepCall
 from gostore.client.tree.saved_attributes import FILE_NAME, OPTION
 from gostore.core import file_name_encoding
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, Unavailable, UnknownFunction
@@ -281,14 +282,16 @@ async def upload(
     if not dry_run:
         check_in_flight(in_flight)  # before anything is deleted
         await fs.mkdir(path)
-        for relative in todo.drop:
-            with suppress(*GONE):
-                await fs.delete(f"{base}/{relative}", recursive=True)
-        await make_directories(fs, base, [here[relative] for relative in todo.folders], skipped, in_flight=in_flight)
-        others = [here[relative] for relative in todo.copy]
-        stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
-        counts["copied"] = stored.files + stored.links
-        await saved_attributes.restore(fs, base, saved, here.keys() - todo.blocked.keys(), in_flight)
+        with MultiStepCall(f"the upload to {path}"):
+            for relative in todo.drop:
+                with suppress(*GONE):
+                    await fs.delete(f"{base}/{relative}", recursive=True)
+            folders = [here[relative] for relative in todo.folders]
+            await make_directories(fs, base, folders, skipped, in_flight=in_flight)
+            others = [here[relative] for relative in todo.copy]
+            stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
+            counts["copied"] = stored.files + stored.links
+            await saved_attributes.restore(fs, base, saved, here.keys() - todo.blocked.keys(), in_flight)
     return {**counts, **skipped.to_figures()}
 
 
@@ -370,7 +373,7 @@ async def download(
         check_in_flight(in_flight)  # before anything is deleted
         may_write_cluster_data(root)
         make_folder(root, skipped, top=True, whole=True)
-        with temporarily_writable() as unlock:
+        with MultiStepCall(f"the download of {path}"), temporarily_writable() as unlock:
             for relative in sorted({*todo.drop, *todo.folders, *todo.copy}):
                 unlock(os.path.dirname(local(relative)))
             await change()
