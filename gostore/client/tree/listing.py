@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable
-from contextlib import aclosing
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from gostore.client.transfer.bounded_tasks import cancel_and_wait, map_as_completed
+from gostore.client import older_nodes
+from gostore.client.transfer.bounded_tasks import cancel_and_wait
 from gostore.client.transfer.local_files import LINK_TYPE
 from gostore.core import file_name_encoding
 from gostore.core import mtime as modified
-from gostore.core.errors import NotADirectory, NotFound, Timeout, Unavailable, UnknownFunction
+from gostore.core.errors import Timeout, Unavailable, UnknownFunction
 
 if TYPE_CHECKING:
     from gostore.client.file_operations import FileOperations
@@ -24,8 +24,6 @@ FOLDERS_MAX: Final = 256
 """The maximum number of directories to list in one request. Nodes reject more."""
 IN_FLIGHT: Final = 2
 """The number of concurrent listing requests per node, so that it works on one while the client reads another reply."""
-ONE_BY_ONE: Final = 16
-"""The number of concurrent requests when each directory must be listed with a separate request."""
 
 
 class ListedEntry(NamedTuple):
@@ -144,15 +142,8 @@ async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> 
 
 async def _list_alone(fs: FileOperations, paths: list[str]) -> Answer:
     """List directories with one request each, as a fallback for nodes that cannot list in batches."""
-
-    async def list_one(path: str) -> tuple[str, list[ListedEntry] | None]:
-        try:
-            return path, [ListedEntry.from_header(entry) for entry in await fs.list(path)]
-        except (NotFound, NotADirectory):
-            return path, None
-
-    async with aclosing(map_as_completed(paths, list_one, ONE_BY_ONE)) as listed:
-        folders = [folder async for folder in listed]
+    listed = await older_nodes.list_singly(fs, paths)
+    folders = [(path, None if one is None else [*map(ListedEntry.from_header, one)]) for path, one in listed.items()]
     return folders, [cursor for path, entries in folders for cursor in _below(path, entries or ())]
 
 
