@@ -33,10 +33,18 @@ async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | N
 
     Each step is conditional on the tree's etag, so that none deletes another tree that has replaced it.
     """
+    node = ""
 
     async def step(etag: str) -> Header:
-        args = (path, True, write_options(if_match=etag))
-        return dict(await fs._writer.change(path, "delete", *args, via=via, tree_s=TREE_TIMEOUT_S, is_long=True))
+        nonlocal node
+        request = fs._writer.new_change(path, "delete", (path, True, write_options(if_match=etag)), via, TREE_TIMEOUT_S)
+        request.declaration = request.declaration._replace(is_long=True)
+        if node:  # It adds up the steps for the event ``fs_delete``.
+            request.first = node
+            request.near = None
+        report = dict(await fs._writer.send_change(path, request))
+        node = request.node
+        return report
 
     for attempt in range(1, REPLACEMENTS_MAX + 1):
         try:

@@ -73,6 +73,8 @@ from gostore.services.fs.ops import renames
 from gostore.services.fs.ops.batch_read import read_together
 from gostore.services.fs.ops.write_path import UploadSessions, WritePosition, Writer, WriterContext
 
+PARTLY_REMOVED_MAX: Final = 1024
+"""The most unfinished deletions of trees whose entries a node counts. Clients may abandon them."""
 READ_ATTEMPTS_MAX: Final = 4
 """Maximum attempts to read a file whose chunks are garbage-collected mid-read because it was overwritten."""
 READ_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -147,6 +149,7 @@ class FileSystem:
             )
         )
         self._unwatch: Callable[[], None] = lambda: None
+        self._partly_removed: dict[tuple[str, Condition], int] = {}
         self.counts = dict.fromkeys(("reads", "read_bytes", "writes", "written_bytes", "deletes"), 0)
 
     # --- lifecycle
@@ -312,8 +315,14 @@ class FileSystem:
         finally:
             if removed.chunks:
                 self.collector.want()
-        self.counts["deletes"] += not removed.is_partial
-        self._env.events.publish("fs_delete", path=path, entries=removed.entries)
+        entries = removed.entries + self._partly_removed.pop((path, condition), 0)
+        if removed.is_partial:
+            self._partly_removed[path, condition] = entries
+            if len(self._partly_removed) > PARTLY_REMOVED_MAX:
+                del self._partly_removed[next(iter(self._partly_removed))]
+        else:
+            self.counts["deletes"] += 1
+            self._env.events.publish("fs_delete", path=path, entries=entries)
         return removed
 
     async def move(
