@@ -250,10 +250,13 @@ class RealFile:
             write(None)
         else:
             await self._on_worker(write, None)
+        if sync:
+            self._disk.check_in_place()
 
     async def sync(self) -> None:
         descriptor = self._open()
         await self._on_worker(self._worker().sync, descriptor)
+        self._disk.check_in_place()
 
     def _worker(self) -> Worker:
         return self._disk.worker(self.name.rpartition("/")[0])
@@ -375,7 +378,24 @@ class RealDisk:
         self._workers: dict[str, Worker] = {}
         _make_durably(self.root)
         self._lock = _lock(self.root)
+        self._lock_path = os.path.join(self._top, LOCK_NAME)
+        self._lock_status = os.stat(self._lock_path)
         self._reserve = DescriptorReserve()
+        self.on_lost: Callable[[str], None] = lambda reason: None
+        """Is called if the directory is no longer at its path. The owner must then stop the node."""
+
+    def check_in_place(self) -> None:
+        """Raise ``OSError`` if the directory has been moved, deleted or replaced.
+
+        Open files follow a move and outlive a deletion, but paths do not, so the node's data would be split or lost.
+        """
+        if not locks.is_same_file(self._lock_path, self._lock_status):
+            reason = (
+                f"the data directory {self.root} was moved or deleted while the node was running; "
+                "move it back, or start the node with its new path"
+            )
+            self.on_lost(reason)
+            raise OSError(errno.ESTALE, reason)  # ENOENT would be taken for a single missing file.
 
     def open(self, name: str, *, create: bool = False) -> File:
         flags = os.O_RDWR | os.O_APPEND | (os.O_CREAT if create else 0)
@@ -402,7 +422,10 @@ class RealDisk:
         return os.path.exists(self._path(name))
 
     def mkdir(self, name: str) -> None:
-        os.makedirs(self._path(name), 0o700, exist_ok=True)
+        path = self._path(name)
+        if name and not os.path.isdir(path):
+            self.mkdir(name.rpartition("/")[0])  # Unlike os.makedirs, this never creates the root.
+            os.mkdir(path, 0o700)
 
     def rename(self, old: str, new: str) -> None:
         durability.replace(self._path(old), self._path(new))
@@ -473,6 +496,7 @@ class RealDisk:
             raise ValueError(
                 f"{name!r} is not a valid name in a data directory: give a relative name without '.' and '..'"
             )
+        self.check_in_place()
         return os.sep.join([self._top, *parts])
 
 
@@ -520,11 +544,12 @@ def real_env(
 
     Raises :class:`~gostore.core.errors.ConfigError` if ``data_dir`` cannot be used or belongs to a running node.
     """
-    return Env(
+    disk = RealDisk(data_dir)
+    env = Env(
         name=name,
         clock=RealClock(),
         rng=real_rng(seed),
-        disk=RealDisk(data_dir),
+        disk=disk,
         log=logging.getLogger(f"gostore.{name}"),
         sockets=sockets or {},
         connections_max=connections_max(),
@@ -534,3 +559,5 @@ def real_env(
         aes=has_aes(),
         offload=asyncio.to_thread,
     )
+    disk.on_lost = env.fatal
+    return env

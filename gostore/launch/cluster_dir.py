@@ -140,6 +140,18 @@ class ClusterDirectory:
                 f"path = {str(self.root)!r}: {error.strerror}; expected a directory that can be read and written"
             ) from None
 
+    @property
+    def is_locked(self) -> bool:
+        return self._lock >= 0
+
+    def check_in_place(self) -> None:
+        """Raise :class:`ConfigError` if the locked directory has been moved, deleted or replaced."""
+        if self.is_locked and not locks.is_same_file(self.root / "lock", os.fstat(self._lock)):
+            raise ConfigError(
+                f"path = {str(self.root)!r}: it was moved or deleted while the cluster was running; "
+                "move it back, or stop the cluster and launch it with the new path"
+            )
+
     def kill_supervisor(self) -> None:
         """Kill the supervisor, if this directory has one."""
         if self._process is not None:

@@ -59,6 +59,14 @@ else:
         fcntl.flock(descriptor, fcntl.LOCK_UN)
 
 
+def is_same_file(path: str | os.PathLike[str], status: os.stat_result) -> bool:
+    """Return whether ``path`` still leads to the lock file with this status. While it is open, its inode is unique."""
+    try:
+        return os.path.samestat(os.stat(path), status)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+
+
 def open_locked(path: str | os.PathLike[str], *, wait: bool = False) -> int:
     """Open or create a lock file, lock it and return its descriptor, which :func:`release` closes.
 
