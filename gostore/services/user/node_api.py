@@ -166,6 +166,7 @@ class InNodeConnection(Connection):
         super().__init__(env, cluster=config.cluster, secret=config.secret, endpoint=endpoint, direct=False)
         # The node's database numbers its own commits, and a shard would take equal ids for retries of one commit.
         self.requests = RequestIds(f"{self.requests.client}.services", env.wall_ms, IDS_PER_REQUEST)
+        self.has_ordered_writes = config.has_ordered_writes
         self._membership = membership
 
     def _order(self, first: str | None = None) -> list[str]:

@@ -30,6 +30,7 @@ class RegionalConnection(Connection):
         self.records = shared.records
         self.is_usable = shared.is_usable
         self.limits = shared.limits
+        self.has_ordered_writes = shared.has_ordered_writes
         self.observers = shared.observers
         self._links = ClientLinks(net)
         self._region = region

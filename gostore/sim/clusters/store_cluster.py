@@ -265,6 +265,7 @@ class SimCluster(SimulatedCluster, Testbed):
             self._connection.is_usable = is_usable
         await self._connection.open()
         first, *others = self._machines.values()
+        self._connection.has_ordered_writes = first.configuration.has_ordered_writes
         self._power_on(first, (), new=True)
         for machine in others:
             self._power_on(machine, (self._joinable(first.name),), new=True)
