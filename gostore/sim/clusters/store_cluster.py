@@ -552,6 +552,8 @@ class SimCluster(SimulatedCluster, Testbed):
         That is the case if the other nodes hold a majority of every Raft group and a copy of every file chunk.
         """
         apps = {other: machine.app for other, machine in self._machines.items() if machine.app is not None}
+        if not all(hasattr(app, "groups") for app in apps.values()):  # A node is still reading its log.
+            return False
         return can_spare(name, apps, self.sim.nodes)
 
     # inspecting nodes without advancing the simulation
