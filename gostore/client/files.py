@@ -22,8 +22,8 @@ class FsHandle(FileOperations, HandleHints):
     synced it.
 
     All methods can raise :class:`NotFound`, :class:`NotADirectory`, :class:`IsADirectory`, :class:`BadRequest` (invalid
-    path or argument), :class:`Unavailable` (nothing happened: try again) and :class:`Timeout` (a write may have
-    happened).
+    path or argument), :class:`Unavailable`, :class:`Unreachable` and :class:`Timeout`. Unless the error's attribute
+    ``definite`` is true, a write may have happened.
     """
 
     def to_fsspec(self) -> GoStoreFileSystem:

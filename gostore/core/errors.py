@@ -8,7 +8,7 @@ between nodes.
 from __future__ import annotations
 
 from functools import cached_property
-from typing import Any, ClassVar, Self
+from typing import Any, ClassVar, Final, Self
 
 from gostore.core import retry_hints
 from gostore.core.glossary import pointer
@@ -91,7 +91,10 @@ class NodeFailureWarning(RuntimeWarning):
 
 
 class Timeout(GoStoreError):
-    """No answer arrived in time. The operation may have happened, or may still happen."""
+    """No answer arrived in time. Unless ``definite`` is true, the operation may have happened, or may still happen.
+
+    If a call of the store expires without an effect, its error is also an :class:`Unavailable` or :class:`Unreachable`.
+    """
 
     code = "timeout"
     definite = False
@@ -131,6 +134,38 @@ class Unavailable(GoStoreError):
     """
 
     code = "unavailable"
+
+
+class _DefiniteTimeout(Timeout):
+    """A timeout that is also the error which held its call up. See :func:`expired_call`."""
+
+    def __init_subclass__(cls) -> None:
+        cls.__name__ = cls.__qualname__ = "Timeout"  # Programs and tracebacks print this name.
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return error_from_wire, (self.to_wire(),), vars(self)
+
+    def __setattr__(self, name: str, value: object) -> None:
+        super().__setattr__(name, value)
+        # A larger call may have had an effect before. Programs must then not repeat it as they do after Unavailable.
+        if name == "definite" and not value:
+            super().__setattr__("__class__", Timeout)
+
+
+class _UnavailableTimeout(_DefiniteTimeout, Unavailable):
+    definite = True
+
+
+class _UnreachableTimeout(_DefiniteTimeout, Unreachable):
+    definite = True
+
+
+_TIMEOUTS_BY_CAUSE: Final = {Unavailable.code: _UnavailableTimeout, Unreachable.code: _UnreachableTimeout}
+
+
+def expired_call(message: str, cause: type[Unavailable | Unreachable], **details: Any) -> Timeout:
+    """Return the error of a call that has expired without an effect: a definite timeout that is also a ``cause``."""
+    return _TIMEOUTS_BY_CAUSE[cause.code](message, **details).with_hint(retry_hints.HELD_UP_BY, cause.code)
 
 
 class NotOwner(GoStoreError):
@@ -289,7 +324,8 @@ def _all_errors() -> dict[str, type[GoStoreError]]:
     todo: list[type[GoStoreError]] = [GoStoreError]
     while todo:
         cls = todo.pop()
-        by_code.setdefault(cls.code, cls)  # a subclass that inherits its code must not replace the base class
+        if "code" in vars(cls):  # a subclass that inherits its code must not replace the base class
+            by_code.setdefault(cls.code, cls)
         todo.extend(cls.__subclasses__())
     return by_code
 
@@ -299,6 +335,8 @@ def error_from_wire(wire: Any) -> GoStoreError:
     match wire:
         case [str(code), str(message), bool(definite), dict(details)]:
             cls = _all_errors().get(code, GoStoreError)
+            if cls is Timeout and definite:
+                cls = _TIMEOUTS_BY_CAUSE.get(str(details.get(retry_hints.HELD_UP_BY)), cls)
             error = cls(message, definite=definite)
             error.details = details
             return error

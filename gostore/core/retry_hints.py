@@ -34,6 +34,9 @@ RELAYED: Final = "relayed"
 UNSENT: Final = "unsent"
 """The call has expired in the client's queue, which says nothing about any node."""
 
+HELD_UP_BY: Final = "held_up_by"
+"""The code of the error that has held up a call until it expired without an effect."""
+
 COMMITTED: Final = "committed"
 """The request has taken effect, and only its result is lost. A call of several steps goes on with the next."""
 

@@ -318,7 +318,7 @@ def test_a_burst_and_a_download_of_a_tree_time_out_without_a_majority(cluster, t
     cluster.faults.kill_sync("n3")
     cluster.sleep_sync(5)
     errors = cluster.run(fail())
-    assert {(type(error), error.definite) for error in errors} == {(Timeout, True)}
+    assert all(isinstance(error, Timeout) and isinstance(error, Unavailable) and error.definite for error in errors)
     assert any("unsent" in error.details for error in errors)
 
 

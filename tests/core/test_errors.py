@@ -7,7 +7,8 @@ from gostore.core.address import Address
 
 
 def every_error() -> list[type[errors.GoStoreError]]:
-    return [e for e in vars(errors).values() if isinstance(e, type) and issubclass(e, errors.GoStoreError)]
+    public = [value for name, value in vars(errors).items() if not name.startswith("_")]
+    return [e for e in public if isinstance(e, type) and issubclass(e, errors.GoStoreError)]
 
 
 def test_codes_are_unique() -> None:

@@ -15,7 +15,7 @@ from gostore.client.transfer.bounded_tasks import cancel_and_wait
 from gostore.client.transfer.local_files import LINK_TYPE
 from gostore.core import file_name_encoding
 from gostore.core import mtime as modified
-from gostore.core.errors import Timeout, Unavailable, UnknownFunction
+from gostore.core.errors import Unavailable, UnknownFunction, expired_call
 
 if TYPE_CHECKING:
     from gostore.client.file_operations import FileOperations
@@ -130,7 +130,7 @@ async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> 
         if 2 * sum(map(connection.is_avoided, connection.members)) < len(connection.members):
             raise
         # Without a majority of the nodes, a tree's listing ends like that of one directory.
-        raise Timeout(error.message, definite=True) from None
+        raise expired_call(error.message, Unavailable) from None
     except UnknownFunction:  # The node runs an earlier release.
         return await _list_alone(fs, [path for path, *_ in places])
     folders = [

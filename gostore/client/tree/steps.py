@@ -13,7 +13,15 @@ from gostore.client.transfer.bounded_tasks import run_all
 from gostore.client.transfer.upload import Header, write_options
 from gostore.client.tree.partial_failure import MultiStepCall
 from gostore.core import retry_hints
-from gostore.core.errors import GoStoreError, NotADirectory, NotFound, PreconditionFailed
+from gostore.core.errors import (
+    GoStoreError,
+    NotADirectory,
+    NotFound,
+    PreconditionFailed,
+    Timeout,
+    Unreachable,
+    expired_call,
+)
 
 if TYPE_CHECKING:
     from gostore.client.file_operations import FileOperations
@@ -49,8 +57,10 @@ async def delete_tree(fs: FileOperations, path: str, if_match: str, via: str | N
     for attempt in range(1, REPLACEMENTS_MAX + 1):
         try:
             etag = (await fs._ask("header", path))["etag"] if if_match in ("", "*") else if_match
-        except GoStoreError as error:
-            error.definite = True  # No step has had an effect.
+        except GoStoreError as error:  # No step has had an effect.
+            if type(error) is Timeout:
+                raise expired_call(error.message, Unreachable, **error.details) from None
+            error.definite = True
             raise
         try:
             report = await step(etag)
