@@ -19,7 +19,7 @@ import gostore as gs
 from gostore.core import errors
 from tests.behaviour import calls, situations
 
-WAIT_S_MAX = 200
+WAIT_S_MAX = 40
 LATE_EFFECT_S = 2
 """The time that a message which is still on its way gets to take effect."""
 
@@ -110,7 +110,6 @@ def print_from_fork(cluster, *arguments):
         assert os.waitpid(child, 0)[1] == 0, f"cannot measure {arguments[:2]}"
         return
     try:
-        gc.disable()  # A collection would copy the parent's memory.
         os.chdir(tempfile.mkdtemp(dir="."))
         print(measure(cluster, *arguments), flush=True)
         os._exit(0)
@@ -120,6 +119,7 @@ def print_from_fork(cluster, *arguments):
 
 
 def main(policy, situation, seed, *selected):
+    gc.disable()  # In a fork, a collection would copy the parent's memory.
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
         situations.write_local_tree()
         with situations.simulate(policy, situation, int(seed)) as cluster:

@@ -70,6 +70,7 @@ def measure(policy, situation, names):
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="each row needs a fork")
+@pytest.mark.slow_for("primary_backup-split", "primary_backup-majority_down", "quorum-majority_down")
 @pytest.mark.parametrize(("policy", "situation"), PARTS)
 def test_the_store_behaves_as_the_table_says(policy, situation, request):
     names = calls_of(policy, situation)
@@ -99,8 +100,35 @@ def test_every_public_call_has_a_row(policy):
     assert public == {name.partition(":")[0] for name in stored_rows(policy, "healthy")}
 
 
-@pytest.mark.xfail(reason="conditional writes under quorum, and bulk calls that fail halfway")
 def test_no_definite_error_has_an_effect():
     rows = [(part, row) for part in PARTS for row in stored_rows(*part).values() if row.outcome.endswith(", definite")]
     assert rows
     assert [(part, row) for part, row in rows if row.state != "unchanged"] == []
+
+
+def test_exactly_the_definite_timeouts_have_a_second_class():
+    outcomes = {row.outcome for part in PARTS for row in stored_rows(*part).values() if "Timeout" in row.outcome}
+    assert outcomes == {"Timeout, indefinite", "Timeout+Unavailable, definite", "Timeout+Unreachable, definite"}
+
+
+def test_an_acknowledged_call_has_the_effect_that_it_has_in_a_healthy_cluster_under_raft():
+    expected = stored_rows("raft", "healthy")
+    for part in PARTS:
+        for row in stored_rows(*part).values():
+            if not row.outcome.endswith("definite"):
+                assert not expected[row.call].outcome.endswith("definite"), (part, row)
+                assert row.state == expected[row.call].state, (part, row)
+
+
+def test_the_manual_lists_the_calls_that_a_policy_does_not_support():
+    page = (ROOT / "docs/applications/policies.md").read_text()
+    section = page.partition("### Supported calls")[2].partition("\n#")[0]
+    listed = {policy: set() for policy in POLICIES}
+    for line in section.splitlines():
+        if line.startswith("| `"):
+            calls, *answers = map(str.strip, line.strip("|").split("|"))
+            for policy, answer in zip(POLICIES, answers, strict=True):
+                listed[policy].update(re.findall("`(.+?)`", calls) if answer == "no" else ())
+    for policy in POLICIES:
+        refused = [row for row in stored_rows(policy, "healthy").values() if row.outcome.startswith("NotSupported")]
+        assert listed[policy] == {row.call.partition(":")[0] for row in refused}
