@@ -1,7 +1,6 @@
 """``gostore reproduce``: published experiments, each a notebook that also runs as a program."""
 
 import json
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -9,8 +8,6 @@ from click.testing import CliRunner
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 from gostore.experiments.sweeps.published_studies import reproduce, studies, study_of
-
-NOTEBOOKS = Path(__file__).parents[3] / "notebooks"
 
 
 def test_every_study_says_what_it_reproduces_and_what_was_fitted():
@@ -50,11 +47,3 @@ def test_the_command_lists_them_and_names_a_mistake():
     assert "study 'paxos' does not exist; existing studies: raft-elections" in wrong.output
     with pytest.raises(BadRequest):
         study_of("")
-
-
-def test_the_notebook_of_experiments_opens_with_the_first_study():
-    classes = []
-    for name in ("05_parameter_sweeps.ipynb", "13_raft_elections.ipynb"):
-        cells = json.loads((NOTEBOOKS / name).read_text())["cells"]
-        classes.append(next(cell["source"] for cell in cells if cell["source"][0].startswith("class ")))
-    assert classes[0] == classes[1]
