@@ -74,10 +74,12 @@ def scenes(cluster, view, page):
     yield "key_partitioned", "a majority has committed another entry"
     cluster.faults.heal_sync()
     cluster.wait_settled_sync()
-    view.follow("alice, bob")
+    places = {key: cluster.locate_sync(key, container="bank") for key in ("bob", "eve", "ann", "joe", "tom", "alice")}
+    payee = max(places, key=lambda key: len({*places[key]["holders"], *places["alice"]["holders"]}))  # the most columns
+    view.follow(f"alice, {payee}")
     with db.transaction() as transaction:
         transaction.set("bank", "alice", {"balance": 70})
-        transaction.set("bank", "bob", {"balance": 130})
+        transaction.set("bank", payee, {"balance": 130})
     view.step(0.5)
     yield "transaction", "Transaction on"
     view.follow_transaction()

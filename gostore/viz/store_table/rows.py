@@ -236,7 +236,7 @@ def database_row(
 
 
 def transaction_heading(transaction: Transaction) -> Line:
-    keys = key_names(key for keys in transaction.keys.values() for key in keys)
+    keys = key_names(sorted(key for keys in transaction.keys.values() for key in keys))
     return heading(
         f"Transaction on {keys}", _OUTCOMES[transaction.outcome], is_troubled=transaction.outcome != "commit"
     )

@@ -313,14 +313,14 @@ export class StoreTable {
   /** Return the two lines of a replica's value, role or log entry. @param {TableLine} line @param {string} node */
   cardTexts({ kind, cells = {}, brief = cells, notes = {}, looks = {}, former = [] }, node) {
     const [text, note = "", look] = [brief[node], notes[node], looks[node]];
-    const isBold = kind === "value" || look === "leader";
+    const isBold = look === "stale" || look === "leader";
     const roomPx = this.columnPx - (kind === "role" ? 1 : 4);
     const fits = (/** @type {string} */ words) => this.widthOf(words, isBold) <= roomPx;
     if (kind === "value" && note) return [omitWords(text, fits), note];
     if (!fits(text)) {
       this.terms.delete(node);
       const words = text.split(/(?<= |\p{L}-)/u);
-      const count = Math.max(1, words.findLastIndex((_, end) => fits(words.slice(0, end).join("").trim())));
+      const count = words.findLastIndex((_, end) => fits(words.slice(0, end).join("").trim()));
       return [words.slice(0, count), words.slice(count)].map((part) => omitWords(part.join("").trim(), fits));
     }
     const state = kind === "entry" && look !== "applied" ? look : "";
@@ -334,7 +334,7 @@ export class StoreTable {
   /** @param {string} kind @param {string[]} texts @param {string} note @param {string} look */
   card(kind, texts, note, look) {
     const isShort = !texts[1] && LARGE_VALUE * this.widthOf(texts[0], true) <= WORD_COLUMN_PX && !this.isNarrow;
-    let style = kind === "value" && look !== "none" && isShort ? `font-size: ${LARGE_VALUE}em` : "";
+    let style = kind === "value" && look !== "none" && isShort ? `font-size: ${LARGE_VALUE}em; font-weight: 700` : "";
     if (kind === "entry") style = `--c: ${TERM_COLORS[Number(note.replace(/\D/g, "")) % TERM_COLORS.length]}`;
     const parts = texts.map((words) => html("span", {}, words));
     return html("div", { class: "gs-replica", "data-entry": look, style }, ...parts);

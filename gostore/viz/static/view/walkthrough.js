@@ -32,10 +32,16 @@ class WalkthroughPlayer {
     });
     this.chart = svg("svg", { class: "gs-curve", viewBox: `0 0 ${CURVE.width} ${CURVE.height}`, role: "img" });
     this.list = html("ol", { class: "gs-walk-steps", tabindex: 0, "aria-label": "Steps" });
+    new ResizeObserver(() => this.reveal()).observe(this.list);
     this.note = html("p", { class: "gs-walk-note" });
     this.spoken = html("div", { class: "gs-hidden", "aria-live": "polite" });
     const controls = html("div", { class: "gs-walk-controls" }, this.back, this.toggle, this.next, this.count);
     this.element = html("section", { class: "gs-walk", hidden: "" }, html("div", { class: "gs-row" }, this.title, this.close), this.choice, this.chart, this.list, this.note, controls, this.spoken);
+  }
+
+  reveal() {
+    const item = this.list.children[this.index];
+    if (item) this.list.scrollTop = item.offsetTop - Math.max(0, this.list.clientHeight - item.offsetHeight) / 2;
   }
 
   apply(data) {
@@ -102,8 +108,7 @@ class WalkthroughPlayer {
   draw() {
     const { steps } = this.data;
     [...this.list.children].forEach((item, i) => put(item, { "data-when": i < this.index ? "past" : i > this.index ? "future" : "now", "aria-current": i === this.index ? "step" : "false" }));
-    const item = this.list.children[this.index];
-    this.list.scrollTop = item.offsetTop - Math.max(0, this.list.clientHeight - item.offsetHeight) / 2;
+    this.reveal();
     const last = this.index === steps.length - 1;
     say(this.toggle, this.timer ? "Pause" : last ? "Replay" : "Play");
     say(this.count, this.data.curve ? `${this.index + 1} of ${this.data.members} nodes informed` : `${steps[0].table ? "replay, " : ""}step ${this.index + 1} of ${steps.length}`);
