@@ -20,7 +20,7 @@ HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
     "base", "words", "stage", "nodes", "columns", "ring", "links", "pulses", "panels", "election",
     "rewind", "scenes", "beside", "clock", "walkthrough", "arrows", "protocol_panels", "view",
-    "tools", "dock", "places", "mount",
+    "tools", "dock", "connection", "places", "mount",
 )  # fmt: skip
 STYLES: Final = (
     "frame", "stage", "panels", "words", "rewind", "walkthrough", "lecture", "scenes", "protocol",
@@ -53,7 +53,7 @@ def style() -> str:
 
 def build_widget_module(*scripts: Path) -> str:
     """Return the JavaScript module of a small widget. The last of ``scripts`` must define ``show(model, element)``."""
-    return _PALETTE + _joined([HOME / "places.js", *scripts, HOME / "small.js"])
+    return _PALETTE + _joined([HOME / "connection.js", HOME / "places.js", *scripts, HOME / "small.js"])
 
 
 def link_modules(source: str, folder: Path) -> str:

@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import secrets
 from abc import abstractmethod
-from typing import Any
+from typing import Any, Final
 
 import anywidget
 import traitlets
 
-from gostore.core.notebook_markup import volatile
+from gostore.core.notebook_markup import is_output_compared, running_shell, volatile
 from gostore.viz import static_image as still
+from gostore.viz.live.periodic import PeriodicThread, pump_of_view
+
+REPEAT_S: Final = 2.0
+"""A page that needs longer to load a widget misses its updates (``static/view/connection.js``), and cannot ask for them
+while a cell runs. The widget therefore repeats them, at growing intervals, until the page reports that it has loaded.
+"""
+REPEAT_GROWTH: Final = 1.2
+REPEAT_S_MAX: Final = 60.0
 
 
 class FallbackWidget(anywidget.AnyWidget):
@@ -27,6 +35,10 @@ class FallbackWidget(anywidget.AnyWidget):
 
     _first_text: str | None = None
     """The plain text with which the widget was displayed. It stays, because nbval does not follow updates."""
+    _output_id = ""
+    """The display id of the newest output. Earlier outputs keep what they show."""
+    _changed_keys: frozenset[str] = frozenset()
+    _repeats: PeriodicThread | None = None
 
     @traitlets.default("place")
     def _new_place(self) -> str:
@@ -42,15 +54,54 @@ class FallbackWidget(anywidget.AnyWidget):
     def _ipython_display_(self) -> None:
         self._shown = still.supports_placeholders()
         self._first_text = self._text()
+        self._output_id = secrets.token_hex(8)
         if self._shown:
-            still.show(self._bundle(), self.place)
+            still.show(self._bundle(), self._output_id)
         else:
-            still.show(dict((self._repr_mimebundle_() or ({}, {}))[0]), self.place)
+            still.show(dict((self._repr_mimebundle_() or ({}, {}))[0]), self._output_id)
 
     def _keep(self) -> None:
-        """Update the static fallback in the cell's output to the widget's current state."""
+        """Update the static fallback in the newest output to the widget's current state."""
         if self._shown:
-            still.show(self._bundle(), self.place, update=True)
+            still.show(self._bundle(), self._output_id, update=True)
+
+    def get_state(self, key: Any = None, drop_defaults: bool = False) -> dict[str, Any]:
+        """Return the traits that a page gets, as in ipywidgets. A page that gets all of them begins to load."""
+        state: dict[str, Any] = super().get_state(key, drop_defaults)
+        shell = running_shell()
+        if key is not None:
+            self._changed_keys = self._changed_keys.union(state)
+        elif hasattr(shell, "kernel") and not is_output_compared(shell):
+            self._stop_repeating()
+            self._repeats = pump_of_view(self._repeat, interval_s=REPEAT_S, name="gostore-widget-loading")
+            self._repeats.start()
+        return state
+
+    def _repeat(self) -> None:
+        self._send_changes()
+        if (repeats := self._repeats) is not None:
+            repeats.interval_s *= REPEAT_GROWTH
+            if repeats.interval_s > REPEAT_S_MAX or self.comm is None:
+                self._stop_repeating()
+
+    def _send_changes(self) -> None:
+        self.send({"type": "state", "state": super().get_state(sorted(self._changed_keys))})
+
+    def _stop_repeating(self) -> None:
+        repeats, self._repeats = self._repeats, None
+        if repeats is not None:
+            repeats.stop()
+
+    def _handle_custom_msg(self, content: Any, buffers: Any) -> None:
+        match content:
+            case {"type": "loaded", "is_late": is_late}:
+                self._stop_repeating()
+                if is_late:
+                    self._send_changes()
+                else:  # A reloaded page misses the updates between its request for the state and its first drawing.
+                    self.send_state(sorted(self._changed_keys))
+            case _:
+                super()._handle_custom_msg(content, buffers)
 
     def _bundle(self) -> dict[str, Any]:
         return {"text/plain": self._first_text or self._text(), "text/html": self.stored_html()}

@@ -96,6 +96,14 @@ const near = (a, i) => ends.slice(i + 1).filter(([, b]) => apart(a, b) < 9);
 return ends.flatMap(([name, a], i) => near(a, i).map(([other]) => [name, other]));
 """
 
+# Makes the module of each widget take longer to load than the 2 s that anywidget allows.
+SLOW_LOADING = """
+const createUrl = URL.createObjectURL;
+const delay = "await new Promise((end) => setTimeout(end, 3000)); window.slowLoads++;";
+window.slowLoads = 0;
+URL.createObjectURL = (blob) => createUrl(blob.type === "text/javascript" ? new Blob([delay, blob], blob) : blob);
+"""
+
 SMALLEST = """
 return Math.min(...[...document.querySelectorAll(".gs-view *")]
   .filter((e) => [...e.childNodes].some((n) => n.nodeType === 3 && n.textContent.trim()))
@@ -219,6 +227,7 @@ class Lab:
             *(sys.executable, "-m", "jupyterlab", "--no-browser", "--allow-root"),
             *("--ServerApp.ip=127.0.0.1", "--ServerApp.port=0", f"--ServerApp.root_dir={self.root}"),
             *("--LabApp.extension_manager=readonly", "--expose-app-in-browser"),
+            "--JupyterNotebookApp.expose_app_in_browser=True",
         ]
         with self._log.open("wb") as log:
             self.process = subprocess.Popen(
@@ -322,9 +331,9 @@ const cells = notebook.widgets.filter((cell) => cell.model.type === "code");
 class Page:
     """One notebook, open in the browser."""
 
-    def __init__(self, driver: webdriver.Chrome, lab: Lab, name: str) -> None:
+    def __init__(self, driver: webdriver.Chrome, lab: Lab, name: str, application: str = "lab/tree") -> None:
         self.driver, self.lab, self.name = driver, lab, name
-        driver.get(f"{lab.url}lab/tree/{quote(name)}?reset&token={lab.token}")
+        driver.get(f"{lab.url}{application}/{quote(name)}?reset&token={lab.token}")
         self.wait_idle()
         wait_for("the notebook's cells", self.cells)
 

@@ -312,3 +312,13 @@ def test_solutions_are_not_on_the_site() -> None:
     labs = {Path(name).name for name in names if "/labs/" in name}
     assert labs == {"README.md", "diagram.svg", "lab.toml", "checks.py"}
     assert not [*SITE.rglob("reference*"), *SITE.rglob("wrong.py")]
+
+
+def test_a_view_that_loads_slowly_comes_alive(tools: ModuleType, chromium: Any, address: str) -> None:
+    page = Notebook(tools, chromium, address, "04_your_first_protocol.ipynb")
+    page.script(tools.SLOW_LOADING)
+    page.run(0, "import gostore as gs\ncluster = await gs.simulate(3, db={'shards': 1})\ncluster.view(dock=True)")
+    page.run(1, "await cluster.faults.kill('n2')")
+    headline = "return document.querySelector('.gs-story')?.textContent ?? ''"
+    page.wait("the kill in the view", lambda: "n2 is down" in page.script(headline))
+    assert page.script("return window.slowLoads") >= 1

@@ -409,7 +409,7 @@ def test_silence_is_said(tools: ModuleType, opened: Open, feed: ModuleType) -> N
     assert well.startswith("Five nodes")
     page.execute_script("clearInterval(window.heartbeat)")
     tools.wait_for("the silence to be noticed", lambda: query(page, ".gs-status")[0].text.startswith("no update for"))
-    assert query(page, ".gs-story b")[0].text == f"Disconnected. Last update: {well}"
+    assert query(page, ".gs-story b")[0].text == well, "a silent kernel may only be busy"
     emit(page)
     tools.wait_for("life again", lambda: query(page, ".gs-status")[0].text == "live")
     page.execute_script("window.stayAlive()")

@@ -76,3 +76,19 @@ def test_the_page_shows_a_living_cluster(tools: ModuleType, chromium: Any, serve
     tools.wait_for("a node that is gone", lambda: nodes()["n3"] == "gone")
     assert tools.errors_of(chromium) == []
     assert tools.foreign(tools.requests_of(chromium)) == []
+
+
+@pytest.mark.slow
+def test_a_slow_page_comes_alive_and_names_the_remedy_when_its_server_ends(tools: ModuleType, chromium: Any) -> None:
+    def expect(words: str) -> None:
+        headline = "return document.querySelector('.gs-story')?.textContent ?? ''"
+        tools.wait_for(repr(words), lambda: words in chromium.execute_script(headline))
+
+    async def main() -> None:
+        async with gs.launch(3, db={"shards": 1}) as cluster, LiveViewServer(cluster) as page:
+            chromium.set_network_conditions(latency=2500, throughput=10**7)
+            await asyncio.gather(asyncio.to_thread(chromium.get, page.url), cluster.nodes["n2"].kill())
+            await asyncio.to_thread(expect, "n2 is down")
+
+    asyncio.run(main())
+    expect("Disconnected. Check that gostore up is running")

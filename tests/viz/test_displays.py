@@ -96,7 +96,7 @@ DISPLAYS = {
 }
 """A cell for each class that displays itself."""
 
-BASES = {"FallbackWidget", "PictureView", "DebuggerWidget"}
+BASES = {"FallbackWidget", "PictureView", "RecordedView", "DebuggerWidget"}
 INVISIBLE = {"_PrintedResult"}
 DISPLAY_METHODS = {"_repr_html_", "_repr_png_", "_repr_svg_", "_repr_mimebundle_", "_ipython_display_"}
 

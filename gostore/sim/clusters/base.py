@@ -14,7 +14,7 @@ from typing import Any, Protocol, cast
 from gostore.client.nodes import ProcessState
 from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported
-from gostore.core.sync_wrappers import sync_twin
+from gostore.core.sync_wrappers import dispatches_itself, sync_twin
 from gostore.core.tab_completion import hidden_members
 from gostore.core.user_arguments import is_exact_int
 from gostore.faults import Nemesis, Step, draw
@@ -24,12 +24,14 @@ from gostore.faults.scripted_scenario import Schedule, perform, read_schedule
 from gostore.protocol.group_budgets import GroupBudget
 from gostore.sim.clusters.client_runner import SimRunner
 from gostore.sim.clusters.network_summary import describe_network
+from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.errors import NoFaultWarning, SimulationError, seed_time_suffix
 from gostore.sim.machines.loop import Processor
 from gostore.sim.machines.net import NetConfig
 from gostore.sim.machines.scheduler import EPOCH_S
 from gostore.sim.machines.world import CALLBACKS_MAX, VIRTUAL_S_MAX, World, check_world
 from gostore.testbed.base import Cluster, check_number
+from gostore.testbed.last_looks import try_look
 from gostore.testbed.network.latency import latency_of, table_in
 from gostore.testbed.network.placement import NodePlacement
 
@@ -116,6 +118,24 @@ class SimulatedCluster(Cluster):
         """The region of each node, if ``latency`` is a table of regions."""
         placed = self.sim.net.placement.regions
         return self.nodes.keyed({name: placed[name] for name in self.nodes if name in placed})
+
+    @dispatches_itself
+    async def stop(self) -> None:
+        """Stop all nodes, and warn of node failures that nobody has inspected. Calling it again has no effect."""
+        self._let_views_look()
+        await super().stop()
+
+    def stop_sync(self) -> None:
+        """Stop all nodes. Blocks until it is done; the same as ``stop``."""
+        self._let_views_look()
+        super().stop_sync()
+
+    def _let_views_look(self) -> None:
+        looks = list(self._last_looks)
+        self._last_looks.clear()
+        if not determinism_guard.inside():  # A view reads only between two callbacks, so that it cannot affect the run.
+            for look in looks:
+                try_look(look)
 
     def _describe_network(self) -> list[str]:
         return describe_network(self.sim.net, self._given_latency, self.nodes, self.faults.active)

@@ -150,6 +150,8 @@ class ClusterIndex(StoreIndex):
         disks = self._ask("chunks", {name: self._disks[name].cursor for name in up})
         named = {chunk for page in headers.values() for row in page.rows.values() for chunk in chunks_named(row)}
         owners = self._read_owners(snapshot, named)
+        if self._cluster._stopped:  # The answers are incomplete, and the index keeps the last state.
+            return False
         with self._lock:
             self._owners.update(owners)
             changed = {*owners, *absent}

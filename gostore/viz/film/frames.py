@@ -83,6 +83,8 @@ class Frame:
     """The only step since the previous frame, if the player may merge it with simultaneous ones."""
     draw: Callable[[], Frame] | None = None
     """Returns the complete frame, if ``picture`` still shows an earlier step, because no player has needed this one."""
+    ends_cell: bool = False
+    """Whether a notebook's cell has ended at this moment."""
 
     def drawn(self) -> Frame:
         """Return the frame with its own picture."""
@@ -113,7 +115,7 @@ class Film:
             self.frames.append(Frame(position, picture, ring, is_key=True))
             return
         last = self.frames[-1]
-        is_same = ring == last.ring and _content(picture) == _content(last.picture)
+        is_same = ring == last.ring and picture_content(picture) == picture_content(last.picture)
         if is_same and not (self.is_stepwise or last.pulses):
             return
         self._append(next_frame(last, position, picture, ring, None))
@@ -186,8 +188,10 @@ def frame_signature(picture: Picture) -> list[Any]:
     return [picture["news"], picture.get("caption"), picture["mark"], result, *nodes]
 
 
-def _content(picture: Picture) -> list[Any]:
+def picture_content(picture: Picture) -> list[Any]:
     """Return the parts of a picture that stay the same while a cluster is idle, unlike its clock and counters."""
+    if "story" not in picture:  # a graph without a cluster
+        return [picture]
     protocol_state = [picture["nodes"], picture["motion"]["flights"]] if "motion" in picture else []
     graph = [picture["nodes"], picture.get("error")] if picture["mode"] == "graph" else []
     parts = [picture["story"], picture["links"], picture["ticker"][:1], picture.get("chunks"), picture.get("table")]

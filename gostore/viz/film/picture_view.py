@@ -9,7 +9,8 @@ import traitlets
 
 from gostore.core.notebook_markup import volatile
 from gostore.viz.assets import script, style
-from gostore.viz.cluster.svg import picture_alt_text, svg_of
+from gostore.viz.cluster.page_svg import page_svg
+from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.film.captions import Position
 from gostore.viz.film.frames import Frame
 from gostore.viz.film.playback import Shot
@@ -58,8 +59,7 @@ class PictureView(FallbackWidget):
         return {**super()._bundle(), "image/svg+xml": self._exported_svg()}
 
     def _exported_svg(self) -> str:
-        frame = self._shot().frame
-        return volatile(svg_of(frame.picture, frame.ring, stable=True))
+        return volatile(page_svg(self._shot().frame))
 
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
         bundle = super()._repr_mimebundle_(**kwargs)

@@ -15,13 +15,14 @@ from itertools import pairwise
 from typing import Any, Final
 
 from gostore.trace.export import TESTBED
+from gostore.viz.cluster.page_svg import page_svg
 from gostore.viz.cluster.svg import svg_of
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.abridging import abridge, is_explained, is_incident
 from gostore.viz.film.captions import PAUSE_S, Caption
 from gostore.viz.film.deltas import Delta, deltas_of
 from gostore.viz.film.focus import FocusChooser
-from gostore.viz.film.frames import FINISHED, Film, Frame, frame_signature, thin_out
+from gostore.viz.film.frames import FINISHED, Film, Frame, frame_signature, picture_content, thin_out
 from gostore.viz.film.waves import merge_waves
 
 STEP_S: Final = 1.2
@@ -236,43 +237,55 @@ def _frame_data(frame: Frame, time_s: float) -> dict[str, Any]:
     return {"t": time_s, "picture": frame.picture | {"ticker": lines}, "ring": frame.ring, "pulses": list(frame.pulses)}
 
 
-def stored_animation(frames: Sequence[Frame]) -> str:
-    """Return the SVG animation that a notebook stores: a few of the frames that tell their story, and the last."""
+def key_frames(frames: Sequence[Frame], count: int = STORED_FRAMES_MAX) -> list[Frame]:
+    """Return the frames for a film that a notebook stores: a few of those that tell their story, and the last."""
     distinct: list[Frame] = []
     for frame in frames:
-        if distinct and _appearance(distinct[-1].picture) == _appearance(frame.picture):
+        if distinct and not distinct[-1].ends_cell and _appearance(distinct[-1]) == _appearance(frame):
             distinct.pop()  # the later frame tells how this situation ended
         distinct.append(frame)
-    chosen = thin_out(distinct, STORED_FRAMES_MAX, _novelty(distinct))
-    before = [(_without_load(frame.picture), frame.ring) for frame in chosen[:-1]]
-    final = frames[-1]
-    return svg_of(_without_load(final.picture), final.ring, before=before, walkthrough=final.walkthrough)
+    chosen = thin_out(distinct, count, _novelty(distinct))
+    return [replace(frame, picture=_without_load(frame.picture)) for frame in chosen]
 
 
-def _appearance(picture: Picture) -> list[Any]:
-    return [frame_signature(picture), [node["color"] for node in picture["nodes"]]]
+def stored_animation(frames: Sequence[Frame]) -> str:
+    """Return the SVG animation of the :func:`key_frames`."""
+    *before, final = key_frames(frames)
+    return page_svg(final, before)
+
+
+def _appearance(frame: Frame) -> list[Any]:
+    picture = frame.picture
+    if picture["mode"] == "graph":
+        return picture_content(picture)
+    table = picture.get("table")
+    lines = table and table["rows"][table["open"]]["lines"]
+    return [frame_signature(picture), [node["color"] for node in picture["nodes"]], lines, frame.walkthrough.get("id")]
 
 
 def _novelty(frames: Sequence[Frame]) -> list[int]:
     """Rank the first frame with each caption and each state of a node, such as "down", above the others.
 
-    Next come the first frames in which one node, and in which several nodes, have each colour, as two leaders do.
+    Next come the ends of cells. Then come the first frames in which one node, and in which several nodes, have each
+    colour, as two leaders do, and the first with each headline of the store.
     """
     seen: set[str] = set()
-    seen_colors: set[tuple[str, bool]] = set()
+    seen_details: set[object] = set()
     ranks = []
     for frame in frames:
         picture = frame.picture
         words = {picture.get("caption", ""), *(node["state"] for node in picture["nodes"])}
         if picture["mark"]:
             words.add(picture["mark"].get("name", ""))
-        colors = {(text, count > 1) for text, _, count in picture.get("key", {}).get("swatches", ())}
+        details: set[object] = {(text, count > 1) for text, _, count in picture.get("key", {}).get("swatches", ())}
+        if "table" in picture:
+            details.add(picture["story"]["head"])
         if not words <= seen:
-            ranks.append(2)
+            ranks.append(3)
         else:
-            ranks.append(int(not colors <= seen_colors))
+            ranks.append(2 if frame.ends_cell else int(not details <= seen_details))
         seen |= words
-        seen_colors |= colors
+        seen_details |= details
     return ranks
 
 

@@ -2,9 +2,39 @@
 
 from __future__ import annotations
 
+import builtins
+import gc
 import sys
 from collections.abc import Callable
+from types import CellType, FrameType, MethodType
 from typing import Any
+
+from gostore.core.notebook_markup import running_shell
+
+
+def current_run() -> Any:
+    """Return IPython's record of the cell that is running, which differs for each run; or None."""
+    shell = running_shell()
+    return shell and getattr(shell.displayhook.exec_result, "info", None)
+
+
+def is_held(widget: Any, registry: object) -> bool:
+    """Return whether a variable, container or object of the notebook's program refers to a widget.
+
+    IPython's history of results does not count. Nor do callbacks, ipywidgets' own table and the ``registry``.
+    """
+    shell = running_shell()
+    variables = shell.user_ns
+    hidden = shell.user_ns_hidden
+    if any(value is widget and hidden.get(name) is not widget for name, value in list(variables.items())):
+        return True
+    known = registry, variables, hidden, variables.get("_oh"), vars(shell.displayhook), vars(builtins)
+    return not all(
+        isinstance(holder, MethodType | CellType | FrameType | type(shell.last_execution_result))
+        or any(holder is one for one in known)
+        or (type(holder) is dict and holder.get(widget.model_id) is widget)
+        for holder in gc.get_referrers(widget)
+    )
 
 
 class CellTracker:
@@ -15,6 +45,9 @@ class CellTracker:
 
     def __init__(self, changed: Callable[[], None]) -> None:
         self.running = False
+        self.has_replaced_outputs = False
+        """Whether the cell that has just ended once had an output (:meth:`note_output`), and no cell has one now."""
+        self._outputs: dict[str | None, object] = {}  # by a cell's id, its run that has an output, or None
         self._changed = changed
         self._events: Any = None
         self._shell: Any = None
@@ -35,11 +68,22 @@ class CellTracker:
         """
         return self._shell is not None and self._shell.displayhook.exec_result is not None
 
+    def note_output(self) -> None:
+        """Remember that the running cell displays the tracker's owner."""
+        run = current_run()
+        self._outputs[getattr(run, "cell_id", None)] = run or object()
+
     def _begin(self, *_: object) -> None:
         self.running = True
+        self.has_replaced_outputs = False
         self._changed()
 
-    def _end(self, *_: object) -> None:
+    def _end(self, result: Any = None) -> None:
+        run = getattr(result, "info", None)
+        cell = getattr(run, "cell_id", None)
+        if cell and self._outputs.get(cell, run) is not run:
+            self._outputs[cell] = None
+            self.has_replaced_outputs = not any(self._outputs.values())
         self.running = False
         self._changed()
 

@@ -17,6 +17,9 @@ advances. The third attribute, ``walkthrough``, holds a write or a rumour that i
 (:mod:`gostore.viz.live.following`). For a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes'
 states to the picture. For the store, :mod:`gostore.viz.live.store_following` adds the table. A live graph
 (:mod:`gostore.viz.live.live_graph`) draws its own picture at the same moments.
+
+A view is *suspended* when its cell has run again, and neither a page nor the program has it. It then has no threads and
+no subscriptions. It is not closed, because ``Out`` still has it, and it resumes when it is used.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, f
 from gostore.viz.cluster.ring_annotations import joined_keys
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
 from gostore.viz.film.frames import Film, frame_signature
-from gostore.viz.live.cell_tracker import CellTracker
+from gostore.viz.live.cell_tracker import CellTracker, is_held
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, with_traffic
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
@@ -130,6 +133,11 @@ class LiveViewController(StoreFollowing, Filming):
     """The index of a store's cluster, whose polls all its views share."""
     _polled: object = None
     _moments: SimulatedMoments | None = None
+    _is_suspended = False
+    _is_abandoned = False
+    """Whether the view runs only while a page shows it."""
+    _has_last_look = False
+    _last_live: Picture | None = None
 
     def _prepare(self, source: ViewSource, update_s: float, show: Show = None, **encodings: Any) -> None:
         """Initialize the live view's controller and take the first cluster snapshot.
@@ -241,13 +249,77 @@ class LiveViewController(StoreFollowing, Filming):
         self._subscribe()
         self._draw()
         self._kept = frame_signature(self.picture)
-        self._kept_s = self.picture["time_s"]
+        self._last_looks = getattr(self._source, "_last_looks", [])
+        self._run()
+
+    def _run(self) -> None:
         self._watch_moments()
         _running.append(self)
+        self._last_looks.append(self._look_last)
         self._ticks.start()
         self._snapshots.start()
         if self._navigator is not None:
             OPEN_VIEWS.add(self)
+
+    def _detach(self) -> None:
+        """Stop listening to the cluster. Calling it again has no effect."""
+        with contextlib.suppress(ValueError):
+            _running.remove(self)
+            self._last_looks.remove(self._look_last)
+        OPEN_VIEWS.discard(self)
+        self._unsubscribe()
+        with self._drawing:
+            self._stop_observing()
+        if (moments := self._moments) is not None:
+            with self._one_moment():
+                moments.close()
+                self._moments = None
+        if self._protocol is not None:
+            self._protocol.close()
+
+    def _suspend(self) -> None:
+        self._ticks.stop()
+        self._snapshots.stop()
+        self._detach()
+        self._requests = None  # They would have a gap.
+        self._is_suspended = self._is_abandoned = True
+
+    def _resume(self) -> None:
+        if not self._is_suspended or self._ended:
+            return
+        self._is_suspended = self._is_abandoned = False
+        if self._navigator is None:
+            self._share_clock()
+            self._subscribe()
+        elif not cast("Any", self._source)._stopped:
+            self._attach(cast("UserCodeCluster", self._source), self._navigator.rerun, is_same_run=True)
+        self._run()
+        self._catch_up()
+
+    def _check_open(self) -> None:
+        super()._check_open()
+        self._resume()
+
+    def _note_output(self) -> None:
+        self._is_abandoned = False
+        self._cells.note_output()
+
+    def _catch_up(self) -> None:
+        self._resume()
+        if not self._ended:
+            self._source.journal.recent(1, kinds=["member"])  # waits for the events that the nodes still hold
+            self._send_tick(at_once=True)
+            with self._one_moment():
+                self._draw_snapshot()
+
+    def _follow_cell(self) -> None:
+        if not self._is_suspended:
+            self._catch_up()
+
+    def _look_last(self) -> None:
+        """Read the nodes before the cluster stops them, because the latest picture may lack the last writes."""
+        self._catch_up()
+        self._has_last_look = not getattr(self._source, "_stopped", True)
 
     def _watch_moments(self) -> None:
         if self._store is not None and isinstance(self._source, SimulatedCluster):
@@ -296,10 +368,13 @@ class LiveViewController(StoreFollowing, Filming):
     def _keep(self) -> None:
         """Hook that stores a static image of the live view in the notebook's output. It does nothing for a web page."""
 
+    def _keep_at_rest(self) -> None:
+        """Hook that stores that image unless the picture is still changing."""
+
     @property
     def live(self) -> bool:
         """Whether the live view still updates. After the cluster stops or the view is closed, the last image stays."""
-        return not self._ended
+        return not self._ended and not (self._is_suspended and getattr(self._source, "_stopped", False))
 
     @property
     def seen(self) -> bool:
@@ -308,7 +383,7 @@ class LiveViewController(StoreFollowing, Filming):
         The view also counts as visible while a cell is running, because pages cannot report then, and for a while
         before the first page has reported.
         """
-        if self._cells.running:
+        if self._cells.running or self._cells.executing:
             return True
         since_s = time.monotonic() - SIGHT_S
         if self._cell_s > since_s and not self._visibility:
@@ -422,6 +497,7 @@ class LiveViewController(StoreFollowing, Filming):
 
     def _show_now(self) -> None:
         """Update the view at once. A simulation answers without delay, so this need not be left to the threads."""
+        self._resume()
         self._shown_moment = self._script_moment()
         self._send_tick(at_once=True)
         self._refresh()
@@ -600,13 +676,13 @@ class LiveViewController(StoreFollowing, Filming):
     def _keep_if_changed(self) -> None:
         summary = frame_signature(self.picture)
         if summary == self._kept:
+            self._keep_at_rest()
             return
         if self._clock is None and time.monotonic() < self._next_keep_s:
             self._poll_soon()
             return
         self._next_keep_s = time.monotonic() + KEEP_REST_S
         self._kept = summary
-        self._kept_s = self.picture["time_s"]
         self._keep()
 
     def _end(self) -> None:
@@ -616,19 +692,10 @@ class LiveViewController(StoreFollowing, Filming):
             if self._ended:
                 return
             self._ended = True
-            self._stop_observing()
             self._keep()
-        if self in _running:
-            _running.remove(self)
         self._cells.close()
-        self._unsubscribe()
-        if self._moments is not None:
-            with self._one_moment():
-                self._moments.close()
-        if self._protocol is not None:
-            self._protocol.close()
+        self._detach()
         if self._navigator is not None:
-            OPEN_VIEWS.discard(self)
             with self._exclusive():
                 self._navigator.close()
 
@@ -667,10 +734,20 @@ class LiveViewController(StoreFollowing, Filming):
         picture["scene"] = self._director.shown
         picture["follows"] = picture["status"] == "live" and hasattr(self._source, "follow_write_sync")
         self._add_clock(picture)
+        story = picture["story"]
         if self._index is not None:
             self._add_table(self._index, picture, ring)
+        if picture["status"] != "stopped":
+            self._last_live = picture
+        elif self._index is not None and self._last_live is not None:
+            picture["story"] = story | {"more": self._describe_last(self._last_live)}
         self._write_caption(picture)
         return picture, ring
+
+    def _describe_last(self, last: Picture) -> str:
+        if self._has_last_look:
+            return f"This is its last state. {last['story']['head']}"
+        return f"Its data was last read at {format_clock(last['time_s'], digits=2)}, and may have changed since."
 
     def _recent_past(self) -> RecentEvents:
         if self._past_event_count != self._event_count:
@@ -716,8 +793,8 @@ class LiveViewController(StoreFollowing, Filming):
 
         A lock keeps old data from replacing new.
         """
-        if self._moments is not None and self._selection.places and not self._ended:
-            self._moments.request("look", RETRY_S)
+        if (moments := self._moments) is not None and self._selection.places and not self._ended:
+            moments.request("look", RETRY_S)
         with self._drawing:
             picture, ring = self._drawn()
             if ring != self.ring:
@@ -732,19 +809,26 @@ class LiveViewController(StoreFollowing, Filming):
             self._send_film(0.0)
         if len(self._visibility) < VIEWS_MAX:
             self._visibility[view] = seen, time.monotonic()
+        if self._is_abandoned and not any(is_seen for is_seen, _ in self._visibility.values()):
+            self._suspend()
+            return
+        if self._is_abandoned:  # A report may have waited for the end of the cell, so it holds only until the next.
+            self._resume()
+            self._is_abandoned = True
         self._on_visibility_change()
 
     def _on_cell(self) -> None:
+        if self._cells.has_replaced_outputs and not self._is_suspended and not is_held(self, _running):
+            self._suspend()
+            self._visibility.clear()
+        if self._is_suspended:
+            return
         self._cell_s = self._cell_event_s = time.monotonic()
         with self._exclusive():  # the cell begins when the clock's current advance is over
             pass
-        if self._navigator is not None and not self._cells.running:
-            self._navigator.changes.check()
-            if self._watch().is_behind or self._kept_s != self.picture["time_s"]:
-                self._kept = []  # the saved picture follows what a cell has done
-            self._snapshots.nudge()
-        elif self._index is not None and not self._cells.running:
-            self._kept = []
+        if not self._cells.running:
+            if self._navigator is not None:
+                self._navigator.changes.check()
             self._snapshots.nudge()
         self._on_visibility_change()
 
@@ -883,6 +967,7 @@ class LiveViewController(StoreFollowing, Filming):
             except NotFound as error:
                 return {"name": name, "error": str(error)}
 
+        self._close_walkthrough()
         self._locator = locate
         self._set_mark(mark_of(name, found))
 

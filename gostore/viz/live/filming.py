@@ -17,7 +17,7 @@ from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds, figure_names
 from gostore.viz.film.focus import describe_missing_figure, figure_contents, titles_named
-from gostore.viz.film.frames import FRAMES_MIN, Film, frames_max_for
+from gostore.viz.film.frames import FRAMES_MIN, Film, Frame, frames_max_for
 from gostore.viz.film.playback import excerpt, rewind_data
 from gostore.viz.live.journal_film import film_before_view
 from gostore.viz.live.protocol_watch import ProtocolWatch
@@ -35,7 +35,25 @@ PAST_FRAMES_MAX: Final = 40
 PAST_DRAWN_NODES_MAX: Final = 1_000
 
 
-class Filming(Steering):
+class RecordSource:
+    """What :mod:`gostore.viz.live.recorded_view` asks of a view. The defaults suit one without a cluster."""
+
+    _shows_past = False
+
+    def _past_frames(self) -> list[Frame]:
+        return []
+
+    def _catch_up(self) -> None:
+        """Draw what has happened since the latest update. This advances no simulation."""
+
+    def _follow_cell(self) -> None:
+        """Draw the effects of a cell that has not displayed the view."""
+
+    def _note_output(self) -> None:
+        """Take note that the running cell displays the view."""
+
+
+class Filming(Steering, RecordSource):
     """A mixin that keeps the :class:`~gostore.viz.film.frames.Film` of the run that the view shows."""
 
     ring: Any
@@ -44,7 +62,6 @@ class Filming(Steering):
     _film: Film
     _original_film: Film | None = None
     _drawings = 0
-    _shows_past = False
     _has_time_bar = True
     _checks_figures = True
     _is_scripted = False
@@ -168,6 +185,9 @@ class Filming(Steering):
             self._film = Film()
         elif is_present and isinstance(cluster, SimProtocolCluster):  # a branch leaves its old future behind
             self._film = self._film.until(position_of(cluster))
+
+    def _past_frames(self) -> list[Frame]:
+        return list(self._film.frames)
 
     def _record_picture(self, picture: Picture, ring: dict[str, Any]) -> None:
         self._shows_past = self._navigator is not None and self._navigator.rerun is not None

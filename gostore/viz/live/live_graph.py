@@ -23,7 +23,6 @@ import traitlets
 
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, TooLarge
 from gostore.core.events import CALLBACK_TRIGGERS, Event
-from gostore.core.notebook_markup import volatile
 from gostore.core.plural import plural
 from gostore.core.view_arguments import UPDATE_S
 from gostore.sim.clusters.base import SimulatedCluster
@@ -31,6 +30,7 @@ from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
 from gostore.testbed.index import cluster_index
+from gostore.testbed.last_looks import look_together
 from gostore.trace.rumour import Rumour
 from gostore.viz.cluster import recent_events
 from gostore.viz.cluster.graph_annotations import annotate_store_graph
@@ -40,15 +40,14 @@ from gostore.viz.cluster.headline import story_of
 from gostore.viz.cluster.stable_places import Place, can_extend, find_room
 from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
 from gostore.viz.cluster.store_graphs import KINDS, LIVE_READER, LiveReader
-from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.cluster.view_model import Picture, check_layout, fits_circle, given_position, graph_picture
+from gostore.viz.film.playback import Shot
 from gostore.viz.live.controller import SIGHT_S, SNAPSHOT_REST_S, LiveViewController, checked_interval_s
 from gostore.viz.live.key_markers import Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.periodic import pump_of_view
 from gostore.viz.live.simulated_moments import SimulatedMoments
 from gostore.viz.live.walkthrough import Walkthrough
 from gostore.viz.live.widget import NOT_LIVE, GraphView, _graph_ring, _with_python_nulls
-from gostore.viz.static_image import image, live
 from gostore.viz.store_table.table import Selection
 
 POLL_S: Final = 1.0
@@ -58,6 +57,7 @@ REST_OWED_S_MAX: Final = 10.0
 """The moments of a simulation come in bursts, so they may put off this much rest. Further moments are left out."""
 STILL_S: Final = 5.0
 """The least time between two updates of the saved picture, unless a cell ends."""
+LONG_CELL_S: Final = 3.0
 VERTICES_MAX: Final = 5_000
 ABSENT_MAX: Final = 16
 """The vertices whose places stay reserved after they have disappeared, as a killed node may."""
@@ -76,7 +76,7 @@ class LiveGraphView(GraphView, LiveViewController):
     _read_at: object = None
     """The progress of a simulation at the latest update."""
     _rested_s = -math.inf
-    _saved: Picture | None = None
+    _footnote = NOT_LIVE
     _news: Rumour | None = None
     _played: Rumour | None = None
     """The latest rumour that the view has begun to play by itself."""
@@ -111,10 +111,16 @@ class LiveGraphView(GraphView, LiveViewController):
     def __repr__(self) -> str:
         return "<GraphView of a cluster>"
 
-    def stored_html(self) -> str:
-        return volatile(live(self.place, image(self.svg(), picture_alt_text(self.picture)) + NOT_LIVE))
+    def _shot(self) -> Shot:
+        self._resume()
+        return super()._shot()
+
+    def _look_last(self) -> None:
+        if self._read_at != self._progress():
+            super()._look_last()
 
     def refresh(self) -> None:
+        self._resume()
         self._draw_snapshot()
 
     def dock(self) -> None:
@@ -123,14 +129,19 @@ class LiveGraphView(GraphView, LiveViewController):
         super().dock()
 
     def close(self) -> None:
+        if self._shown:
+            look_together([self._follow_cell])
         LiveViewController.close(self)
         super().close()
 
     @property
     def seen(self) -> bool:
-        """Whether a page may show the view. A report that it is out of sight holds even while a cell runs."""
+        """Whether a page may show the view. One that was out of sight may have been scrolled to during a long cell."""
+        return self._is_in_sight() or (self._cells.executing and time.monotonic() > self._cell_s + LONG_CELL_S)
+
+    def _is_in_sight(self) -> bool:
         reports = [seen for seen, _ in list(self._visibility.values())]
-        return (any(reports) or not reports) and (self._cells.executing or super().seen)
+        return (any(reports) or not reports) and super().seen
 
     # -- the moments
 
@@ -156,14 +167,14 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _watch_moments(self) -> None:
         """Let a simulation pause for this view only while it is in sight. Any callback of a protocol is a change."""
-        if not self._is_simulated or self.seen == (self._moments is not None):
+        if not self._is_simulated or self._is_in_sight() == (self._moments is not None):
             return
         with self._updating:
             if self._moments is not None:
                 self._moments.close()
             changes = CALLBACK_TRIGGERS if self._store is None else ("fs_write", "fs_delete", "fs_move")
             cluster: Any = self._source
-            is_wanted = self.seen and not self._ended
+            is_wanted = self._is_in_sight() and not self._ended
             self._moments = SimulatedMoments(cluster, self._draw_moment, tuple, changes) if is_wanted else None
 
     def _one_moment(self) -> AbstractContextManager[Any]:
@@ -179,7 +190,7 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _tick(self) -> None:
         self._watch_moments()
-        self._ticks.interval_s = UPDATE_S if self.seen else SIGHT_S
+        self._ticks.interval_s = UPDATE_S if self.seen or self._cells.executing else SIGHT_S
         if cast("Any", self._source)._stopped:
             self._snapshots.nudge()
             return
@@ -223,8 +234,8 @@ class LiveGraphView(GraphView, LiveViewController):
             self._snapshots.stop()
         elif self.seen and is_due and rest_s <= 0:
             self._draw_snapshot(0.0 if self._read_at is None else min(self._poll_s, POLL_S))
-        if self._saved is not self.picture and time.monotonic() >= self._next_keep_s and not self._ended:
-            self._saved, self._next_keep_s = self.picture, time.monotonic() + STILL_S
+        if time.monotonic() >= self._next_keep_s and not self._ended:
+            self._next_keep_s = time.monotonic() + STILL_S
             self._keep()
 
     def _progress(self) -> object:
@@ -236,7 +247,6 @@ class LiveGraphView(GraphView, LiveViewController):
     def _on_cell(self) -> None:
         if not self._cells.running:
             self._read_at = None  # The cell may have changed a variable that the function reads.
-            self._next_keep_s = -math.inf
             self._snapshots.nudge()
         super()._on_cell()
 

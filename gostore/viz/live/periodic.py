@@ -38,9 +38,12 @@ class PeriodicThread:
         self._wake = threading.Event()
         self._nudged = False
         self._stopped = threading.Event()
-        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._thread = threading.Thread(name=name)
 
     def start(self) -> None:
+        """Begin the calls, or resume them after :meth:`stop`."""
+        self._thread = threading.Thread(target=self._run, name=self._thread.name, daemon=True)
+        self._stopped.clear()
         self._thread.start()
 
     @property
@@ -69,7 +72,7 @@ class PeriodicThread:
             self._thread.join(STOP_TIMEOUT_S)
 
     def _run(self) -> None:
-        while not self._stopped.is_set():
+        while not self._stopped.is_set() and self._thread is threading.current_thread():
             started_s = time.monotonic()
             while (left_s := started_s + self._interval_s - time.monotonic()) > 0 and not self._nudged:
                 self._wake.wait(left_s)
@@ -94,6 +97,7 @@ class PeriodicLoopTask(PeriodicThread):
     _worked_s = 0.0
 
     def start(self) -> None:
+        self._stopped.clear()
         self._reschedule()
 
     def _reschedule(self) -> None:

@@ -83,7 +83,8 @@ class StoreFollowing(Following):
         except UnicodeEncodeError:
             raise BadRequest(f"target = {target!r:.40}: expected valid Unicode; remove the lone surrogate") from None
         self._show_now()
-        selection = self._look_up(target, container)
+        is_last_state = self._ended and target == self._selection.text and self._selection.container == container
+        selection = self._selection if is_last_state else self._look_up(target, container)
         self._close_walkthrough()
         self._unmark()
         self._select(selection)
@@ -197,6 +198,7 @@ class StoreFollowing(Following):
         with self._drawing:
             if selection.text != self._selection.text:
                 self._stop_observing()
+                self._requests = None
             self._selection = selection
             self._row.follow(selection.row)
             self._observe_requests()
@@ -244,6 +246,8 @@ class StoreFollowing(Following):
             with contextlib.suppress(GoStoreError):  # the shard's line tells why it does not answer
                 renewed = self._look_up_keys(selection.text, selection.container)
         renewed = self._with_replicas(renewed)
+        if getattr(self._source, "_stopped", False):  # Stopped nodes answer nothing, which would erase the values.
+            return
         with self._drawing:
             self._selection = renewed if self._selection is selection else self._selection
             self._observe_requests()
@@ -261,9 +265,8 @@ class StoreFollowing(Following):
             self._requests.shards = shards
 
     def _stop_observing(self) -> None:
-        if self._requests is not None:
+        if self._requests is not None and self._requests in self._observed.observers:
             self._observed.observers.remove(self._requests)
-        self._requests = None
 
     def _on_request(self) -> None:
         self._has_request_changed = True

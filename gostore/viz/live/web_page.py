@@ -51,7 +51,11 @@ let shown = false;
 const connect = () => {
   const events = new EventSource("events");
   events.onmessage = receive;
-  events.onerror = () => { if (events.readyState === EventSource.CLOSED) setTimeout(connect, 3000); };
+  events.onopen = () => { model.remedy = ""; };
+  events.onerror = () => {
+    model.remedy = "Check that gostore up is running, and open the address that it prints.";
+    if (events.readyState === EventSource.CLOSED) setTimeout(connect, 3000);
+  };
 };
 const receive = ({ data }) => {
   const { traits, message } = JSON.parse(data);

@@ -5,7 +5,7 @@ iopub socket may be used from any thread, so the view keeps updating while a cel
 traits hold the whole state, so a page that is opened late or reloaded can start from them.
 
 A cell's output holds a static image, which the front end replaces with the live view (:mod:`gostore.viz.static_image`).
-The image is rewritten when a node's state changes and when the cluster stops, so a saved notebook shows the last state.
+:mod:`gostore.viz.live.recorded_view` chooses the moments that it shows.
 """
 
 from __future__ import annotations
@@ -20,26 +20,28 @@ from typing import TYPE_CHECKING, Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest
-from gostore.core.notebook_markup import volatile
 from gostore.core.plural import plural
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
+from gostore.system.browser import IN_TAB
 from gostore.system.gc_tuning import fewer_collections
+from gostore.testbed.last_looks import look_together
 from gostore.viz.cluster.graph_annotations import annotate_store_graph
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.networkx_graph import graph_of
-from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.cluster.value_colors import ValueColors
 from gostore.viz.cluster.view_model import GraphLayout, Picture, graph_picture, node_ids, ring_of
 from gostore.viz.film.captions import Position
 from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.frames import Film, Frame
 from gostore.viz.film.picture_view import PictureView
-from gostore.viz.film.playback import Shot, stored_animation
+from gostore.viz.film.playback import Shot
+from gostore.viz.live.cell_tracker import current_run
 from gostore.viz.live.controller import LiveViewController
 from gostore.viz.live.film_player import FilmPlayer
+from gostore.viz.live.recorded_view import RecordedView
 from gostore.viz.live.still import take_still, wait_for_messages
-from gostore.viz.static_image import can_be_replaced, image, live
+from gostore.viz.static_image import can_be_replaced
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -60,7 +62,7 @@ class _Reported(str):
     __slots__ = ()
 
 
-class ClusterView(PictureView, LiveViewController):
+class ClusterView(RecordedView, LiveViewController):
     """The notebook widget that shows a cluster live: ``cluster.view()``.
 
     For a protocol, ``color``, ``label``, ``edges``, ``log``, ``chart`` and ``layout`` each select a value of every
@@ -109,6 +111,7 @@ class ClusterView(PictureView, LiveViewController):
     """The node that was clicked, whose details are shown and to which the buttons for faults apply; or None."""
     _debugger: Any = None
     _has_requests = True
+    _footnote = NOT_LIVE
 
     @suggests_keywords
     def __init__(
@@ -201,9 +204,6 @@ class ClusterView(PictureView, LiveViewController):
         wait_for_messages(self)
         return take_still(self)
 
-    def stored_html(self) -> str:
-        return volatile(live(self.place, image(self._moving(), picture_alt_text(self.picture)) + NOT_LIVE))
-
     def _show_debugger(self, debugger: Any) -> None:
         if not can_be_replaced():
             super()._show_debugger(debugger)
@@ -232,6 +232,7 @@ class ClusterView(PictureView, LiveViewController):
 
     def graph(self) -> nx.DiGraph:
         """Return the cluster state that the live view currently shows, as a networkx graph."""
+        self._resume()
         if getattr(self._source, "topology", None) is not None:
             return self.cluster.graph()
         with self._drawing:
@@ -284,20 +285,15 @@ class ClusterView(PictureView, LiveViewController):
         return super().save(path)
 
     def _shot(self) -> Shot:
+        self._resume()
         frame = Frame(Position(self.picture["time_s"]), self.picture, self.ring, walkthrough=self.walkthrough)
         return Shot(frame, 0.0, hop=len(self.walkthrough.get("steps", ())))
-
-    def _moving(self) -> str:
-        with self._drawing:
-            frames = list(self._film.frames)
-            # While an earlier step is shown, the stored animation still tells the whole run.
-            if not (self._shows_past and frames):
-                frames.append(self._shot().frame)
-        return stored_animation(frames)
 
     def close(self) -> None:
         """Stop updating the live view, and release its cluster, which keeps running. The last image stays."""
         was_open = hasattr(self, "_unsubscribe")
+        if self._shown:
+            look_together([self._follow_cell])
         LiveViewController.close(self)
         self._close_debugger()
         if was_open:
@@ -340,7 +336,7 @@ def film_of(view: ClusterView, *, checks_figures: bool = True) -> Film:
     return view._final_film(None, None)
 
 
-class GraphView(PictureView):
+class GraphView(RecordedView):
     """A view of any networkx graph, drawn like a cluster. Assign :attr:`graph` to draw another or a changed graph.
 
     ``cluster.view("ring")`` and ``cluster.view(function)`` return one that follows the cluster, and marks what
@@ -396,7 +392,8 @@ class GraphView(PictureView):
         annotate_store_graph(picture, graph)
         self.ring = _graph_ring(graph)
         self.picture = picture
-        self._keep()
+        if IN_TAB or current_run() is None:  # Otherwise the end of the cell stores it, once for all its graphs.
+            self._keep()
 
     def _picture_of(self, graph: nx.Graph) -> Picture:
         return graph_picture(graph, layout=self._layout, title=self._title, colors=self._colors)
@@ -409,9 +406,6 @@ class GraphView(PictureView):
         """Return a picture of the graph as it is now: an HTML string that a notebook displays."""
         self.refresh()
         return take_still(self, self.graph)
-
-    def stored_html(self) -> str:
-        return volatile(super().still())
 
     def refresh(self) -> None:
         """Draw the graph again. A view of a cluster first reads it anew, even while it is out of sight."""

@@ -16,7 +16,7 @@ from gostore.core.errors import BadRequest
 from gostore.sim.machines.errors import BrokenInvariant
 from gostore.viz.film import frames, gif
 from gostore.viz.film.deltas import deltas_of, share_parts
-from gostore.viz.film.playback import shots_of
+from gostore.viz.film.playback import shots_of, stored_animation
 from gostore.viz.live.widget import film_of
 from tests.support.film_gallery import Relay, Wave, lost_update
 from tests.support.saved_films import frames_in, frames_in_html
@@ -296,7 +296,7 @@ def test_the_stored_picture_keeps_a_crash_among_many_later_changes():
         cluster.faults.restart_sync("n3")
         for _ in range(40):
             view.step(0.1)
-        assert "n3: down" in view._moving() or "n3 is down" in view._moving()
+        assert "n3 is down" in stored_animation(view._past_frames())
 
 
 def test_the_stored_picture_keeps_the_moment_at_which_two_nodes_share_a_colour():
@@ -306,7 +306,7 @@ def test_the_stored_picture_keeps_the_moment_at_which_two_nodes_share_a_colour()
     with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view(color=role)) as view:
         for _ in range(60):
             view.step(0.1)
-        assert "chosen (2)" in view._moving()
+        assert "chosen (2)" in stored_animation(view._past_frames())
 
 
 def test_the_store_is_filmed_also_if_its_view_opens_after_the_crash():

@@ -1,6 +1,8 @@
 // -- entry points: mounting the live view in the page
 
 function initialize({ model }) {
+  connect(model);
+  if (model.get("docking") && hasNoKernel(model)) return; // each output keeps its own stored picture
   const views = []; // one for each copy of the cell's output on the page
   const mount = (element) => {
     if (views.some((one) => one.home === element)) return;

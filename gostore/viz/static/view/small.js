@@ -8,6 +8,7 @@ function make(tag, attributes = {}, ...children) {
 }
 
 function initialize({ model }) {
+  connect(model);
   return claimPlace(model.get("place"), (element) => show(model, element));
 }
 

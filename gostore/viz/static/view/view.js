@@ -555,20 +555,24 @@ class View {
     const note = this.picture.mode === "graph" ? "" : this.picture.note;
     this.join.hidden = !this.picture.join || this.store.isWanted; // a lecture has room for only one of them
     const silent = performance.now() - this.heard;
+    const remedy = silent > BEAT_MS ? remedyIfDisconnected(this.model) : "";
     let [status, words] = [this.picture.status, this.picture.status];
     if (this.recorded) [status, words] = ["recorded", "recorded"];
     else if (this.paused) [status, words] = ["paused", "frozen"];
     else if (this.bar.t !== null || this.isReplaying()) [status, words] = ["paused", "replay"];
-    else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["lost", `no update for ${Math.floor(silent / 1000)} s`];
+    else if (status !== "stopped" && remedy) [status, words] = ["lost", "disconnected"];
+    else if (isOutdated(this.model)) [status, words] = ["late", "loading"];
+    else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["late", `no update for ${Math.floor(silent / 1000)} s`];
     else if (note) [status, words] = ["lost", note];
     else if (status === "live" && this.freshness.ageS >= LATE_S) [status, words] = ["late", `${Math.floor(this.freshness.ageS)} s behind`];
     else if (this.picture.clock) [status, words] = ClockControls.status(this.picture.clock);
     put(this.status, { "data-status": status, title: words });
     put(this.root, { "data-status": status });
     say(this.status, words);
-    const { head, more } = this.storyOf(this.picture);
-    say(this.storyHead, head && status === "lost" && !note ? `Disconnected. Last update: ${head}` : head);
-    const waits = this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
+    const story = this.storyOf(this.picture);
+    const { head, more } = status === "lost" && remedy ? { head: `Disconnected. ${remedy}`, more: `Last update: ${story.head}` } : story;
+    say(this.storyHead, head);
+    const waits = !remedy && this.picture.status === "paused" && !this.picture.clock.held && this.bar.t === null && !this.clock.isUsed && !this.picture.is_finished;
     const hasPlay = this.picture.mode !== "graph" && !this.store.step && !(this.layout === "beside" && this.walk.data); // a docked walkthrough hides the time bar
     const hasRoom = !this.picture.table || this.layout === "page" || head.length + more.length <= HINTED_LETTERS_MAX;
     say(this.storyMore, waits && hasPlay && hasRoom ? `${more} Press Play to let time pass.` : more);

@@ -1,0 +1,145 @@
+"""What a notebook stores of a view that changes.
+
+Theory of operation. Each output keeps the *moment* at which its cell ended, and a folded film of what has happened
+since the view's previous output. Only the newest output is ever rewritten: it also has the labelled film of what has
+followed its moment. The next output takes those frames over, so every part of the run is stored in one place.
+
+The view's threads rewrite the newest output from time to time. Tools such as nbconvert accept an update only from the
+running cell, so the kernel's main thread also sends one at the end of each cell that has changed the picture.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+import weakref
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+import traitlets
+
+from gostore.core.notebook_markup import running_shell, volatile
+from gostore.testbed.last_looks import look_together
+from gostore.viz.cluster.page_svg import page_svg, page_with_sequel
+from gostore.viz.cluster.svg import picture_alt_text
+from gostore.viz.film.frames import Frame, picture_content
+from gostore.viz.film.picture_view import PictureView
+from gostore.viz.film.playback import STORED_FRAMES_MAX, key_frames
+from gostore.viz.live.cell_tracker import current_run
+from gostore.viz.live.filming import RecordSource
+from gostore.viz.static_image import image, live
+
+LATER: Final = "Later, after this cell had ended"
+EARLIER: Final = "Film of what led to this picture"
+FRAMES_MAX: Final = 4 * STORED_FRAMES_MAX
+"""The frames from which a stored film is chosen. More are thinned out to half as many."""
+REST_S: Final = 5.0
+"""A minor change between two cells is stored once the picture has rested so long, as that rebuilds the output."""
+
+_recording: Final[weakref.WeakSet[RecordedView]] = weakref.WeakSet()
+_writing: Final = threading.RLock()
+"""Guards the outputs. Acquire it after a view's own locks."""
+
+
+@dataclass
+class _Output:
+    """A view's newest output. ``run`` is the run of its cell, and ``earlier`` ends with its moment."""
+
+    run: object
+    earlier: list[Frame]
+    later: list[Frame] = field(default_factory=list)
+    bundle: dict[str, Any] | None = None
+    """What the output holds, or None if that is out of date."""
+    is_sent_by_cell: bool = True
+    changed_s: float = 0.0
+
+
+class RecordedView(PictureView, RecordSource):
+    """A view whose outputs keep their moments."""
+
+    _output: _Output | None = None
+    _footnote = ""
+
+    def _ipython_display_(self) -> None:
+        self._catch_up()
+        self._note_output()
+        with _writing:
+            previous = self._output
+            frames = self._past_frames() if previous is None else [previous.earlier[-1], *previous.later]
+            if previous is not None and previous.later:
+                previous.later, previous.bundle = [], None
+                self._keep()
+            self._output = _Output(current_run(), key_frames([*frames, self._shot().frame]))
+            super()._ipython_display_()
+        if (shell := running_shell()) is not None:
+            _recording.add(self)
+            if _after_cell not in shell.events.callbacks["post_run_cell"]:
+                shell.events.register("post_run_cell", _after_cell)
+
+    @traitlets.observe("picture", "walkthrough")
+    def _record_frame(self, _: object) -> None:
+        # The view has looked once more before the stop, whose own picture would only replace that headline.
+        if self._output is None or self._shows_past or self.picture["status"] == "stopped":
+            return
+        with _writing:
+            output, frame = self._output, self._shot().frame
+            if _content(frame) != _content((output.later or output.earlier)[-1]):
+                output.later.append(frame)
+                output.bundle, output.is_sent_by_cell, output.changed_s = None, False, time.monotonic()
+            if len(output.later) > FRAMES_MAX:
+                output.later = key_frames(output.later, FRAMES_MAX // 2)
+
+    def _is_shown_by(self, run: object) -> bool:
+        return self._output is not None and self._output.run is run
+
+    def _end_cell(self, run: object) -> None:
+        with _writing:
+            output = self._output
+            if output is None or output.is_sent_by_cell:
+                return
+            if output.run is run:
+                output.earlier, output.later, output.bundle = output.earlier + output.later, [], None
+            else:
+                output.later[-1] = replace(output.later[-1], ends_cell=True)
+            output.is_sent_by_cell = True
+            super()._keep()
+
+    def _keep(self) -> None:
+        with _writing:
+            if self._output is not None and self._output.bundle is None:
+                super()._keep()
+
+    def _keep_at_rest(self) -> None:
+        if self._output is not None and time.monotonic() > self._output.changed_s + REST_S:
+            self._keep()
+
+    def stored_html(self) -> str:
+        return str(self._drawn_output([*self._past_frames(), self._shot().frame], [])["text/html"])
+
+    def _bundle(self) -> dict[str, Any]:
+        output = self._output
+        assert output is not None
+        output.bundle = output.bundle or self._drawn_output(output.earlier, output.later)
+        return output.bundle
+
+    def _drawn_output(self, earlier: list[Frame], later: list[Frame]) -> dict[str, Any]:
+        *before, moment = key_frames(earlier)
+        svg = page_with_sequel(moment, LATER, key_frames(later)) if later else page_svg(moment)
+        html = image(svg, picture_alt_text(moment.picture))
+        if before:
+            html += f"<details><summary>{EARLIER}</summary>{image(page_svg(moment, before), EARLIER)}</details>"
+        html = live(self.place, html + self._footnote)
+        return {"text/plain": self._first_text, "text/html": volatile(html), "image/svg+xml": volatile(svg)}
+
+
+def _content(frame: Frame) -> list[Any]:
+    return [picture_content(frame.picture), frame.ring, frame.walkthrough]
+
+
+def _after_cell(result: Any) -> None:
+    run = getattr(result, "info", None)  # A cell that was cancelled has no result.
+    views = list(_recording)
+    behind = [view for view in views if view._shown and view is not getattr(result, "result", None)]
+    look_together(view._catch_up if view._is_shown_by(run) else view._follow_cell for view in behind)
+    for view in views:
+        view._end_cell(run)

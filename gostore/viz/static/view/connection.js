@@ -1,0 +1,56 @@
+// -- a widget's connection to its kernel
+
+/** The connection of each widget by its `place`: the ipywidgets `model`, and whether its state `isOutdated`. */
+const CONNECTIONS = new Map();
+
+// Tell the kernel that the widget has loaded. Never await this in `initialize`, because it waits for that function.
+async function connect(proxy) {
+  const model = proxy.widget_manager && proxy.set({}); // Backbone returns the model behind anywidget's proxy
+  if (!model) return;
+  const connection = { model, isOutdated: false };
+  CONNECTIONS.set(proxy.get("place"), connection);
+  try {
+    await model._handle_comm_msg?.({ content: { data: {} } });
+  } catch {
+    if (model.comm) revive(connection);
+  }
+  if (model.comm) proxy.send({ type: "loaded", is_late: connection.isOutdated });
+}
+
+// anywidget rejects every message to a widget that has taken more than 2 s to load, and has no public way to detect or
+// undo that. Its base class handles them instead. The kernel repeats the state that was missed (widget_base.py).
+function revive(connection) {
+  const { model } = connection;
+  const handle = Object.getPrototypeOf(Object.getPrototypeOf(model))._handle_comm_msg.bind(model);
+  const newer = {}; // another thread's update may overtake the repeated state
+  connection.isOutdated = true;
+  model.comm.on_msg((message) => {
+    if (!connection.isOutdated) return handle(message);
+    const { state, content } = message.content.data;
+    Object.assign(newer, state);
+    if (content?.type !== "state") return handle(message);
+    connection.isOutdated = false;
+    return handle({ content: { data: { method: "update", state: { ...content.state, ...newer } } } });
+  });
+}
+
+function isOutdated(proxy) {
+  return Boolean(CONNECTIONS.get(proxy.get("place"))?.isOutdated);
+}
+
+// Whether the kernel has closed the widget, or the widget comes from the saved state of a notebook.
+function hasNoKernel(proxy) {
+  const model = CONNECTIONS.get(proxy.get("place"))?.model;
+  return Boolean(model) && "comm_live" in model && !model.comm;
+}
+
+// Return what the user can do about a lost connection, or "" if it is not known to be lost. Silence proves nothing,
+// because the kernel may be busy.
+function remedyIfDisconnected(proxy) {
+  const model = CONNECTIONS.get(proxy.get("place"))?.model;
+  if (!model) return proxy.remedy ?? "";
+  const kernel = model.comm?.kernel;
+  if (hasNoKernel(proxy) || kernel?.isDisposed || model.comm?.jsServicesComm?.isDisposed) return "The kernel has ended; run the cells again.";
+  if (kernel?.connectionStatus && kernel.connectionStatus !== "connected") return "Check that Jupyter is running, and reload the page.";
+  return "";
+}

@@ -1,0 +1,124 @@
+"""Widgets come alive on a page that loads them slowly, and say "Disconnected" only when they are."""
+
+import pytest
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+WIDGETS = """
+import pathlib, time
+import ipywidgets, networkx as nx
+import gostore as gs
+from gostore.lab.ui.grade_table import Table
+from gostore.play.situation_table import SituationTable
+
+class Turn:
+    def on_request(self, request):
+        return True
+
+store = await gs.simulate(2, seed=1, db={"shards": 1})
+cluster = await gs.simulate(Turn, 2, seed=1)
+await cluster.ask("n1", "enter")
+names = ["none"]
+marks = gs.lab("07").grade(Turn, seeds=1)
+coverage = gs.explore(Turn, 2, ask={"n1": ["enter"]}, always=lambda nodes: None).coverage()
+
+def change(word):
+    view.caption(word)
+    boxed.caption(word)
+    protocol.caption(word)
+    film._film.captions.entries.clear()
+    film.caption(word)
+    names[:] = [word]
+    live_graph.refresh()
+    graph.graph = nx.path_graph(names)
+    game.begin([], word)
+    question.outcome = word
+    bars.drawn = [[word, *bars.drawn[0][1:]]]
+    grade.shown = {"check": next(row["name"] for row in grade.rows if row["call"]), "what": "see", "html": word}
+    situations.shown = {"row": 0, "html": word}
+
+def block():
+    while not pathlib.Path("go on").exists():
+        time.sleep(0.1)
+    pathlib.Path("go on").unlink()
+"""
+OPEN = """
+display(view := store.view(), ipywidgets.HBox([boxed := store.view()]), protocol := cluster.view())
+display(film := protocol.film(), live_graph := store.view(lambda _: nx.path_graph(names)))
+display(graph := gs.GraphView(nx.path_graph(1)), game := gs.play(Turn, 2, ask={"n1": ["enter"]}))
+display(question := gs.predict("Which?", ["a", "b"]), bars := gs.lab.bars([("Ann", "write", 1, 1, 9)]))
+display(grade := Table(marks), situations := SituationTable(coverage))
+change("alpha")
+block()
+"""
+KINDS = ("store", "box", "protocol", "film", "live graph", "graph", "game", "question", "bars", "grade", "situations")
+TEXT = """
+const cell = jupyterapp.shell.currentWidget.content.widgets[1];
+const output = cell.node.querySelectorAll(".jp-OutputArea-child")[arguments[0]];
+output?.scrollIntoView();
+return output?.querySelector(".gs-view, .gd, .gs-predict, .gs-bars, .gs-graded, .gs-passed")?.textContent ?? "";
+"""
+
+
+@pytest.fixture
+def open_slowly(tools, lab, chromium):
+    def open_slowly(cells, application="lab/tree"):
+        chromium.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": tools.SLOW_LOADING})
+        lab.write("slow.ipynb", cells)
+        return tools.Page(chromium, lab, "slow.ipynb", application)
+
+    yield open_slowly
+    lab.end_kernel(lab.kernel_of("slow.ipynb"))
+
+
+def start(tools, page, index):
+    run = "notebook.activeCellIndex = arguments[0]; jupyterapp.commands.execute('notebook:run-cell');"
+    page.script(tools.CODE_CELLS + run, index)
+
+
+@pytest.mark.parametrize("application", ["lab/tree", "notebooks"])
+def test_every_kind_shows_the_present_while_a_cell_blocks_and_after_a_reload(tools, lab, open_slowly, application):
+    page = open_slowly([WIDGETS, OPEN, "change('beta'); block()", "change('gamma')"], application)
+
+    def expect(word):
+        for index, kind in enumerate(KINDS):
+            tools.wait_for(f"{word!r} in the {kind}", lambda index=index: word in page.script(TEXT, index))
+
+    def wait_until_loaded():
+        page.wait_idle()
+        tools.wait_for("the widgets", lambda: page.script("return window.slowLoads") >= len(KINDS))
+
+    start(tools, page, 0)
+    start(tools, page, 1)
+    expect("alpha")
+    (lab.root / "go on").touch()
+    page.wait_idle()
+    page.script(tools.CODE_CELLS + "for (const cell of cells) cell.model.trusted = true;")  # as an HBox needs
+    page.command("docmanager:save")
+    page.driver.refresh()
+    wait_until_loaded()
+    start(tools, page, 2)
+    expect("beta")
+
+    page.command("docmanager:save")
+    page.driver.refresh()  # while the cell blocks
+    page.cell(0)
+    (lab.root / "go on").touch()
+    wait_until_loaded()
+    start(tools, page, 3)
+    expect("gamma")
+
+
+def test_a_silent_kernel_is_not_disconnected_but_one_that_has_ended_is(tools, lab, open_slowly):
+    page = open_slowly(["import gostore as gs\n(await gs.simulate(2, db={'shards': 1})).view(dock=True)"])
+    start(tools, page, 0)
+    tools.wait_for("the view", lambda: page.find(".gs-status[data-status=paused]"))
+    kernel = lab.processes_of(lab.kernel_of("slow.ipynb"))[0]
+    kernel.suspend()
+    try:
+        tools.wait_for("the silence", lambda: "no update for" in tools.text(page, ".gs-status"))
+        assert "Disconnected" not in tools.text(page, ".gs-story")
+    finally:
+        kernel.resume()
+    page.script("return jupyterapp.shell.currentWidget.sessionContext.restartKernel()")
+    tools.wait_for("the remedy", lambda: "Disconnected. The kernel has ended; run" in tools.text(page, ".gs-story"))
