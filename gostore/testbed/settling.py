@@ -30,6 +30,9 @@ UNSETTLED: Final = "the cluster is not settled"
 WARM_UP_TIMEOUT_S: Final = 10.0
 """How long a node may take to warm up. One that needs longer stays cold until the next wait."""
 
+HURRIES_MAX: Final = 4
+"""How often one wait starts the deferred garbage collections. Under a steady load, there is always another one."""
+
 
 class Settling:
     """Tracks what has happened to a cluster since it last settled, and waits until it has settled again."""
@@ -61,7 +64,7 @@ class Settling:
         is_recovering = not _down(cluster) <= self._known_down
         early = asyncio.create_task(self._warm_up(cluster, only_new=True)) if is_recovering else None
         try:
-            await cluster.wait_until(_instability(cluster), UNSETTLED, timeout_s)
+            await _wait_collected(cluster, timeout_s)
         finally:
             if early is not None:
                 early.cancel()
@@ -70,7 +73,7 @@ class Settling:
             return
         if self._ended:
             await self._forget(cluster)
-            condition = _instability(cluster, with_handovers=True)
+            condition = _instability(cluster, [], with_handovers=True)
             await cluster.wait_until(condition, UNSETTLED, max(deadline_s - loop.time(), WAIT_STATUS_TIMEOUT_S_MAX))
         _warn_of(await self._warm_up(cluster), "its first calls may be slower than later ones")
 
@@ -114,6 +117,21 @@ class Settling:
         return failures
 
 
+async def _wait_collected(cluster: Testbed, timeout_s: float) -> None:
+    """Wait until the cluster is stable, and has also run the garbage collections that its nodes have deferred."""
+    loop = asyncio.get_running_loop()
+    deadline_s = loop.time() + timeout_s
+    deferring: list[str] = []
+    await cluster.wait_until(_instability(cluster, deferring), UNSETTLED, timeout_s)
+    for _ in range(HURRIES_MAX):
+        if not deferring:
+            return
+        replies = await _tell(cluster, deferring, "hurry_collector", WAIT_STATUS_TIMEOUT_S_MAX)
+        _warn_of(_failures(replies), "the chunks of deleted files may remain")
+        left_s = max(deadline_s - loop.time(), 0.0)
+        await cluster.wait_until(_instability(cluster, deferring), UNSETTLED, left_s)
+
+
 async def _tell(cluster: Testbed, nodes: Sequence[str], function: str, timeout_s: float, *args: object) -> Statuses:
     """Call an idempotent function of these nodes, and once more if a node has just restarted or resumed."""
     replies = await cluster._ask_nodes(nodes, function, timeout_s, *args)
@@ -143,12 +161,16 @@ def _failures(replies: Statuses) -> list[str]:
     ]
 
 
-def _instability(cluster: Testbed, *, with_handovers: bool = False) -> Condition:
-    """Return a condition that holds once the membership, the replicas and the chunks are stable."""
+def _instability(cluster: Testbed, deferring: list[str], *, with_handovers: bool = False) -> Condition:
+    """Return a condition that holds once the membership, the replicas and the chunks are stable.
+
+    The condition fills ``deferring`` with the nodes that have deferred a garbage collection.
+    """
     not_counted = wait_conditions.not_counted()
 
     def missing(statuses: Statuses) -> Missing:
         replies = successful_statuses(statuses)
+        deferring[:] = [name for name, status in replies.items() if status.get("collection_deferred")]
         for status in replies.values():
             if failures := status.get("shard_failures"):  # A user's log stays stopped until its node restarts.
                 raise Timeout(f"{UNSETTLED}, and cannot settle: {failures[0]}")

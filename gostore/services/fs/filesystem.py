@@ -81,6 +81,9 @@ READ_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum number of bytes that one ``read`` call returns. The caller reads the rest with further calls."""
 CHUNKS_AHEAD: Final = 4
 """Number of chunks that one read fetches concurrently."""
+HURRY_CHECK_S: Final = 1.0
+HURRY_REPEAT_S: Final = 10.0
+"""Seconds between two checks whether this node needs prompt garbage collections, and between two notices of that."""
 
 LocalReplica = Callable[[str, str], VersionedValue | None]
 """A function that reads ``(container, key)`` from this node's replica of the shard, or returns None without one."""
@@ -107,6 +110,7 @@ class FileSystem:
     ) -> None:
         self._env = env
         self._cls = cls
+        self._peers = endpoint
         self._incarnation = endpoint.incarnation
         self._local = local
         self._shards = shards
@@ -135,7 +139,8 @@ class FileSystem:
             env, config.fs, self._transactions, self.tree, self.intents, self.replicas, self.collector, self._room
         )
         self.sessions = UploadSessions(self.writer_context)
-        self._transactions.on_sealed = self.holder.on_loose = self.collector.want
+        self._transactions.on_sealed = self.collector.want
+        self.holder.on_loose = self.collector.release
         self.replicas.on_abandoned = self.collector.want_twice
         endpoint.register(
             ChunkService(
@@ -166,7 +171,21 @@ class FileSystem:
             ("scrubber", self.scrubber),
         ):
             self._env.tasks.start(loop.run(), name=f"fs {name}")
+        self._env.tasks.start(self._hurry_collectors(), name="fs hurry")
         self._look_around(self._cls.view)
+
+    async def _hurry_collectors(self) -> None:
+        """Suspend the pauses of all collectors while garbage could fill this disk, or be reported as a lost chunk."""
+        while True:
+            await asyncio.sleep(HURRY_CHECK_S)
+            census = self.chunk_census.report()
+            if self.holder.is_short_of_space() or self.healer.damaged() or (census and census["lost"]):
+                for name in self._cls.view.online:
+                    self._peers.cast(name, "fs", "hurry", 3 * HURRY_REPEAT_S)
+                await asyncio.sleep(HURRY_REPEAT_S)
+
+    def hurry_collector(self) -> None:
+        self.collector.pause.hurry()
 
     async def warm_up(self, containers: Mapping[str, str]) -> None:
         """Prepare this node for its first use of the file system, if ``containers`` shows that it exists."""
@@ -236,6 +255,7 @@ class FileSystem:
                 "damaged": self.healer.found,
             },
             "census": census,
+            "collection_deferred": self.collector.pause.has_request,
             "disk": self.holder.disk(),
             "unsettled": unsettled,
         }
@@ -313,8 +333,8 @@ class FileSystem:
                 error.definite = False
             raise
         finally:
-            if removed.chunks:
-                self.collector.want()
+            if removed.credit:
+                self.collector.pause.request(removed.credit)
         entries = removed.entries + self._partly_removed.pop((path, condition), 0)
         if removed.is_partial:
             self._partly_removed[path, condition] = entries
@@ -413,7 +433,7 @@ class FileSystem:
 
         new, old = await self.tree.change(path, again, condition, request)
         if len(new.past) <= len(old.past):
-            self.collector.want()
+            self.collector.release(old.referenced(), new)
         return new
 
     async def prune(
@@ -425,7 +445,7 @@ class FileSystem:
         new, old = await self.tree.change(
             path, lambda header: replace(header, past=header.past[:keep]), condition, request
         )
-        self.collector.want()
+        self.collector.release(old.referenced(), new)
         return len(old.past) - len(new.past)
 
     async def complete(self, path: str) -> int:

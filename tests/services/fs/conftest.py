@@ -406,6 +406,9 @@ class Node:
     is_linearizable = True
     has_substitutes = False
 
+    def count_objects(self, container: str) -> int:
+        return 0  # The fake database has no local replicas.
+
     def may_hide_writes(self, nodes_away: int) -> bool:
         return False
 

@@ -47,6 +47,9 @@ KEYS_MAX: Final = 4096
 ANSWER_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum total size of the chunks that one ``get_all`` reply contains."""
 
+AMPLE_SPACE_BYTES: Final = 1024**3
+"""The free disk space from which garbage may always wait. It is four times the reserve of the write-ahead log."""
+
 _KEY = re.compile(r"[0-9a-f]{64}")
 
 
@@ -173,6 +176,11 @@ class LocalChunks:
         ``refuses`` is the reason why new chunks are rejected, or an empty string if they are accepted.
         """
         return {"free_bytes": self._blobs.spare_bytes(), "refuses": self._blobs.refuses()}
+
+    def is_short_of_space(self) -> bool:
+        """Return whether the disk is full, or has neither ample space nor room for as many chunks again."""
+        spare = self._blobs.spare_bytes()
+        return bool(self._blobs.refuses()) or (spare is not None and spare < min(self.figures()[1], AMPLE_SPACE_BYTES))
 
     def figures(self) -> tuple[int, int]:
         """Return the number of chunks held here and their total size in bytes."""

@@ -65,6 +65,9 @@ class Intent:
     parts: list[_Part] = field(default_factory=list)
     doubtful: bool = False
 
+    def chunks(self) -> list[Chunk]:
+        return [chunk for part in self.parts for chunk in part.chunks]
+
 
 class Intents:
     """Opens, extends, consumes and aborts this node's write intents, and tracks which of them are open.

@@ -122,9 +122,10 @@ class _BatchWrite:
             raise
         if intent is not None:
             self._context.intents.consumed(intent)
-        has_garbage = self._request.repeated or any(entry.header is not None for entry in old)
+        replaced = [entry.header for entry in old if entry.header is not None]
+        has_garbage = self._request.repeated or bool(replaced)
         if has_garbage or (intent is not None and await self._context.intents.may_remain(intent)):
-            self._context.collector.want()
+            self._context.collector.release(chunk for header in replaced for chunk in header.referenced())
         duration_s = asyncio.get_running_loop().time() - started_s
         for header in headers:
             self._context.env.events.publish(
@@ -172,7 +173,7 @@ class _BatchWrite:
 
     async def _given_up(self, intent: Intent) -> None:
         await self._context.intents.give_up(intent)
-        self._context.collector.want()
+        self._context.collector.release(intent.chunks())
 
     async def _look(self, writers: Sequence[Writer], folder: tuple[str, ...]) -> list[EntryLookup]:
         """Return the current directory entries for the batch's file names, or an empty list if their directory is

@@ -251,10 +251,10 @@ class Writer:
         done_before = self._request is not None and self._request.done_before
         # A first attempt that the client's retry has overtaken leaves its intent behind.
         has_other_attempts = repeated or (done_before and bool(self._chunks or self._splices))
-        replaced_chunks = before is not None and any(True for _ in before.referenced())
+        replaced_chunks = [] if before is None else list(before.referenced())
         # Chunks of another attempt, of a retried splice or of the replaced version may now be unreferenced.
         if has_other_attempts or self._splices > 1 or replaced_chunks:
-            self._context.collector.want()
+            self._context.collector.release(replaced_chunks, header)
         self._context.env.events.publish(
             "fs_write",
             path=header.path,
@@ -293,7 +293,7 @@ class Writer:
         )  # fmt: skip
         if self._intent is not None:
             if self._was_overtaken(self._intent):
-                self._context.collector.want()
+                self._context.collector.release()
             self._context.intents.consumed(self._intent)
             self._intent = None
         return headers
@@ -528,7 +528,7 @@ class Writer:
         self._intent = None
         if intent is not None:
             await self._context.intents.give_up(intent)
-        self._context.collector.want()
+        self._context.collector.release(intent.chunks() if intent else ())
 
 
 @dataclass(slots=True, eq=False)
