@@ -28,6 +28,9 @@ DROP: Final = "#D55E00"
 MARKER: Final = "#ffe466"
 """Yellow, which underlays what has changed in a live graph."""
 
+VIRIDIS: Final = ("#440154", "#472d7b", "#3b528b", "#2c728e", "#21918c", "#28ae80", "#5ec962", "#addc30", "#fde725")
+"""Samples of van der Walt and Smith's colour map, whose lightness grows evenly."""
+
 IDENTITIES: Final = OKABE_ITO[:5]
 NODE_COLORS: Final = (*IDENTITIES, "#8A5CD6", "#8C9A1E", "#A06A48", "#1FBFB8", "#C23B86", "#9C9CF0", "#62BE55")
 TEXTURES: Final = 8
@@ -89,6 +92,15 @@ def colors(count: int) -> list[str]:
 def nth_color(number: int) -> str:
     """Return one of an endless series of colours, in which each differs well from the previous ones."""
     return OKABE_ITO[number] if number < len(OKABE_ITO) else _hue(number * 137.508 / 360 % 1)
+
+
+def shade(number: float, low: float, high: float) -> str:
+    """Return the colour of a number on a continuous scale from ``low`` to ``high``."""
+    span = high / 2 - low / 2  # halves cannot overflow
+    position = (len(VIRIDIS) - 1) * ((number / 2 - low / 2) / span if span else 0.5)
+    index = min(int(position), len(VIRIDIS) - 2)
+    first, second = (bytes.fromhex(color[1:]) for color in VIRIDIS[index : index + 2])
+    return "#" + bytes(round(a + (b - a) * (position - index)) for a, b in zip(first, second, strict=True)).hex()
 
 
 def _hue(hue: float) -> str:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.health import HEALTHY
 from gostore.viz.cluster.crowded_graphs import shorten
+from gostore.viz.cluster.networkx_graph import NAMED_TOKENS_MAX
 from gostore.viz.cluster.state import LOOKS
 from gostore.viz.palette import DROP, GONE, INK, MUTED, NODE_COLORS, OKABE_ITO
 
@@ -43,7 +44,8 @@ def annotate_store_graph(picture: Picture, graph: nx.Graph) -> None:
     if annotate is not None:
         vertices = list(zip(picture["nodes"], graph.nodes.values(), strict=True))
         edges = list(zip(picture["links"], (data for _, _, data in graph.edges(data=True)), strict=False))
-        picture.setdefault("legend", annotate(picture, vertices, edges))
+        scales = [] if graph.graph.get("legend") else picture.pop("legend", [])
+        picture.setdefault("legend", annotate(picture, vertices, edges) + scales)
         if news := graph.graph.get("news"):
             picture["facts"] = [f"latest news: {news}"]
 
@@ -82,7 +84,13 @@ def _ring(picture: Picture, vertices: Drawn, edges: Drawn) -> Legend:
             link |= {"width": 8 if own.get("width") == ARC_WIDTH else link["width"], "on_ring": True}
     if picture["links"] and all("on_ring" in link for link in picture["links"]):
         picture["facts"].append("clockwise, each owns the arc before it")
-    return _owners_legend(vertices, colors)
+    legend = _owners_legend(vertices, colors)
+    if 0 < len(legend) <= len(NODE_COLORS) and len(vertices) > NAMED_TOKENS_MAX and "legend" not in picture:
+        for node, data in vertices:
+            if node["tag"]["text"] == data.get("node"):
+                node["label"] = ""
+                node["tag"]["is_in_legend"] = True
+    return legend
 
 
 def _is_arc(start: dict[str, Any], end: dict[str, Any]) -> bool:

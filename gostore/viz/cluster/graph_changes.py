@@ -226,8 +226,8 @@ class GraphChanges:
 
 
 def _look(part: Part) -> list[Any]:
-    """Return the attributes whose change is marked. Labels and widths often hold counters, which always change."""
-    return [part["color"], part["look"], part.get("state"), part.get("dashed")]
+    """Return the attributes whose change is marked. Labels, widths and measured colours change all the time."""
+    return [part.get("is_measured") or part["color"], part["look"], part.get("state"), part.get("dashed")]
 
 
 def _changes_again(before: _Moment, latest: _Moment, now: _Moment) -> bool:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.health import HEALTHY
+from gostore.core.plural import plural
 from gostore.viz.cluster.crowded_graphs import shorten
 from gostore.viz.cluster.view_model import Picture, _edge, _plain_node
-from gostore.viz.palette import GONE, INK
+from gostore.viz.palette import DROP, GONE, INK, MUTED
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -21,31 +21,25 @@ KEY_RADIUS: Final = 0.76
 
 
 def fold_shards(picture: Picture, graph: nx.DiGraph) -> Picture:
-    """Return a picture of the replicas with one vertex for all healthy and unchanged shards that hold no file.
-
-    The other shards without a file have their unchanged copies drawn ``faint``.
-    """
-    fileless = {name for name, data in graph.nodes.items() if data["kind"] == "shard" and not graph.pred[name]}
-    changed = {link["a"] for link in picture["links"] if "change" in link or link["dashed"]}
-    idle = {name for name in fileless - changed if graph.nodes[name]["health"] == HEALTHY}
-    links = [
-        link | {"faint": True} if link["a"] in fileless and "change" not in link and not link["dashed"] else link
-        for link in picture["links"]
+    """Return a picture of the replicas with one vertex for the shards that hold no file, unless there are no files."""
+    shards = [name for name, kind in graph.nodes(data="kind") if kind == "shard"]
+    fileless = {name: graph.nodes[name]["health"] for name in shards if not graph.pred[name]}
+    if len(fileless) in (0, len(shards)):
+        return picture
+    facts = [
+        [name, ", ".join([health, *(node for node, copy in graph[name].items() if copy["state"] == "held")])]
+        for name, health in fileless.items()
     ]
-    if len(idle) < 2:
-        return picture | {"links": links}
-    folded = [node for node in picture["nodes"] if node["id"] in idle]
-    copies = Counter(link["b"] for link in links if link["a"] in idle)
-    label = f"{len(idle)} {'shards' if idle == fileless else 'more'}"
-    facts = [["unchanged shards without a file", ", ".join(node["id"].split()[-1] for node in folded)]]
-    facts += [[f"copies on {name}", str(copies[name])] for name in graph if name in copies]
-    middle = min(folded, key=lambda node: abs(node["y"]))
-    vertex = middle | {"id": FOLDED, "label": label, "facts": facts, "r": 7, "tag": middle["tag"] | {"text": label}}
-    bundles = [_edge(FOLDED, name, {}, GONE, directed=False, tint="") | {"faint": True} for name in copies]
+    troubled = sum(health != HEALTHY for health in fileless.values())
+    label = plural(len(fileless), "shard")
+    first = next(node for node in picture["nodes"] if node["id"] in fileless)
+    vertex = _plain_node(FOLDED, {"label": label}, (first["x"], 0), DROP if troubled else MUTED)
+    vertex |= {"facts": facts, "r": 7, "tag": first["tag"] | {"text": label}}
+    words = f"{label} without files" + (f", {troubled} not healthy" if troubled else "")
     return picture | {
-        "nodes": [*(node for node in picture["nodes"] if node["id"] not in idle), vertex],
-        "links": [*bundles, *(link for link in links if link["a"] not in idle)],
-        "legend": [*picture["legend"], [f"{len(idle)} unchanged shards are folded", "none", "words"]],
+        "nodes": [*(node for node in picture["nodes"] if node["id"] not in fileless), vertex],
+        "links": [link for link in picture["links"] if fileless.keys().isdisjoint((link["a"], link["b"]))],
+        "legend": [*picture["legend"], [words, "none", "words"]],
     }
 
 

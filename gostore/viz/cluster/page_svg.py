@@ -106,6 +106,7 @@ class _Page(Sheet):
 
     def _draw_graph(self) -> None:
         legend, legend_px = svg.draw_legend(self._picture, 8)
+        self.y += 10  # for a label above the highest vertex
         self._draw_ring(self._stage_px(reserved_px=legend_px + 6))
         self.place(legend, _CENTRED_X, 0, legend_px)
 
@@ -136,12 +137,10 @@ class _Page(Sheet):
         if not self._is_compact:
             self._draw_overview()
             draw_table(self, picture, self._bottom)
-        elif replay or table["selection"]:
+        elif lines := followed_lines(picture):
             if picture["mark"] and not replay and self._bottom - self.y > 1.5 * svg.RING_PX:
                 self._draw_ring(SMALL_STAGE_PX if self._ring.get("tokens") else svg.RING_PX)
             row = table["rows"][table["open"]]
-            lines = first_file_lines(row["lines"]) if table["open"] == "files" else row["lines"]
-            lines = [line for line in lines if line["kind"] != "belief" or line.get("is_chosen", True)]
             if replay.get("kind") == "repair":
                 copies = replay["steps"][0]["table"]["rows"]["files"]["ring"]["arrows"]
                 lines = [*lines, *(_message(*copy) for copy in copies)]
@@ -189,8 +188,15 @@ class _Page(Sheet):
             column.write("no room for a further panel", MUTED)
 
 
-def first_file_lines(lines: Sequence[Picture]) -> list[Picture]:
-    """Return the lines of the row Files that are about its first file."""
+def followed_lines(picture: Picture) -> list[Picture]:
+    """Return the lines of the store's table that are about the followed file, keys or node, or of a replay."""
+    table = picture.get("table", {"selection": ""})
+    # A replay's table has no selection. The marker of a key is newer than the selection.
+    if table.get("selection") == "" or ("selection" in table and picture["mark"] and picture["mark"].get("is_key")):
+        return []
+    lines = table["rows"][table["open"]]["lines"]
+    if table["open"] != "files" or not lines:
+        return [line for line in lines if line["kind"] != "belief" or line.get("is_chosen", True)]
     path = lines[0]["label"]
     return [lines[0], *takewhile(lambda line: line["kind"] != "heading" or line.get("follow") == path, lines[1:])]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import weakref
 from collections.abc import Mapping
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final
@@ -28,13 +29,17 @@ COLUMN_X: Final = 0.85
 """The position of the outer columns in the graph of replicas, which leaves room for their labels."""
 
 Members = dict[str, dict[str, Any]]
+Lines = dict[int, dict[str, float]]
+"""The places in each column of the graph of replicas."""
 
 
 class LiveReader:
-    """A live view that reads graphs. It has just polled the store, and its vertices stay in place."""
+    """A live view that reads graphs. It has just polled its own cluster, and its vertices stay in place."""
 
-    def __init__(self) -> None:
-        self.lines: dict[int, dict[str, float]] = {}  # the places in each column
+    def __init__(self, cluster: object) -> None:
+        self.own = weakref.ref(cluster)
+        self.places: weakref.WeakKeyDictionary[Testbed, Lines] = weakref.WeakKeyDictionary()
+        """The places of the vertices of each cluster that the view has read."""
 
 
 LIVE_READER: Final[ContextVar[LiveReader | None]] = ContextVar("live reader", default=None)
@@ -46,7 +51,8 @@ def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGra
         raise BadRequest(f"kind must be one of {', '.join(KINDS)}, got {kind!r:.100}; or leave it out")
     index = cluster_index(cluster)
     reader = LIVE_READER.get()
-    snapshot: Mapping[str, Any] | None = None if reader is None else index.poll(math.inf)
+    lines = None if reader is None else reader.places.setdefault(cluster, {})
+    snapshot: Mapping[str, Any] | None = index.poll(math.inf) if reader and reader.own() is cluster else None
     if snapshot is None or (kind == "replicas" and index.has_more):
         snapshot = index.read_all() if kind == "replicas" else cluster.snapshot_sync()
     if not snapshot["running"]:
@@ -62,6 +68,7 @@ def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGra
         frozen = index.frozen()  # A live view may change the index meanwhile.
         frozen.update(snapshot)
         _add_replicas(graph, frozen, members)
+        _arrange_in_columns(graph, lines)
     else:
         cluster.events.catch_up()
         _add_gossip(graph, index, members, snapshot)
@@ -128,18 +135,16 @@ def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> Non
         add_data(name, "shard", shard.health, shard=shard.number, turn=shard.turn, keys=shard.keys, leader=shard.leader)
         for node, state in shard.copies.items():
             add_copy(name, node, state, leader=node == shard.leader, lag=shard.lag.get(node))
-    _arrange_in_columns(graph)
 
 
-def _arrange_in_columns(graph: nx.DiGraph) -> None:
+def _arrange_in_columns(graph: nx.DiGraph, lines: Lines | None = None) -> None:
     """Place files, their chunks and shards, the nodes, and the shards without a file from left to right."""
     columns: dict[int, list[str]] = {}
     for name, data in graph.nodes(data=True):
         is_unused = data["kind"] == "shard" and not graph.pred[name]
         columns.setdefault(3 if is_unused else data["layer"], []).append(name)
-    reader = LIVE_READER.get()
-    layers = sorted(columns) if reader is None else [0, 1, 2, 3]  # A live view leaves room for files.
-    lines = {} if reader is None else reader.lines
+    layers = sorted(columns) if lines is None else [0, 1, 2, 3]  # A live view leaves room for files.
+    lines = {} if lines is None else lines
     for place, layer in enumerate(layers):
         x = COLUMN_X * (2 * place / max(len(layers) - 1, 1) - 1)
         # The nodes stay evenly spaced and in their order, because their circles need the room.

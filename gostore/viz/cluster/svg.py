@@ -137,16 +137,20 @@ def draw_legend(picture: Picture, top: int) -> tuple[list[str], int]:
     x = math.inf
     height = 0
     for words, color, shape in [*picture.get("legend", ()), *notes]:
-        width = 30 + text_px(words)
+        swatches = color.split(",")  # A ramp has several.
+        step = 8 if shape == "ramp" else 14
+        width = step * len(swatches) + 16 + text_px(words)
         if x + width > RING_PX + MARGIN_PX:
             x = MARGIN_PX
             height += 16
         y = top + height - 14
         dashes = ' stroke-dasharray="4 2"' if shape == "dashed" else ""
-        stroke_px = {"thin": 1, "dot": 8, "marker": 8}.get(shape, 2)
-        parts.append(f'<path d="M{x:g} {y}L{x + 14:g} {y}" stroke="{color}" stroke-width="{stroke_px}"{dashes}/>')
+        stroke_px = {"thin": 1, "dot": 8, "marker": 8, "ramp": 8}.get(shape, 2)
+        for number, swatch in enumerate(swatches):
+            path = f"M{x + step * number:.0f} {y}h{step}"
+            parts.append(f'<path d="{path}" stroke="{swatch}" stroke-width="{stroke_px}"{dashes}/>')
         parts += [_cross(x + 7, y, 3)] if shape == "gone" else []
-        parts.append(text_at(x + 18, y + 4, words, size=11))
+        parts.append(text_at(x + step * len(swatches) + 4, y + 4, words, size=11))
         x += width
     return parts, height
 
@@ -409,7 +413,7 @@ def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -
             if "change" in link:  # Colours, widths and dashes have their meanings already.
                 marker = {"color": MARKER, "width": link["width"] + 5, "dashed": False, "directed": False, "label": ""}
                 out.insert(0, _edge(link | marker, start, end))
-            out.append(_edge(link | {"color": LINE} if link.get("faint") else link, start, end))
+            out.append(_edge(link, start, end))
     return out
 
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 import math
 import numbers
 import re
+import sys
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from gostore.viz.palette import OKABE_ITO, colors, nth_color
+from gostore.viz.palette import GONE, OKABE_ITO, VIRIDIS, colors, nth_color, shade
 
 VALUES_MAX: Final = 10_000
 """Further values are not remembered. They get their colour from a hash."""
@@ -44,11 +45,48 @@ _TAB10: Final = ("#1f77b4", "#ff7f0e", "#2ca02c", "#d62728", "#9467bd", "#8c564b
 _TAB_NAMES: Final = ("blue", "orange", "green", "red", "purple", "brown", "pink", "gray", "olive", "cyan")
 
 
+class FloatScale:
+    """A continuous colour scale. It covers all numbers so far, so that a small change hardly changes a colour."""
+
+    def __init__(self, title: str) -> None:
+        self.legend: list[list[str]] = []
+        self._title = title
+        self._bounds: list[float] = []
+        self._has_spread = False
+
+    def convert(self, values: Sequence[Any], named: Iterable[Any]) -> dict[int, str]:
+        """Return the colours of the numbers by index, if one is a float. Those that are ``named`` stay categories."""
+        categories = set(filter(_is_finite, named))
+        found = {index: value for index, value in enumerate(values) if _is_finite(value) and value not in categories}
+        self.legend = []
+        if all(isinstance(value, numbers.Integral) for value in found.values()):
+            return {}
+        measured = [float(value) for value in found.values()]
+        low, high = self._bounds = [min(self._bounds + measured), max(self._bounds + measured)]
+        self._has_spread |= len(set(measured)) > 1
+        if not self._has_spread:  # The drift of a single value would span the whole scale.
+            low, high = min(low, 0), max(high, 1)
+        digits = next((count for count in range(4, 17) if f"{low:.{count - 1}g}" != f"{high:.{count - 1}g}"), 17)
+        self.legend = [[f"{self._title}: {low:.{digits}g} to {high:.{digits}g}", ",".join(VIRIDIS), "ramp"]]
+        missing = {
+            index: GONE for index, value in enumerate(values) if _key(value, None) in (None, math.inf, -math.inf)
+        }
+        return missing | {index: shade(float(value), low, high) for index, value in found.items()}
+
+
+def _is_finite(value: Any) -> bool:
+    if isinstance(value, numbers.Rational):  # It may be too large for a float.
+        return not isinstance(value, bool) and abs(int(value)) < sys.float_info.max
+    return isinstance(value, numbers.Real) and math.isfinite(value)
+
+
 class ValueColors:
     """Gives each value that is no colour, such as 3, True or "leader", a colour, which it keeps from then on."""
 
     def __init__(self) -> None:
         self._colors: dict[_Key, str] = {}
+        self.vertex_scale = FloatScale("vertices")
+        self.edge_scale = FloatScale("edges")
 
     def convert(self, values: Sequence[Any], *, colors_missing: bool = False) -> list[str]:
         """Return the CSS colour of each value. A missing one gets "" or, with ``colors_missing``, its own colour."""

@@ -16,6 +16,7 @@ import numbers
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping, Sequence
+from itertools import starmap
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.plural import plural
@@ -123,8 +124,8 @@ def graph_picture(
 ) -> Picture:
     """Build the view model of any networkx graph.
 
-    These node attributes are drawn: ``label``, ``color`` (a colour, or any other value; equal values get the same
-    colour), ``state`` (text under the label), ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`) and ``pos``
+    These node attributes are drawn: ``label``, ``color`` (a colour, a float on a continuous scale, or any other
+    value), ``state`` (text under the label), ``look`` (a value of :data:`gostore.viz.cluster.state.LOOKS`) and ``pos``
     (x, y). All others are listed when the node is selected. The edge attributes are ``color``, ``width`` (pixels),
     ``label`` and ``dashed``. The graph's attribute ``legend`` maps words to the nodes' colours.
 
@@ -139,8 +140,9 @@ def graph_picture(
     positions, force_layout = ([places[name] for name in names], False) if places else _positions(graph, names, layout)
     legend = graph.graph["legend"] if isinstance(graph.graph.get("legend"), Mapping) else {}
     colors = colors or ValueColors()
-    given = [*legend.values(), *(_color_of(graph.nodes[name]) for name in names)]
-    tints = colors.convert(given, colors_missing=True)
+    given = [_color_of(graph.nodes[name]) for name in names]
+    shades = colors.vertex_scale.convert(given, legend.values())
+    tints = colors.convert([*legend.values(), *starmap(shades.get, enumerate(given))], colors_missing=True)
     keys = [[str(words), tints.pop(0), "dot"] for words in legend]
     nodes = [
         _plain_node(ids[name], graph.nodes[name], position, tint)
@@ -149,7 +151,10 @@ def graph_picture(
     edges = list(graph.edges(data=True))
     drawn = edges[:NODE_EDGES_MAX]
     tint_of = dict(zip(names, tints, strict=True))
-    edge_colors = colors.convert([data.get("color") for _, _, data in drawn])
+    edge_values = [data.get("color") for _, _, data in drawn]
+    edge_shades = colors.edge_scale.convert(edge_values, legend.values())
+    edge_colors = colors.convert(list(starmap(edge_shades.get, enumerate(edge_values))))
+    keys += colors.vertex_scale.legend + colors.edge_scale.legend
     picture: Picture = {
         "mode": "graph",
         "title": title or str(graph.graph.get("name", "")) or "Graph",
@@ -171,6 +176,11 @@ def graph_picture(
         "mark": None,
         "note": "" if len(edges) <= NODE_EDGES_MAX else f"the first {NODE_EDGES_MAX} of {len(edges)} edges",
     }
+    for index in shades:
+        nodes[index]["is_measured"] = True
+        nodes[index]["facts"].append(["color", str(given[index])])
+    for index in edge_shades:
+        picture["links"][index]["is_measured"] = True
     if graph.graph.get("store_graph") in ("ring", "replicas"):
         thin_out(picture)
         if not graph.graph.get("complete", True):

@@ -68,7 +68,8 @@ def shown_mark(mark: Mark | None, picture: Mapping[str, Any], ring: Mapping[str,
     ticks = [{**tick, "owners": [owner for owner in tick["owners"] if owner not in away]} for tick in mark["ticks"]]
     words = _caption(name, mark, owners)
     walk = None if ring is None else clockwise_walk(ring, ticks[0]["turn"], mark["ranks"])
-    return {"name": name, "words": words, "owners": owners, "ranks": mark["ranks"], "ticks": ticks, "walk": walk}
+    shown = {"name": name, "words": words, "owners": owners, "ranks": mark["ranks"], "ticks": ticks, "walk": walk}
+    return shown | {"is_key": "chunks" not in mark}
 
 
 def _caption(name: str, mark: Mark, owners: Sequence[str]) -> str:

@@ -90,7 +90,7 @@ class LiveGraphView(GraphView, LiveViewController):
         except ValueError as error:
             raise BadRequest(f"{error}; or set the vertices' pos") from None
         self._poll_s = checked_interval_s(POLL_S if update_s is None else update_s)
-        self._reader = LiveReader()
+        self._reader = LiveReader(cluster)
         self._changes = GraphChanges(self._kind)
         self._places: dict[Hashable, Place] = {}
         self._problem: Picture = {}
@@ -214,7 +214,9 @@ class LiveGraphView(GraphView, LiveViewController):
         """Wait for the function, which alone knows what the events mean for its graph."""
 
     def _draw_moment(self) -> None:
-        if time.monotonic() >= self._rested_s - REST_OWED_S_MAX:
+        passed_s = cast("Any", self._source).sim.now - self._snapshot["time_s"]
+        is_due = self._poll_s <= POLL_S or passed_s >= self._poll_s  # A longer update_s asks for fewer calls.
+        if is_due and time.monotonic() >= self._rested_s - REST_OWED_S_MAX:
             self._draw_snapshot(math.inf)
 
     def _show_now(self) -> None:
@@ -240,9 +242,11 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _progress(self) -> object:
         """Return a value that changes whenever the picture may. That of real processes may change at any time."""
-        cluster: Any = self._source
+        clusters = dict.fromkeys([self._source, *(reference() for reference in self._reader.places.keyrefs())])
         followed = [(view._selection.text, view._selection.container, view._mark) for view in self._siblings()]
-        return (cluster.sim.callbacks, cluster.sim.now, followed) if self._is_simulated else object()
+        return followed, [
+            (one.sim.callbacks, one.sim.now) if isinstance(one, SimulatedCluster) else object() for one in clusters
+        ]
 
     def _on_cell(self) -> None:
         if not self._cells.running:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.notebook_markup import volatile
 from gostore.core.plural import plural
-from gostore.viz.cluster.page_svg import first_file_lines, page_svg
+from gostore.viz.cluster.page_svg import followed_lines, page_svg
 from gostore.viz.cluster.view_model import Picture, copies
 from gostore.viz.static_image import image, live
 
@@ -69,14 +69,14 @@ def _is_in_transit(view: Any) -> bool:
     table = view.picture["table"]
     if view.walkthrough or not table["selection"]:
         return bool(view._rumour and view._rumour.uninformed)
-    lines = table["rows"][table["open"]]["lines"]
+    lines = followed_lines(view.picture)
     if table["open"] == "database":
         is_locked = any(one.outcome == "pending" for one in view._index.activity.transactions(view._selection.places))
         return is_locked or any("lags" in line.get("looks", {}).values() for line in lines)
     if table["open"] == "members":
         return any("not yet" in line.get("cells", {}).values() for line in lines)
     # After a fault, a missing copy is what the still is meant to show.
-    return table["is_calm"] and any("missing" in line.get("cells", {}).values() for line in first_file_lines(lines))
+    return table["is_calm"] and any("missing" in line.get("cells", {}).values() for line in lines)
 
 
 def _describe(frame: Frame) -> str:
@@ -85,7 +85,7 @@ def _describe(frame: Frame) -> str:
     if frame.walkthrough:
         return str(frame.walkthrough["outcome"])
     table = picture.get("table", {})
-    lines = table["rows"][table["open"]]["lines"] if table.get("selection") else []
+    lines = followed_lines(picture)
     if any(line["kind"] == "value" for line in lines):
         return "; ".join(_describe_keys(lines))
     if lines and lines[0]["label"] == table["selection"]:
@@ -113,7 +113,7 @@ def _describe_keys(lines: list[Picture]) -> Iterator[str]:
 
 
 def _describe_data(lines: list[Picture]) -> str:
-    heading, *others = first_file_lines(lines)
+    heading, *others = lines
     if "follow" not in heading:
         return str(heading["note"])
     parts = [line for line in others if line["kind"] == "chunk"] or others[:1]

@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from gostore.protocol.state_outline import Field, compact_text
-from gostore.viz.palette import GONE, OKABE_ITO, TYPE_COLORS
+from gostore.viz.palette import GONE, OKABE_ITO, TYPE_COLORS, VIRIDIS, shade
 from gostore.viz.protocol_state.attribute_choice import HOLDS_LOCK, OFFICES, words_in
 
 BLUE, GOLD, GREEN, PINK, SKY, _ = OKABE_ITO
@@ -33,8 +33,6 @@ NAMED_COLORS: Final = {
     "gray": "#777777",
 }
 """Many algorithms call their states by colours, and a "red" node must not be blue."""
-VIRIDIS: Final = ("#440154", "#472d7b", "#3b528b", "#2c728e", "#21918c", "#28ae80", "#5ec962", "#addc30", "#fde725")
-"""Samples of van der Walt and Smith's colour map, whose lightness grows evenly."""
 SWATCHES_MAX: Final = 8
 COLOR_WORDS: Final = frozenset({"color", "colour"})
 NOT_NUMBERS: Final = frozenset({"None", "inf", "-inf", "nan"})
@@ -65,7 +63,8 @@ class ColorScale:
         if numbers and others <= NOT_NUMBERS and not is_colouring:
             self._low = min(self._low, *numbers.values())
             self._high = max(self._high, *numbers.values())
-            colors = dict.fromkeys(fields, GONE) | {node: self._shade(number) for node, number in numbers.items()}
+            colors = dict.fromkeys(fields, GONE)
+            colors |= {node: shade(number, self._low, self._high) for node, number in numbers.items()}
             listed = sorted(others)
             if len(counts) <= SWATCHES_MAX and are_integers:
                 listed[:0] = dict.fromkeys(fields[node].text for node in sorted(numbers, key=numbers.__getitem__))
@@ -91,13 +90,6 @@ class ColorScale:
             return {}
         step = (len(VIRIDIS) - 1) / (len(values) - 1)
         return {node: VIRIDIS[round(step * values.index(number))] for node, number in numbers.items()}
-
-    def _shade(self, number: float) -> str:
-        span = self._high / 2 - self._low / 2  # halves cannot overflow
-        position = (len(VIRIDIS) - 1) * ((number / 2 - self._low / 2) / span if span else 0.5)
-        index = min(int(position), len(VIRIDIS) - 2)
-        first, second = (bytes.fromhex(color[1:]) for color in VIRIDIS[index : index + 2])
-        return "#" + bytes(round(a + (b - a) * (position - index)) for a, b in zip(first, second, strict=True)).hex()
 
     def _assign(self, counts: Counter[str]) -> None:
         """Give the most frequent values a colour each. No two values share one, except grey for those left over."""

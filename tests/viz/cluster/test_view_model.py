@@ -182,7 +182,8 @@ def test_colours_are_those_of_networkx_numpy_pandas_and_files() -> None:
         groups.add_node(number, color=value)
     first, same, other, missing = seen(groups)["colors"]
     assert first == same != other
-    assert missing == seen(nx.path_graph(1))["colors"][0], "as a node without a colour"
+    groups.add_node("plain")
+    assert missing == seen(groups)["colors"][-1], "as a node without a colour"
 
 
 def test_loops_and_parallel_edges_have_places_of_their_own() -> None:

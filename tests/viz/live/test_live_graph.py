@@ -1,6 +1,7 @@
 """Graphs that follow a cluster."""
 
 import math
+import re
 import threading
 from contextlib import ExitStack, closing
 from itertools import combinations, pairwise
@@ -14,6 +15,7 @@ import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.viz.cluster.store_graphs import KINDS
 from gostore.viz.live import live_graph, simulation_clock
+from gostore.viz.palette import GONE, OKABE_ITO, VIRIDIS
 from tests.support.view_gallery import Echo
 
 
@@ -28,7 +30,7 @@ def show():
     """Open views whose updates the test makes itself, by calling ``update``."""
 
     def open_view(cluster, graph, **options):
-        view = views.enter_context(closing(cluster.view(graph, update_s=3600, **options)))
+        view = views.enter_context(closing(cluster.view(graph, **options)))
         view._ticks.stop()
         view._snapshots.stop()
         return view
@@ -243,9 +245,13 @@ def test_the_marks_and_sentences_of_a_repair_and_a_join_agree_with_the_graphs(sh
             moved = {token for token, data in tokens.items() if data["node"] == node}
             assert marked(ring, "nodes", "new") | marked(ring, "nodes", "gone") == moved
             copies = held(replicas.graph) - before
-            assert marked(replicas, "links", "new") == copies
+            drawn = places_of(replicas)
+            assert {name for name in replicas.graph if name not in drawn} == {
+                name for name in replicas.graph if name.startswith("shard") and not replicas.graph.pred[name]
+            }
+            assert marked(replicas, "links", "new") == {pair for pair in copies if pair[0] in drawn}
             assert marked(replicas, "links", "gone") == {
-                pair for pair in before - held(replicas.graph) if pair[1] != "n2"
+                pair for pair in before - held(replicas.graph) if pair[1] != "n2" and pair[0] in drawn
             }
             chunks = len({name for name, _ in copies if name.startswith("chunk")})
             share = sum(tokens[token]["share"] for token in moved)
@@ -509,3 +515,61 @@ def test_a_plot_says_that_it_omits_edges_and_its_figure_displays_itself(cluster,
     assert "the first 4 of 6 edges" in axes.get_title("left")
     assert axes.figure._repr_png_().startswith(b"\x89PNG")
     assert repr(axes.figure) == "<Figure size 500x500 with 1 Axes>"
+
+
+@pytest.mark.parametrize("loads", [[0.1, 0.3, 0.5, 0.9], [0, 0.3, 0.5, 1], [0.5] * 4])
+def test_a_drifting_float_hardly_changes_its_colour_and_is_not_marked(cluster, show, loads):
+    graph = nx.cycle_graph(4)
+    view = None
+    channels = []
+    for drift in (0, 0.001):
+        for data, load in zip([*graph.nodes.values(), *graph.edges.values()], 2 * loads, strict=True):
+            data["color"] = load + drift
+        view = view or show(cluster, lambda _: graph)
+        view.refresh()
+        parts = view.picture["nodes"] + view.picture["links"]
+        channels.append(bytes.fromhex("".join(part["color"][1:] for part in parts)))
+    assert max(abs(a - b) for a, b in zip(*channels, strict=True)) <= 2
+    assert len({part["color"] for part in parts}) == len(set(loads))
+    assert not any("change" in part for part in parts)
+    assert [shape for _, _, shape in view.picture["legend"]] == ["ramp", "ramp"]
+
+
+def test_a_float_that_the_legend_names_is_a_category(cluster, show, tmp_path):
+    graph = nx.Graph(legend={"idle": -1.0})
+    graph.add_nodes_from((n, {"color": value}) for n, value in enumerate([-1.0, 2.0, 4.0, math.nan, math.inf, True]))
+    view = show(cluster, lambda _: graph)
+    idle, low, high, *unknown, flag = (node["color"] for node in view.picture["nodes"])
+    assert view.picture["legend"] == [["idle", idle, "dot"], ["vertices: 2 to 4", ",".join(VIRIDIS), "ramp"]]
+    assert (low, high, unknown) == (VIRIDIS[0], VIRIDIS[-1], [GONE, GONE])
+    assert {idle, flag} <= set(OKABE_ITO)
+    assert "vertices: 2 to 4" in view.save(tmp_path / "scale.svg").read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.slow)])
+def test_a_graph_of_two_clusters_follows_the_second_too(cluster, show, start):
+    with start(1, db={"shards": 1}) as second:
+        view = show(cluster, lambda first: nx.union(first.graph("replicas"), second.graph("replicas"), rename="ab"))
+        for path in ("/one", "/two", "/three"):
+            second.fs.write_sync(path, "hello")
+            update(view)
+            assert f"b{path}" in view.graph
+
+
+def test_a_long_interval_holds_during_a_simulated_repair(cluster, show):
+    calls = []
+    show(cluster, lambda cluster: calls.append(1) or cluster.graph("ring"), update_s=3600)
+    calls.clear()
+    cluster.faults.kill_sync("n2")
+    cluster.wait_settled_sync()
+    assert calls == []
+
+
+def test_a_dense_ring_names_its_nodes_only_in_the_legend(cluster, show):
+    assert re.findall(r">(n\d)( owns)?[^<]*</text>", show(cluster, "ring").svg()) == [
+        (n, " owns") for n in cluster.nodes
+    ]
+
+
+def test_a_store_without_files_shows_its_shards(cluster, show):
+    assert places_of(show(cluster, "replicas")).keys() == {"shard 0", "shard 1", *cluster.nodes}

@@ -4,7 +4,7 @@ import { html, put, rebuild, say } from "./dom.js";
 
 /**
  * Higher ranks are placed first. `side` is the preferred direction, from the ring's centre if `on_ring` is set.
- * @typedef {{ text: string, rank?: number, side?: number[], on_ring?: boolean }} Tag
+ * @typedef {{ text: string, rank?: number, side?: number[], on_ring?: boolean, is_in_legend?: boolean }} Tag
  */
 /** @typedef {{ label: string, state: string, look: string, tag?: Tag, change?: string }} VertexData */
 /** @typedef {{ x: number, y: number, r: number, data: VertexData, parts: Record<string, SVGElement> }} Vertex */
@@ -52,7 +52,7 @@ export function placeLabels(vertices, area) {
     say(element, text);
     element.classList.toggle("gs-outside", insideY === null);
     if (insideY !== null) return put(element, { x: 0, y: insideY * zoom, visibility: "inherit" });
-    const boxes = text ? boxesAround(vertex, halfWidth(text) + GAP, area) : [];
+    const boxes = text && !vertex.data.tag?.is_in_legend ? boxesAround(vertex, halfWidth(text) + GAP, area) : [];
     const box = boxes.find((one) => one.rx <= area.width / 2 && !taken.some((other) => overlap(one, other)));
     if (!box) return put(element, { visibility: "hidden" });
     taken.push(box);
