@@ -29,6 +29,7 @@ HEIGHT_PX_MAX: Final = 880
 """nbconvert's page has 421 x 650 pt for a picture. Up to this size, type of 11 px is printed in at least 8 pt."""
 MARGIN_PX: Final = 10
 COLUMN_PX: Final = WIDTH_PX // 2 - MARGIN_PX
+SEQUEL_PX_MIN: Final = 330
 SMALL_STAGE_PX: Final = 340
 SMALL_NODES_MAX: Final = 12
 HOP_PX: Final = 66
@@ -44,15 +45,15 @@ def page_svg(frame: Frame, before: Sequence[Frame] = (), *, is_compact: bool = F
 
 def page_with_sequel(frame: Frame, label: str, later: Sequence[Frame]) -> str:
     """Return a frame above the labelled film of ``later`` ones. Each is compact only if the page lacks room."""
-    for is_compact, is_film_compact in ((False, False), (False, True), (True, True)):
-        sheet = _film([frame], 0, HEIGHT_PX_MAX / 2 if is_compact else HEIGHT_PX_MAX, is_compact=is_compact)
-        sheet.parts.append(f'<path d="M{MARGIN_PX} {sheet.y:g}h{sheet.width:g}" stroke="{MUTED}"/>')
-        sheet.y += 6
-        sheet.write(label, MUTED, 12, 600)
-        bottom = HEIGHT_PX_MAX + (0 if is_compact else sheet.y)
-        sheet.join(_film(later, sheet.y, bottom, is_compact=is_film_compact))
-        if sheet.y <= HEIGHT_PX_MAX:
-            break
+    bottom = HEIGHT_PX_MAX - SEQUEL_PX_MIN if "table" in frame.picture else HEIGHT_PX_MAX / 2
+    sheet = _film([frame], 0, HEIGHT_PX_MAX, is_compact=False)
+    if sheet.y > bottom:
+        sheet = _film([frame], 0, bottom, is_compact=True)
+    sheet.parts.append(f'<path d="M{MARGIN_PX} {sheet.y:g}h{sheet.width:g}" stroke="{MUTED}"/>')
+    sheet.y += 6
+    sheet.write(label, MUTED, 12, 600)
+    film = _film(later, sheet.y, sheet.y + HEIGHT_PX_MAX, is_compact=False)
+    sheet.join(film if film.y <= HEIGHT_PX_MAX else _film(later, sheet.y, HEIGHT_PX_MAX, is_compact=True))
     return _document(frame, sheet)
 
 
