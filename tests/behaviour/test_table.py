@@ -26,7 +26,8 @@ ROOT = Path(__file__).parents[2]
 TABLE = Path(__file__).parent / "table"
 PARTS = [(policy, situation) for policy in POLICIES for situation in SITUATIONS if calls_of(policy, situation)]
 
-RELATIVE_TOLERANCE = 0.3
+RELATIVE_TOLERANCE = dict.fromkeys(POLICIES, 0.3) | {"own_log": 0.55}
+"""Shares of the larger figure. The seed chooses the leaders of Multi-Paxos, which may add a hop to each request."""
 ABSOLUTE_TOLERANCE = {"trips": 0, "kB": 3, "aborts": 0, "s": 2}
 
 
@@ -39,14 +40,21 @@ class Row(NamedTuple):
     def __str__(self):
         return f"{self.call:26} | {self.outcome:32} | {self.state:24} | {self.cost}"
 
-    def matches(self, other):
-        return self._replace(cost=other.cost) == other and are_close(self.cost, other.cost)
+    def matches(self, other, policy):
+        states = {self.state, other.state}
+        if self.outcome in ("Timeout, indefinite", "Unavailable, indefinite") and len(states) > 1:
+            # The election after the outage decides whether the whole call takes effect, or none of it.
+            has_same_state = states == {"unchanged", stored_rows(policy, "healthy")[self.call].state}
+        else:
+            has_same_state = len(states) == 1
+        return self.outcome == other.outcome and has_same_state and are_close(policy, self.cost, other.cost)
 
 
-def are_close(*costs):
+def are_close(policy, *costs):
+    share = RELATIVE_TOLERANCE[policy]
     first, second = ({unit: int(number) for unit, number in re.findall(r"(\w+)=(\d+)", cost)} for cost in costs)
     return first.keys() == second.keys() and all(
-        abs(number - second[unit]) <= ABSOLUTE_TOLERANCE[unit] + RELATIVE_TOLERANCE * max(number, second[unit])
+        abs(number - second[unit]) <= ABSOLUTE_TOLERANCE[unit] + share * max(number, second[unit])
         for unit, number in first.items()
     )
 
@@ -79,7 +87,9 @@ def test_the_store_behaves_as_the_table_says(policy, situation, request):
         pytest.skip("CALLS selects none of these rows")
     stored = stored_rows(policy, situation)
     measured = measure(policy, situation, selected)
-    changed = {name: row for name, row in measured.items() if name not in stored or not row.matches(stored[name])}
+    changed = {
+        name: row for name, row in measured.items() if name not in stored or not row.matches(stored[name], policy)
+    }
     if request.config.getoption("--rewrite"):
         rows = stored | changed
         lines = [f"# {SITUATIONS[situation]}", *(str(rows[name]) for name in names if name in rows)]
