@@ -43,6 +43,8 @@ def code_of(lab, name):
 def watch(tools, page, source):
     """Check that the view shows the effect of a cell that has just run, and return the watched calls in that cell."""
     assert page.errors() == [], source
+    if "as trial:" in source or "write.hops" in source:  # These cells use a cluster without a live view.
+        return set()
     calls = {call for call in WATCHED if call in source}
     if calls:
         assert page.script(IN_SIGHT), source
@@ -50,7 +52,7 @@ def watch(tools, page, source):
         tools.wait_for("its steps", lambda: page.find(f".gs-walk[data-kind={kind}]:not([hidden])"))
         tools.wait_for("arrows", lambda: page.find(".gs-arrow"))
         assert page.script(IN_SIGHT), source
-    if "gs.predict" in source and "faults.partition" in source:
+    if "gs.predict" in source and "try_write" in source:
         tools.wait_for("the answer to be hidden", lambda: tools.text(page, DOCK_STORY).startswith("Network partition."))
     return calls
 

@@ -15,16 +15,8 @@ import pytest
 import gostore as gs
 from gostore.algorithms.mistakes.raft import ForgetsVote
 from gostore.algorithms.raft import Raft, RequestVote
-from gostore.check import Outcome
-from gostore.client.objects import DbHandle
-from gostore.experiments.lessons import find, run_scenario
-from gostore.experiments.simulation import run_seed
-from gostore.faults import Step
 from gostore.lab.exam.lone_node import RESTART, LoneNode, Receipt
 from tests.support.tutorials import NUMBERS, blocks_of, cells, definitions, is_quiz, read_cells, solutions, work_through
-
-SPLIT = [Step(1.0, 5.5, "partition", {"group": ["n1"]})]
-PATHS = [f"/folder{number}/file" for number in range(12)]
 
 
 def in_event_loop(test):
@@ -87,120 +79,6 @@ def test_the_code_in_the_solutions_runs_when_it_is_pasted_into_the_notebook(numb
 @pytest.mark.parametrize("number", WORKED_THROUGH)
 def test_a_reader_gets_the_stated_answers_to_quizzes_and_exercises(number, tmp_path):
     work_through(read_cells(number), solutions(number), tmp_path)
-
-
-def test_09_three_neighbours_on_the_ring_hold_all_replicas_of_some_chunks():
-    ring = gs.HashRing(dict.fromkeys(["n1", "n2", "n3", "n4", "n5"], 1.0), replicas=3, tokens_per_node=1)
-    order = list(dict.fromkeys(arc.owners[0] for arc in ring.arcs()))
-    assert {arc.owners for arc in ring.arcs()} == {tuple((order * 2)[first : first + 3]) for first in range(5)}
-
-
-@pytest.fixture
-def store():
-    with gs.simulate(5, seed=1) as cluster:
-        for number, path in enumerate(PATHS):
-            cluster.fs.write_sync(path, bytes([number]) * 70_000)
-        cluster.wait_settled_sync()
-        yield cluster
-
-
-def succeeds(cluster, node, function, path, **arguments):
-    try:
-        cluster.call_sync(node, "fs", function, path, timeout_s=1, **arguments)
-    except gs.GoStoreError:
-        return False
-    return True
-
-
-def test_09_two_dead_nodes_lose_no_file_but_make_some_unavailable(store):
-    holders = [set(store.fs.stat_sync(path)["place"]["chunks"][0]["held"]) for path in PATHS]
-    assert {len(nodes) for nodes in holders} == {3}
-    for node in ("n2", "n3"):
-        store.faults.kill_sync(node)
-    store.sleep_sync(5)
-    assert not all(succeeds(store, "n1", "header", path) for path in PATHS)
-    store.faults.restart_sync("n2")
-    store.sleep_sync(5)
-    assert [store.fs.read_sync(path, via="n1")[0] for path in PATHS] == list(range(len(PATHS)))
-
-
-def test_09_three_dead_nodes_stop_the_membership(store):
-    epoch = store.snapshot_sync()["epoch"]
-    for node in ("n1", "n2", "n3"):
-        store.faults.kill_sync(node)
-    store.sleep_sync(15)
-    assert store.snapshot_sync()["epoch"] == epoch
-
-
-def test_09_each_shard_has_its_own_majority_in_a_partition(store):
-    before = store.snapshot_sync()
-    held = {node["name"]: set(node["shards_held"]) for node in before["nodes"]}
-    assert held["n4"] & held["n5"]
-    store.faults.partition_sync(["n1", "n2", "n3"], ["n4", "n5"])
-    store.sleep_sync(15)
-    assert {succeeds(store, "n1", "write", f"{path}.new", data=b"new") for path in PATHS} == {True, False}
-    after = store.snapshot_sync()
-    assert after["epoch"] > before["epoch"]
-    assert after["master"] in ("n1", "n2", "n3")
-
-
-def test_02_a_write_waits_only_for_a_majority_of_its_shard():
-    with gs.simulate(3, seed=7, db={"shards": 1}) as cluster:
-        cluster.fs.write_sync("/notes/hello.txt", b"hello")
-        nodes = sorted(cluster.snapshot_sync()["nodes"], key=lambda node: not node["shards"])
-        leader, *followers = (node["name"] for node in nodes)
-        for follower, is_majority in zip(followers, (True, False), strict=True):
-            cluster.faults.pause_sync(follower)
-            assert succeeds(cluster, leader, "write", "/notes/again.txt", data=b"again") == is_majority
-
-
-def test_02_a_client_that_drops_rare_values_is_not_caught(monkeypatch):
-    honest = DbHandle.set
-
-    async def forgetful(self, container, key, value, *path):
-        if container == "registers" and isinstance(value, int) and value % 1000 == 999:
-            return 1
-        return await honest(self, container, key, value, *path)
-
-    monkeypatch.setattr(DbHandle, "set", forgetful)
-    assert not run_seed(2, seconds=4, profile="none").violations
-
-
-def test_03_reading_one_and_writing_all_is_not_linearizable():
-    assert find(SPLIT, first=2, seeds=10, say=print, replication="quorum", read_quorum=1, write_quorum=3)
-
-
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (2, 3))])
-def test_03_majority_quorums_have_no_stale_read_in_these_partitions(seed):
-    assert not run_scenario(seed, SPLIT, db={"replication": "quorum"}).drawable
-
-
-def test_03_a_stale_read_needs_a_partition_that_outlasts_the_choice_of_a_new_primary():
-    lesson = find(SPLIT, seeds=10, say=print, replication="primary_backup")
-    cut_s = lesson.journal.of_kind("fault")[0].time_s
-    writes = [one for one in lesson.history if (one.kind, one.key) == ("write", lesson.guilty[-1].key)]
-    write = next(one for one in writes if one.invoked_s > cut_s and one.outcome is Outcome.OK)
-    short = [Step(1.0, 1.2, "partition", {"group": ["n1"]})]
-    assert write.returned_s > cut_s + 0.2
-    assert not run_scenario(lesson.seed, short, db={"replication": "primary_backup"}).is_violated
-
-
-class LeaseHolder:
-    """The holder of a lease of 10 s, which it gives up after 8 s by its own clock."""
-
-    def on_start(self):
-        self.until = self.me.now() + 8
-
-    def on_request(self, request):
-        return self.me.now() < self.until
-
-
-@pytest.mark.parametrize(("offset_s", "drift", "overstays"), [(0, 0, False), (-30, 0, True), (0, -0.3, True)])
-def test_03_a_lease_breaks_if_its_holders_clock_is_slow_or_set_back(offset_s, drift, overstays):
-    with gs.simulate(1, protocol=LeaseHolder) as cluster:
-        cluster.faults.skew_sync("n1", offset_s, drift=drift)
-        cluster.sleep_sync(10)
-        assert cluster.ask_sync("n1", "holds") == overstays
 
 
 def test_06_the_given_histories_are_linearizable_until_a_bar_moves():

@@ -84,13 +84,8 @@ def dot_of(chunk):
 def test_each_node_is_drawn_once_and_stays_in_place(seen):
     claim("The settings give each one a single place in the picture")
     claim("large circles are nodes")
-    assert re.findall(r"<text[^>]*>(n\d)</text>", seen.still.partition("requests/s")[0]) == [
-        "n1",
-        "n2",
-        "n3",
-        "n4",
-        "n5",
-    ]
+    on_ring = in_table = ["n1", "n2", "n3", "n4", "n5"]
+    assert re.findall(r"<text[^>]*>(n\d)</text>", seen.still) == on_ring + in_table
     assert turns_of_nodes(seen.repaired) == turns_of_nodes(seen.written)
 
 
@@ -103,7 +98,7 @@ def test_the_nodes_spread_over_the_ring_and_the_shown_file_is_repaired(seen):
 
 
 def test_each_file_has_one_chunk_which_is_a_dot(seen):
-    claim("a file of more than 8 KiB in *chunks* of up to 1 MiB. Each file below fits into one.")
+    claim("a file in pieces, called *chunks*. Each file below fits into one.")
     claim("Each chunk becomes a dot on the ring")
     assert seen.chunks_of_small_file == []
     assert FsConfig().chunk_size_bytes == 1 << 20
@@ -134,7 +129,7 @@ def cells_of(table, label):
 def test_the_table_shows_each_service_in_turn(seen):
     claim('the line "chunk A" has a dot in the column of each node that holds this chunk')
     assert cells_of(seen.written["table"], "chunk A") == dict.fromkeys(seen.chunks[7][0]["held"], "held")
-    claim("the table shows the shard of `bob`, with a star for its leader and squares for its followers")
+    claim("the table shows the shard of `bob`, with each replica's role and value")
     place = seen.place_of_bob
     expected = dict.fromkeys(place["holders"], "held") | {place["leader"]: "leader"}
     assert cells_of(seen.database, f"shard {place['shard']}") == expected
