@@ -42,6 +42,25 @@ class Patch(NamedTuple):
     referents: object = None
 
 
+def shared(patches: list[Patch]) -> Patch:
+    """Combine patches into one that several threads may apply. It lasts until the last of them has undone it."""
+    lock = threading.Lock()
+    users = 0
+
+    def count(change: int) -> None:
+        nonlocal users
+        with lock:
+            if not users:
+                for patch in patches:
+                    patch.apply()
+            users += change
+            if not users:
+                for patch in reversed(patches):
+                    patch.undo()
+
+    return Patch(functools.partial(count, 1), functools.partial(count, -1))
+
+
 class _MethodDef(ctypes.Structure):
     _fields_ = (("name", _WORD), ("function", _WORD), ("flags", ctypes.c_int), ("doc", _WORD))
 
@@ -160,6 +179,7 @@ def _method_redirection(method: MethodType, target: Function) -> Patch:
     fields = _object_words(method, 1)
     _require(fields[0] == id(method.__func__), "methods")
 
+    @functools.wraps(method.__func__)
     def call(_: object, /, *args: Any, **options: Any) -> Any:
         return target(*args, **options)
 

@@ -4,6 +4,8 @@ Each module of this package lists its :class:`~gostore.sim.hosts.process.Replace
 in place, so it does not matter how a program has obtained it, and a method is replaced in its class. Every call first
 asks whether a simulated process is running on the calling thread. If none is, the call goes to the determinism guard
 (:mod:`gostore.sim.machines.determinism_guard`) or to the original.
+
+A fault search borrows the redirected clocks and random functions for its test, with :func:`lent_sources`.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ from gostore.sim.hosts import (
     sources,
     threads,
 )
-from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, unpatched
+from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect, redirection, shared, unpatched
 from gostore.sim.hosts.libraries import extensions, numpy_support, process_pool, set_order, worker_pools
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
 from gostore.sim.machines import determinism_guard
@@ -38,6 +40,9 @@ _GUARDED: Final = {(owner, name): new for owner, name, new in determinism_guard.
 _SIMULATED: Final = (event_loop, file_objects, finalizers, main_thread, modules, output, selector, socket_objects)
 
 FindProcess = Callable[[], HostProcess | None]
+
+_borrowers: Final[dict[int, Any]] = {}
+"""The argument of :func:`lent_sources`, for each thread that is within it."""
 
 
 def _dispatcher(simulated: Function, otherwise: Function, find_process: FindProcess) -> Function:
@@ -54,7 +59,7 @@ def _guarded(guard: Function, original: Function) -> Function:
     """Apply the guard to simulated code that belongs to no host. The guard itself may call the original."""
 
     def call(*args: Any, **options: Any) -> Any:
-        if determinism_guard.inside() and current_process() is None and not _is_called_by_guard():
+        if _applied and determinism_guard.inside() and current_process() is None and not _is_called_by_guard():
             return guard(*args, **options)
         return original(*args, **options)
 
@@ -75,6 +80,12 @@ def _class_stand_in(cls: type, construct: Function) -> object:
     return type("StandIn", (type,), members)(cls.__name__, (), {})
 
 
+def _find_reader(module: ModuleType) -> Any:
+    """Return the running process, or else the borrower that answers this thread's calls of a module."""
+    borrower = _borrowers.get(real_thread_id())
+    return borrower if borrower is not None and borrower.serves(module) else current_process()
+
+
 def _patches_for(replacement: Replacement, find_process: FindProcess) -> Iterator[Patch]:
     owner, name, simulated = replacement
     guard = _GUARDED.get((owner, name))
@@ -88,7 +99,11 @@ def _patches_for(replacement: Replacement, find_process: FindProcess) -> Iterato
         if guard is not None:
             otherwise = _guarded(guard, otherwise)
             yield assignment(owner, name, function)
-        yield redirection(function, _dispatcher(simulated, otherwise, find_process))
+        if (owner, name) in sources.LENT:
+            find_reader = functools.partial(_find_reader, owner)
+            _lent_patches.append(redirection(function, _dispatcher(simulated, otherwise, find_reader)))
+        else:
+            yield redirection(function, _dispatcher(simulated, otherwise, find_process))
         return
     if isinstance(function, type):
         yield assignment(owner, name, _class_stand_in(function, _dispatcher(simulated, function, find_process)))
@@ -104,7 +119,10 @@ def _compile(entries: Iterable[Replacement | Patch], find_process: FindProcess =
     return patches
 
 
+_lent_patches: Final = list(sources.datetime_patches())
+_lent: Final = shared(_lent_patches)
 _patches: Final = [
+    _lent,
     audit.hook_patch(),
     assignment(determinism_guard, "get_ident", real_thread_id),
     *_compile(entry for module in (*_SIMULATED, sources, threads) for entry in module.replacements()),
@@ -164,3 +182,17 @@ def installed() -> Iterator[None]:
     finally:
         while is_outermost and _applied:
             _applied.pop().undo()
+
+
+@contextmanager
+def lent_sources(borrower: object) -> Iterator[None]:
+    """Redirect only the clocks and random functions. On this thread, ``borrower`` answers in place of a process."""
+    thread = real_thread_id()
+    outer = _borrowers.get(thread)
+    _lent.apply()
+    try:
+        _borrowers[thread] = borrower
+        yield
+    finally:
+        _borrowers[thread] = outer
+        _lent.undo()

@@ -11,13 +11,21 @@ import time
 import uuid
 from collections.abc import Iterator
 from types import ModuleType
-from typing import Any
+from typing import Any, Final
 
 from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
 from gostore.sim.machines import determinism_guard
 from gostore.usercode.module_origin import is_library, is_standard_library
 from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS, STEADY_CLOCKS, TIME_CONVERTERS
+
+LENT: Final = {
+    *((time, name + unit) for name in ("time", "monotonic", "perf_counter", "clock_gettime") for unit in ("", "_ns")),
+    *((time, name) for name in (*TIME_CONVERTERS, "asctime", "strftime")),
+    *((random, name) for name in RANDOM_FUNCTIONS),
+    (os, "urandom"),
+}
+"""The functions that a fault search borrows. Without the CPU clocks, a test can still measure its own cost."""
 
 
 def _wall_s(process: HostProcess) -> float:
@@ -80,6 +88,13 @@ def _of_generator(name: str) -> Function:
     return lambda process, *args, **options: getattr(process.rng, name)(*args, **options)
 
 
+def datetime_patches() -> Iterator[Patch]:
+    yield class_method_redirection(datetime.datetime.now, _now, report_callback_error)
+    yield class_method_redirection(datetime.datetime.utcnow, _utcnow, report_callback_error)
+    yield class_method_redirection(datetime.date.today, _today, report_callback_error)
+    yield assignment(datetime.datetime, "now", classmethod(_now))  # so that a wrong argument raises the usual error
+
+
 def replacements() -> Iterator[Replacement | Patch]:
     clocks: dict[str, Function] = {"time": _wall_s, "clock_gettime": _clock_s}
     clocks |= dict.fromkeys(STEADY_CLOCKS, _monotonic_s)
@@ -91,10 +106,6 @@ def replacements() -> Iterator[Replacement | Patch]:
     yield Replacement(time, "strftime", _strftime)
     yield Replacement(os, "times", _times)
     yield Replacement(time, "sleep", HostProcess.sleep)
-    yield class_method_redirection(datetime.datetime.now, _now, report_callback_error)
-    yield class_method_redirection(datetime.datetime.utcnow, _utcnow, report_callback_error)
-    yield class_method_redirection(datetime.date.today, _today, report_callback_error)
-    yield assignment(datetime.datetime, "now", classmethod(_now))  # so that a wrong argument raises the usual error
 
     yield Replacement(os, "urandom", lambda process, size: process.entropy(size))
     yield Replacement(os, "getrandom", lambda process, size, flags=0: process.entropy(size))

@@ -8,7 +8,7 @@ header), and a bug may use anything. While a simulation runs, the standard entry
 * ``time.time()`` and related functions return the running node's virtual time;
 * threads, processes, ``time.sleep``, entropy (``os.urandom``, ``uuid``, ``secrets``, an unseeded ``random.Random()``)
   and the global random generator raise :class:`DeterminismError` with the stack of the call, and stop the run.
-  For the workload of a fault search, :func:`seed_user_code` makes the last two seeded instead;
+  For the workload of a fault search, :class:`UserRandom` makes the last two seeded instead;
 * ``socket.socket()`` returns a :class:`~gostore.sim.machines.sockets.SimSocket`, which the simulated event loop can
   connect and which raises on any call that would reach the operating system.
 
@@ -19,7 +19,7 @@ the last one stops, even after an exception. The replacement functions are creat
 The guard does not cover ``datetime.now()``, C extensions that read the clock themselves, names that were bound earlier
 with ``from time import monotonic`` (``_TAKEN`` lists those of GoStore's dependencies), or reading files (which imports
 and tracebacks need). User code gets its node's clocks and random generators from
-:mod:`gostore.usercode.runtime.environment` instead.
+:mod:`gostore.usercode.runtime.environment` instead, and a fault search adds :mod:`gostore.sim.search.program_sources`.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ import time
 import traceback
 import uuid
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from threading import get_ident
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -124,26 +124,24 @@ def suspended() -> Iterator[None]:
             _worlds[thread] = world
 
 
-def seed_user_code(world: Scheduler) -> Callable[[], AbstractContextManager[None]]:
-    """Let ``random``, ``uuid`` and ``secrets`` follow a simulation's seed. Return a context for ``world.around``.
+class UserRandom(random.Random):
+    """The global generator of a simulation in which ``random``, ``uuid`` and ``secrets`` follow the seed.
 
-    That context also seeds the global generator, to which ``from random import choice`` has bound its name.
+    It serves the names that ``from random import choice`` has bound. Released seeds need ``random.choice`` to share
+    another generator with ``uuid``. That ends when the program seeds ``random``, which must not repeat any UUID.
     """
-    world.seeds_user_code = True
-    state = world.rng("global generator").getstate()
 
-    @contextmanager
-    def with_global_generator() -> Iterator[None]:
-        nonlocal state
-        outer = _GLOBAL_GENERATOR.getstate()
-        _GLOBAL_GENERATOR.setstate(state)
-        try:
-            yield
-        finally:
-            state = _GLOBAL_GENERATOR.getstate()
-            _GLOBAL_GENERATOR.setstate(outer)
+    def __init__(self, world: Scheduler) -> None:
+        super().setstate(world.rng("global generator").getstate())
+        self.is_reseeded = False
 
-    return with_global_generator
+    def seed(self, a: Any = None, version: int = 2) -> None:
+        super().seed(a, version)
+        self.is_reseeded = True
+
+    def setstate(self, state: tuple[Any, ...]) -> None:
+        super().setstate(state)
+        self.is_reseeded = True
 
 
 # -- the patches
@@ -185,11 +183,18 @@ def _forbidden(real: Callable[..., Any], what: str, seeded: Callable[..., Any] |
         world = _worlds.get(get_ident())
         if world is None:
             return real(*args, **keywords)
-        if seeded is None or not world.seeds_user_code:
+        if seeded is None or world.user_random is None:
             forbid(what)
         return seeded(world.library_random, *args, **keywords)
 
     return patched
+
+
+def _seeded_draw(name: str, generator: random.Random, /, *args: Any, **keywords: Any) -> Any:
+    own = _worlds[get_ident()].user_random
+    if own is not None and (own.is_reseeded or name in ("seed", "setstate")):
+        generator = own
+    return getattr(generator, name)(*args, **keywords)
 
 
 def _seeded_bytes(generator: random.Random, size: int, flags: int = 0) -> bytes:
@@ -219,7 +224,7 @@ def _new_socket(cls: Any, *args: Any, **keywords: Any) -> Any:
 
 def _seed(self: random.Random, a: Any = None, version: int = 2) -> None:
     if a is None and (world := _worlds.get(get_ident())) is not None:
-        if not world.seeds_user_code:
+        if world.user_random is None:
             forbid(f"random.Random() without a seed takes one from the operating system; {_SEEDED}")
         a = world.library_random.getrandbits(128)
     _real_seed(self, a, version)
@@ -230,7 +235,6 @@ _real_seed = random.Random.seed
 _real_strftime = time.strftime
 _real_asctime = time.asctime
 
-_GLOBAL_GENERATOR: random.Random = vars(random)["_inst"]
 _UUID_EPOCH = 0x01B21DD213814000  # the Unix epoch in a time-based UUID
 
 _SEEDED = "draw from a seeded generator, such as random.Random(1), or env.rng in a part of the store"
@@ -276,7 +280,7 @@ def _patches() -> list[tuple[Any, str, Any]]:
         patches.append((socket, name, _forbidden(getattr(socket, name), what)))
     for name in RANDOM_FUNCTIONS:
         what = f"random.{name} uses the generator that the whole process shares; {_SEEDED}"
-        seeded = _seed if name == "seed" else getattr(random.Random, name)
+        seeded = functools.partial(_seeded_draw, name)
         patches.append((random, name, _forbidden(getattr(random, name), what, seeded)))
     return patches
 

@@ -99,10 +99,10 @@ class Scheduler:
         "predicate",
         "running",
         "seed",
-        "seeds_user_code",
         "seq",
         "trace",
         "until",
+        "user_random",
     )
 
     def __init__(self, seed: int | str, trace: Trace | None = None) -> None:
@@ -126,7 +126,7 @@ class Scheduler:
         self.on_collect: Callable[[], None] | None = None  # called periodically, to bound the memory of a long run
         self.on_uncaught: Callable[[str, BaseException], None] | None = None  # gets a node's name and its error
         self.around: Callable[[], AbstractContextManager[None]] = nullcontext  # entered inside the determinism guard
-        self.seeds_user_code = False  # whether `random` and `uuid` use library_random, instead of being forbidden
+        self.user_random: determinism_guard.UserRandom | None = None  # without it, `random` and `uuid` are forbidden
         self.cancelled = 0
         self.heap: list[Entry] = []
         self._library_random: random.Random | None = None

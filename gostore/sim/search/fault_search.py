@@ -60,6 +60,7 @@ from gostore.sim.hosts.program import Host
 from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.sim.protocol.determinism_check import first_different_event
 from gostore.sim.protocol.watched_run import refuse_unchecked_fields
+from gostore.sim.search.program_sources import REAL_CLOCKS, find_redirection
 from gostore.sim.search.result import NOT_EVALUATED, STOPPED, FaultSearchResult, Moment, Trial
 from gostore.sim.search.trials import TrialRunner, Workload
 from gostore.system.browser_stubs import refuse_without
@@ -125,6 +126,7 @@ class _Search:
     def __init__(self, trials: TrialRunner, limit_s: float, calls: CallSearch | None = None) -> None:
         self._trials = trials
         self._calls = calls
+        self._notes = [REAL_CLOCKS] if trials.has_test_code and not find_redirection() else []
         self._limit_s = limit_s
         self._began_s = time.monotonic()
         if limit_s < math.inf:
@@ -323,6 +325,8 @@ class _Search:
         """Return the result that shows ``run``. A ``reason`` says why the search as a whole is inconclusive."""
         if self._trials.skipped:
             bounds = {**bounds, NOT_EVALUATED: self._trials.skipped}
+        if self._notes:
+            bounds = {**bounds, CAVEATS: self._notes}
         return FaultSearchResult(
             violation=run.violation,
             reason=run.reason or reason,
@@ -486,7 +490,7 @@ def _seed_list(seeds: Any) -> list[int | str]:
 
 def _with_notes(result: FaultSearchResult, key: str, notes: Iterable[str]) -> FaultSearchResult:
     """Return ``result`` with a further entry of its bounds, such as the assumptions that the search has overridden."""
-    bounds = {**result.checked.bounds, key: list(notes)}
+    bounds = {**result.checked.bounds, key: [*result.checked.bounds.get(key, ()), *notes]}
     return replace(result, checked=replace(result.checked, bounds=bounds))
 
 

@@ -23,6 +23,7 @@ from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.errors import NoFaultWarning
 from gostore.sim.search.call_faults import CallFaults, is_call_fault
 from gostore.sim.search.call_log import ORIGIN_DEPTH, CallLog, OutputTap
+from gostore.sim.search.program_sources import ProgramSources
 from gostore.sim.search.user_lines import LineFinder
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
 
@@ -85,7 +86,8 @@ class ObservedProgram:
         self._cluster = cluster
         self._has_model = has_model
         scheduler = cluster.sim.scheduler
-        self._seeded = determinism_guard.seed_user_code(scheduler)
+        scheduler.user_random = determinism_guard.UserRandom(scheduler)
+        self._sources = ProgramSources(scheduler)
         scheduler.around = self._running
         self._report_uncaught: Callable[[str, BaseException], None] | None = scheduler.on_uncaught
         scheduler.on_uncaught = self._on_uncaught
@@ -120,7 +122,7 @@ class ObservedProgram:
         # The runs with faults at calls are many, so only their report shows what they print.
         tap = OutputTap(self.log, is_shown=not self.faults.planned)
         try:
-            with self._seeded(), tap:
+            with self._sources.installed(), tap:
                 yield
         finally:
             sys.set_coroutine_origin_tracking_depth(depth)

@@ -294,6 +294,7 @@ class StoreTrialRunner(TrialRunner):
             else:
                 values["reason"] = problem
         if result and notes:
+            notes += result.checked.bounds.get(CAVEATS, ())
             values["checked"] = replace(result.checked, bounds={**result.checked.bounds, CAVEATS: notes})
         is_replay = is_scheduled and result.checked.bounds["seeds"] == 1
         begin_again = partial(self._begin, result.seed, result.schedule)

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Any, Final
 
@@ -29,6 +29,7 @@ from gostore.faults.scripted_scenario import Schedule
 from gostore.sim.machines.errors import DeterminismError
 from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.sim.search.faulty_run import PATIENCE_S, FaultyRun, RunEnded
+from gostore.sim.search.program_sources import ProgramSources
 from gostore.sim.search.result import Trial
 from gostore.testbed.base import Cluster
 from gostore.usercode.runtime.error_reports import describe_user_error, quiet
@@ -55,6 +56,7 @@ class TrialRunner:
         self._workload = workload
         self._check = check
         self._specs = specs
+        self.has_test_code = workload is not None or inspect.iscoroutinefunction(check)
         self.is_time_over: Callable[[], bool] | None = None
         """If the search has a time limit, whether it is over. A run of the store then ends early."""
         self.seen = {"seeds": 0, "runs": 0, "faults": 0, "inconclusive runs": 0}
@@ -85,6 +87,8 @@ class TrialRunner:
             cluster.model_watch.has_random_faults = True
             cluster.model_watch.may_warn = False  # The result says once what each run would repeat.
             self.broken_by_arguments = cluster.broken_assumptions
+            if self.has_test_code:
+                cluster.sim.scheduler.around = ProgramSources(cluster.sim.scheduler).installed
         with quiet():
             try:
                 with suppress(RunEnded):  # a watcher has ended the run early, and holds the result
@@ -205,7 +209,10 @@ class TrialRunner:
 
     def _judge(self, trial: Trial) -> None:
         """Evaluate ``check`` on the healed cluster, and record its result in ``trial``."""
-        result = self._evaluate_check(trial.cluster)
+        # A plain function runs outside the simulation. So does a model's checker, which needs the real time.
+        is_plain = callable(self._check) and self._final_functions
+        with ProgramSources(trial.cluster.sim.scheduler).installed() if is_plain else nullcontext():
+            result = self._evaluate_check(trial.cluster)
         if isinstance(result, Verdict):
             self._take_verdict(trial, result)
         elif result is False:
