@@ -3,7 +3,8 @@
 An *operation* is a call of a handle's method, such as ``db.set``, ``transaction.get`` or ``fs.move``. The reads and
 commits by which ``db`` performs a call are operations too: ``kv.get``, ``kv.scan`` and ``kv.commit``. Their results
 contain versions. Locks, leases, watches and the calls of users' services have theirs, such as ``lock.acquire`` and
-``service.call``. All operations lie above batching and retries, so each has one outcome.
+``service.call``. Each public method of a lock, a lease or an election is also an operation ``coordination.METHOD``,
+which surrounds those of its requests. All operations lie above batching and retries, so each has one outcome.
 
 An *observer* wraps an operation. It may record it, delay it, fail it, or leave it out::
 

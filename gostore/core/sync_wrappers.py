@@ -139,6 +139,8 @@ def _dispatch(
         try:
             coroutine = self._coroutine_of(function, args, kwargs)
         except TypeError as error:
+            if on_refusal := getattr(self._runner, "on_refusal", None):  # A fault search ends a loop of such calls.
+                await on_refusal(error)
             raise _argument_error(error, function, args, kwargs) from None
         runner = reader_of(self._runner) if is_read else self._runner
         result = await (coroutine if stays else runner.run(coroutine))

@@ -67,6 +67,10 @@ PATTERNS: Final = {
     r"<ClusterView of [\d,]+ nodes?>": "LIVE VIEW",
     r'students join with gs\.join\("[^"]*"\)>': "CODE>",  # plain text cannot hold the marker
     r" at 0x[0-9A-Fa-f]+>": ">",  # a node's object, or a function in a specification
+    # Releases choose different rows for a fault search's story. Its verdict, quoted lines and token identify the run.
+    r"(?m)^The run, in seconds from the start of the workload:\n(?:  .*\n?)+": "",
+    r"(?s)(?:<details><summary>more rows</summary>)?<table><thead><tr style=\"\"><th [^>]*>time \(s\)</th>"
+    r"<th [^>]*>client</th><th [^>]*>line</th>.*?</table>(?:</details>)?": "",
     # The kernel runs each cell from a temporary file. Only an absolute path may contain spaces.
     r"(?<!\S)(?:(?:[A-Za-z]:|~)?[/\\]\S[^:\n]*|\S+)\.py:\d+: (?=\w*Warning: )": "",
 }

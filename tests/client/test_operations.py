@@ -96,7 +96,14 @@ def test_locks_watches_and_calls_of_services_are_operations():
 
     ended = observed(scenario, services=[Echo])
     outermost = [operation.name for operation, _ in ended if operation.parent is None]
-    assert outermost == ["lock.acquire", "watch.open", "service.call_owner", "db.set", "watch.next", "lock.release"]
+    assert outermost == [
+        "coordination.acquire",
+        "watch.open",
+        "service.call_owner",
+        "db.set",
+        "watch.next",
+        "coordination.release",
+    ]
     results = {operation.name: result for operation, result in ended}
     assert results["service.call"] == results["watch.next"][0].value == 7
-    assert "lease.renew" in results
+    assert {"lock.acquire", "lease.renew", "lock.release"} <= results.keys()

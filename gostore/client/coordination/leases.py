@@ -8,10 +8,10 @@ from contextlib import suppress
 from typing import Any, Final, Self
 
 from gostore.client.connection import Connection
-from gostore.client.operations import observed
+from gostore.client.operations import ObservedHandle, observed
 from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired, NotSupported, UnknownFunction
 from gostore.core.lease_records import check_lease_id, check_ttl
-from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+from gostore.core.sync_wrappers import Runner, sync_twin
 
 RENEWALS_PER_TTL: Final = 4
 """How often a lease is renewed within its time to live. More renewals survive more lost requests."""
@@ -36,7 +36,7 @@ async def grant_lease(connection: Connection, lease: str, ttl_s: float) -> None:
         await call_leases(connection, "lease_grant", lease, ttl_s, request.to_wire())
 
 
-class Lease(SyncTwins):
+class Lease(ObservedHandle):
     """A time to live (TTL) for keys: they are deleted when the lease expires or is revoked.
 
     ``await db.lease(10)`` grants a lease that you renew with :meth:`keep_alive`. ``async with`` or ``with`` also renews
@@ -45,6 +45,9 @@ class Lease(SyncTwins):
     A lease lasts for at least ``ttl_s`` seconds after its last successful renewal was sent, and longer if the leader
     of its shard changes. After its end, the methods raise :class:`LeaseExpired`.
     """
+
+    _operation_prefix = "coordination"
+    _kind = "lease"
 
     def __init__(self, runner: Runner, connection: Callable[[], Connection], ttl_s: float) -> None:
         check_ttl(ttl_s)
@@ -116,13 +119,13 @@ class Lease(SyncTwins):
 
     async def remaining(self) -> float:
         """Return the seconds until the lease expires, according to the leader of its shard."""
-        return float((await self._call("lease_inspect"))["remaining_s"])
+        return float((await self._inspect("lease_inspect"))["remaining_s"])
 
     remaining_sync = sync_twin(remaining)
 
     async def keys(self) -> list[tuple[str, str]]:
         """Return (container, key) for each key that will be deleted with this lease, sorted."""
-        return [(container, key) for container, key in await self._call("lease_keys")]
+        return [(container, key) for container, key in await self._inspect("lease_keys")]
 
     keys_sync = sync_twin(keys)
 
@@ -130,7 +133,7 @@ class Lease(SyncTwins):
         """End the lease, and return when its keys are deleted. Its renewal stops even if this fails."""
         id_of(self)
         self._end()
-        await self._call("lease_revoke")
+        await self._revoke()
 
     revoke_sync = sync_twin(revoke)
 
@@ -157,6 +160,14 @@ class Lease(SyncTwins):
     @property
     def _is_renewing(self) -> bool:
         return self._renewing is not None and not self._renewing.done()
+
+    @observed("lease.inspect", is_read=True)
+    async def _inspect(self, function: str) -> Any:
+        return await self._call(function)
+
+    @observed("lease.revoke", is_read=False)
+    async def _revoke(self) -> None:
+        await self._call("lease_revoke")
 
     async def _call(self, function: str, **options: Any) -> Any:
         try:
@@ -194,6 +205,7 @@ class Lease(SyncTwins):
             renewal.add_done_callback(self._renewals.pop)
             await asyncio.sleep(interval_s)
 
+    @observed("coordination.close", is_read=False)
     async def _close(self, *, is_urgent: bool) -> None:
         with suppress(GoStoreError, TimeoutError):  # Without renewals, the lease ends by itself.
             async with asyncio.timeout(URGENT_REVOKE_S if is_urgent else max(self.ttl_s, URGENT_REVOKE_S)):

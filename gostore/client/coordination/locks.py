@@ -16,12 +16,12 @@ from urllib.parse import quote
 
 from gostore.client.coordination import dropped_holders
 from gostore.client.coordination.leases import Lease
-from gostore.client.operations import observed
+from gostore.client.operations import ObservedHandle, observed
 from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
 from gostore.core.keyvalue import Value
 from gostore.core.lease_records import LOCKS, check_ttl
 from gostore.core.optimistic_transaction import Transaction
-from gostore.core.sync_wrappers import SyncTwins, sync_iterator_twin, sync_twin
+from gostore.core.sync_wrappers import sync_iterator_twin, sync_twin
 
 if TYPE_CHECKING:
     from gostore.client.objects import DbHandle, TransactionHandle
@@ -66,8 +66,10 @@ class ElectedLeader(NamedTuple):
     token: int
 
 
-class _Contender(SyncTwins):
+class _Contender(ObservedHandle):
     """One participant in the queue of a lock or an election."""
+
+    _operation_prefix = "coordination"
 
     def __init__(self, db: DbHandle, kind: str, name: str, ttl_s: float) -> None:
         if not isinstance(name, str) or not name:
@@ -76,6 +78,7 @@ class _Contender(SyncTwins):
         self._runner = db._runner
         self._connection = db._connection
         self._db = db
+        self._kind = kind
         self._title = f"{kind} {name!r}"
         self._counter = f"{kind}:{quote(name, safe='')}"
         self._prefix = f"{self._counter}/"
@@ -256,8 +259,12 @@ class DistributedLock(_Contender):
     async def _leave(self, kind: type[BaseException] | None) -> None:
         if kind is None and self.lease is not None:
             await self.release()
-        else:
-            await self._give_up()
+        elif self.lease is not None:
+            await self._abandon()
+
+    @observed("coordination.release", is_read=False)
+    async def _abandon(self) -> None:
+        await self._give_up()
 
     async def __aenter__(self) -> Self:
         await self.acquire()
@@ -331,16 +338,24 @@ class LeaderElection(_Contender):
 
     async def observe(self) -> AsyncIterator[ElectedLeader | None]:
         """Yield the result of :meth:`leader` now and whenever it changes. A slow observer skips to the latest one."""
+        known = await self._first_leader()
+        while True:
+            yield known
+            known = await self._next_leader(known)
+
+    observe_sync = sync_iterator_twin(observe)
+
+    @observed("coordination.observe", is_read=True)
+    async def _first_leader(self) -> ElectedLeader | None:
         await self._create_container()
-        known = await self.leader()
-        yield known
+        return await self.leader()
+
+    @observed("coordination.observe", is_read=True)
+    async def _next_leader(self, known: ElectedLeader | None) -> ElectedLeader | None:
         while True:
             with suppress(Compacted):
                 async with self._db.watch(CONTAINER, prefix=self._prefix) as watch:
                     while await self.leader() == known:
                         await anext(watch)
             if (current := await self.leader()) != known:
-                known = current
-                yield known
-
-    observe_sync = sync_iterator_twin(observe)
+                return current

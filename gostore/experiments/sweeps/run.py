@@ -34,7 +34,6 @@ from gostore.experiments.sweeps.columns import NODE_FAILURES
 from gostore.experiments.sweeps.dask_backend import run_on_dask, states_on_dask
 from gostore.experiments.sweeps.external_inputs import LIBRARY, states_of, without_outputs
 from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
-from gostore.experiments.sweeps.interrupted_script import exit_if_interrupted, note_interrupt
 from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, Records, python_of
@@ -52,6 +51,7 @@ from gostore.system.files.local_paths import expand_home
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import processors
 from gostore.system.progress_line import is_notebook
+from gostore.testbed.interrupted_script import exit_if_interrupted, note_interrupt
 from gostore.usercode.capture.pickled_function import PickledFunction
 from gostore.usercode.capture.value_identity import DIGITS
 

@@ -25,6 +25,7 @@ from gostore.protocol.value_classes import ClassTable, is_standard
 from gostore.services.user.decorators import functions_of
 from gostore.services.user.life_cycle import LifeCycle
 from gostore.services.user.node_api import FROM_ON_START, Effects, Forward, NodeDirectory, current_effects
+from gostore.usercode.runtime.error_reports import assertion_types
 from gostore.usercode.runtime.output_capture import current_output
 
 _SENDABLE: Final[dict[Any, Any]] = {kind.__name__: kind for kind in (int, float, str, bytes, bool, list, dict)}
@@ -119,6 +120,9 @@ class RemoteFunctions:
                     break
         except GoStoreError as error:
             raise _for_caller(error, effects) from error
+        except assertion_types() as error:
+            kind = type(error) if isinstance(error, Exception) else AssertionError  # `pytest.fail` is like `assert`.
+            raise PolicyError(self._life.describe(error), definite=False, exception=kind.__name__) from error
         except (Exception, SystemExit) as error:
             raise PolicyError(self._life.describe(error), definite=False, exception=type(error).__name__) from error
         finally:

@@ -14,9 +14,10 @@ from __future__ import annotations
 import asyncio
 import inspect
 import math
+import sys
 import threading
 import weakref
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any, Final, NoReturn, TypeVar
 
@@ -67,6 +68,8 @@ class SimRunner:
         """Set by simulated code to have the simulation closed once the current run returns."""
         self.observers: dict[Callable[[], None], float] = {}
         """The functions that :meth:`observe_in` has yet to call, each with its virtual time."""
+        self.on_refusal: Callable[[BaseException], Awaitable[None]] | None = None
+        """Awaited when a call of simulated code ends with an error, or within the handler of one."""
         self._can_pause = False
         self._is_observing = False
         self._reader: int | None = None  # the thread that is within reading()
@@ -116,6 +119,9 @@ class SimRunner:
             except GoStoreError as error:
                 add_seed_and_time(error, self._scheduler.seed, self._scheduler.now)
                 raise
+            finally:
+                if self.on_refusal is not None and isinstance(failure := sys.exception(), Exception):
+                    await self.on_refusal(failure)
         task = self._begin(coroutine)
         if task is None:
             return _run_by_hand(coroutine)

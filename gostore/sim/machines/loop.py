@@ -93,6 +93,12 @@ class SimTask(asyncio.Task[Any]):
     def __hash__(self) -> int:
         return self._order
 
+    def cancel(self, msg: Any = None) -> bool:
+        loop: Any = self.get_loop()
+        if loop.scheduler.on_cancel is not None:
+            loop.scheduler.on_cancel(self)
+        return super().cancel(msg)
+
 
 class SimFuture(asyncio.Future[Any]):
     """A future with a deterministic hash. It gets a serial number when it is first hashed, which most never are."""

@@ -93,6 +93,7 @@ class Scheduler:
         "heap",
         "loops",
         "now",
+        "on_cancel",
         "on_collect",
         "on_uncaught",
         "pause_at",
@@ -124,6 +125,7 @@ class Scheduler:
         self.predicate: Callable[[], bool] | None = None
         self.failure: BaseException | None = None
         self.on_collect: Callable[[], None] | None = None  # called periodically, to bound the memory of a long run
+        self.on_cancel: Callable[[asyncio.Task[Any]], None] | None = None  # gets each task before it is cancelled
         self.on_uncaught: Callable[[str, BaseException], None] | None = None  # gets a node's name and its error
         self.around: Callable[[], AbstractContextManager[None]] = nullcontext  # entered inside the determinism guard
         self.user_random: determinism_guard.UserRandom | None = None  # without it, `random` and `uuid` are forbidden

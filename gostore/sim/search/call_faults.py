@@ -8,8 +8,9 @@ In a schedule, such a fault is a :class:`~gostore.faults.Step` whose times count
 number, so that it survives edits of the program.
 
 A shard rejects a request once it has seen a later one of the same connection, and so does a service's node. A late
-write therefore arrives before its connection's next write. That leaves out the real case of a write that is overtaken
-by one to another shard. A caller that stalls does not renew its leases either.
+write therefore arrives before its connection's next write to the same key, file or node. It also precedes any further
+write of its own task, although a real one to another shard could overtake it. Other tasks stand for other clients, so
+their writes to other keys do overtake it. A caller that stalls does not renew its leases either.
 """
 
 from __future__ import annotations
@@ -19,14 +20,19 @@ import math
 from collections.abc import Iterable
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Final
+from dataclasses import replace
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.client.nodes import ProcessState
 from gostore.client.operations import Operation, Proceed
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable
+from gostore.core.transaction_blocks import OPERATIONS, first_object
 from gostore.faults.nemesis import Step
 from gostore.faults.scripted_scenario import CALM_S, read_schedule
 from gostore.sim.search.call_log import COMPOSITE, Call, CallLog, StoryRow
+from gostore.sim.search.call_text import COORDINATION
+from gostore.sim.search.user_lines import COMPREHENSIONS
 
 if TYPE_CHECKING:
     from gostore.sim.clusters.store_cluster import SimCluster
@@ -55,6 +61,9 @@ _SINGLE_REQUESTS: Final = (
 )
 """The writes that one request completes. Only they can take effect after their caller has given up."""
 
+_UNORDERED: Final = (*COMPOSITE, COORDINATION, "lease.revoke")
+"""The operations that send no numbered request themselves, and therefore wait for no late write."""
+
 _FAULTS_BY_CALL: Final = {
     "lock.acquire": (SLOW, CRASH, REFUSAL),  # One that fails leaves the queue, so it has no effect.
     "lock.release": (TIMEOUT, SLOW, CRASH),  # It always ends the renewal.
@@ -69,7 +78,7 @@ def is_call_fault(step: object) -> bool:
 
 def fault_at(call: Call, word: str, lasting_s: float) -> Step:
     """Return the step that injects a fault at this call."""
-    return Step(0, lasting_s, word, {"function": call.lines[0].function, "call": call.name, "number": call.number})
+    return Step(0, lasting_s, word, {"function": call.function, "call": call.name, "number": call.number})
 
 
 def _address(step: Step) -> tuple[str, str, int]:
@@ -80,6 +89,35 @@ def _address(step: Step) -> tuple[str, str, int]:
     raise BadRequest(f"{step!r:.200}: a fault at a call is written like {example!r}")
 
 
+class _CallAddress(dict[str, Any]):
+    """The arguments of a fault at a call. They answer ``["node"]`` as those of a crash do, but no token stores it."""
+
+    node = ""
+
+    def __missing__(self, key: str) -> str:
+        if key != "node":
+            raise KeyError(key)
+        return self.node
+
+
+class _LateWrite(NamedTuple):
+    """A write on its way. ``hurry`` lets it arrive at once."""
+
+    call: Call
+    route: object
+    targets: list[tuple[object, ...]]
+    hurry: asyncio.Event
+    arrival: asyncio.Task[None]
+
+    def precedes(self, operation: Operation, call: Call | None) -> bool:
+        """Return whether a further write on the same route has to wait for this one."""
+        if call is not None and call.client == self.call.client:
+            tasks = {call.task, self.call.task}
+            if len(tasks) == 1 or None in tasks:  # In `wait_for(db.set(...))`, the extra task is no other client.
+                return True
+        return any(one[: len(other)] == other[: len(one)] for one in _targets_of(operation) for other in self.targets)
+
+
 class CallFaults:
     """Injects the faults at calls that a ``schedule`` has, while ``is_active``."""
 
@@ -88,6 +126,11 @@ class CallFaults:
         self.planned = {_address(step): step for step in steps if isinstance(step, Step)}
         if len(self.planned) < len(steps):
             raise BadRequest("the schedule has two faults at the same call; give them different numbers")
+        if any(function in COMPREHENSIONS.values() for function, _, _ in self.planned):
+            log.inlines_comprehensions = False  # Python 3.11 has made this schedule.
+        self.allows_overtaking = True
+        """If false, a late write precedes the next write of every task, as some tokens require."""
+        self.has_overtaken = False
         self.begun: list[Step] = []
         self.injected: list[tuple[Call, str]] = []
         """The calls that have had a fault, each with its kind."""
@@ -96,9 +139,17 @@ class CallFaults:
         self._log = log
         self._ends_s = -math.inf
         self._stalled_until_s: dict[str, float] = {}
-        self._late: dict[object, tuple[asyncio.Event, asyncio.Task[None]]] = {}
-        """For each connection and receiver, the latest late write, with the event that lets it arrive at once."""
+        self._late: list[_LateWrite] = []
         self._crash: asyncio.Task[None] | None = None
+
+    def with_node(self, step: Any) -> Any:
+        """Let a fault at a call name the service's node, or else the workload's machine. Other steps are unchanged."""
+        if not (isinstance(step, Step) and is_call_fault(step)):
+            return step
+        address = _CallAddress(step.arguments)
+        calls = (call for call, _ in self.injected if (call.function, call.name, call.number) == _address(step))
+        address.node = next((call.crashing_node for call in calls), "") or self._cluster.sim.net.client
+        return replace(step, arguments=address)
 
     async def end(self) -> None:
         """Inject no more faults. Wait until all have ended, and the program has had its time to recover."""
@@ -116,7 +167,7 @@ class CallFaults:
                 stalled_until_s = self._stalled_until_s.get(self._log.current_client().process, 0.0)
                 if stalled_until_s > self._cluster.sim.now:
                     await asyncio.sleep(stalled_until_s - self._cluster.sim.now)
-            elif not operation.is_read and operation.name not in COMPOSITE:
+            elif not operation.is_read and not operation.name.startswith(_UNORDERED):
                 await self._let_late_write_arrive(operation)
             return await proceed()
 
@@ -125,7 +176,7 @@ class CallFaults:
             return await send()
         call.possible_faults = self._possible_faults(call, operation)
         call.faults_before = len(self.begun)
-        step = self.planned.get((call.lines[0].function, call.name, call.number))
+        step = self.planned.get((call.function, call.name, call.number))
         if step is None or step.word not in call.possible_faults:
             return await send()
         self.begun.append(step)
@@ -216,13 +267,22 @@ class CallFaults:
                 row.result = f"fails with {type(error).__name__}"
 
         self._ends_s = max(self._ends_s, self._cluster.sim.now + delay_s)
-        self._late[_route_of(operation)] = hurry, asyncio.create_task(arrive())
+        arrival = asyncio.create_task(arrive())
+        self._late.append(_LateWrite(call, _route_of(operation), _targets_of(operation), hurry, arrival))
 
     async def _let_late_write_arrive(self, operation: Operation) -> None:
-        hurry, arrival = self._late.get(_route_of(operation), (None, None))
-        if hurry and arrival and not arrival.done() and not _IS_LATE.get():
-            hurry.set()
-            await asyncio.wait([arrival])
+        if _IS_LATE.get():
+            return
+        on_route = [late for late in self._late if late.route == _route_of(operation)]
+        # Without overtaking, each late write has already waited for its predecessor.
+        for late in on_route if self.has_overtaken else on_route[-1:]:
+            if late.arrival.done():
+                continue
+            if self.allows_overtaking and not late.precedes(operation, self._log.running.get(operation)):
+                self.has_overtaken = True
+            else:
+                late.hurry.set()
+                await asyncio.wait([late.arrival])
 
     def _may_crash(self) -> bool:
         """Return whether all nodes are up. Then one more may be down under any ``max_down`` that lets it crash."""
@@ -240,6 +300,27 @@ class CallFaults:
 def _route_of(operation: Operation) -> object:
     """Return a key for the requests whose order a receiver enforces: the process, and the node or the store."""
     return asyncio.get_running_loop(), operation.arguments.get("to")
+
+
+def _targets_of(operation: Operation) -> list[tuple[object, ...]]:
+    """Return the paths of what a write may change. A path covers all that begin with it, as a directory does."""
+    arguments = operation.arguments
+    match operation.name.split("."):
+        case ["db", "set" | "add" | "delete"]:
+            return [("db", arguments["container"], arguments["key"])]
+        case ["kv", "commit"]:
+            return [("db", write.container, write.key) for write in arguments["writes"]]
+        case ["db", "drop_container"]:
+            return [("db", arguments["name"])]
+        case ["db", "run"]:
+            writes = [step for step in arguments["block"].to_wire() if step[0] in OPERATIONS]
+            return [("db", *(first_object([step]) or ())) for step in writes]  # A variable may be any key.
+        case ["db", "create_container"] | ["lock" | "lease", _]:
+            return []  # The commits of a lock are operations of their own.
+        case ["fs", _] if "path" in arguments:
+            paths = [str(arguments[name]) for name in ("path", "target") if name in arguments]
+            return [("fs", *PurePosixPath(path.lstrip(" /")).parts) for path in paths]
+    return [(operation.name.partition(".")[0],)]
 
 
 def _timeout(call: Call) -> Timeout:

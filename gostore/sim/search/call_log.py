@@ -4,6 +4,9 @@ A *call* is an operation (:mod:`gostore.client.operations`) that the user's code
 service. The operations by which GoStore performs a call are no calls. A transaction is the exception: its reads and its
 commit are calls of their own, because faults may come between them. So are the attempts of ``call_owner``.
 
+A method of a lock, a lease or an election may make several calls, or none. Tokens address these calls, so they keep
+their names. The story instead has one row for the method, under the name that the user wrote.
+
 The log schedules nothing, so it does not change a run.
 """
 
@@ -26,10 +29,10 @@ from gostore.core import sync_wrappers
 from gostore.core.events import Event
 from gostore.services.user.life_cycle import TRANSIENT
 from gostore.sim.machines import determinism_guard
-from gostore.sim.search.call_text import call_name, describe_arguments, describe_call, describe_result
-from gostore.sim.search.user_lines import Line, LineFinder, is_user_frame
+from gostore.sim.search.call_text import COORDINATION, call_name, describe_arguments, describe_call, describe_result
+from gostore.sim.search.user_lines import COMPREHENSIONS, Line, LineFinder, is_user_frame
 from gostore.usercode.module_origin import is_library_file
-from gostore.usercode.runtime.error_reports import describe_user_error
+from gostore.usercode.runtime.error_reports import assertion_types, describe_user_error
 from gostore.usercode.runtime.output_capture import RoutedStream, current_output
 from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS
 
@@ -43,10 +46,13 @@ COMPOSITE: Final = ("db.transact", "transaction.commit", "transaction.exit", "se
 _WAITING: Final = ("lock.acquire", "watch.next")
 """The calls that wait for other clients, and therefore stand in the story where they end."""
 
-_BUGS: Final = (AssertionError, AttributeError, LookupError, NameError, TypeError)
+_BUGS: Final = (AttributeError, LookupError, NameError, TypeError)
 """The exceptions of a handler that is faulty itself. Any other one passes on the error that was being handled."""
 
 _AWAITS: Final = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+
+_REVOKING: Final = ("coordination.revoke", "coordination.resign")
+"""The methods whose revocation of a lease is a call. Elsewhere it only cleans up, and its errors are ignored."""
 
 _WRAPPER_FILES: Final = (operations.__file__, service_calls.__file__, sync_wrappers.__file__)
 ORIGIN_DEPTH: Final = 4
@@ -70,10 +76,15 @@ class StoryRow:
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Call(StoryRow):
-    """A call of the user's program. It is the ``number``-th call with this ``name`` in its function."""
+    """A call of the user's program. It is the ``number``-th call with this ``name`` in its ``function``."""
 
     name: str
     number: int
+    function: str
+    site: object
+    """The name and the calling lines, with those of installed packages."""
+    task: int | None
+    """The number of the calling task, or None if the call is a task of its own, as in ``gather(db.get(...))``."""
     process: str
     """The service's node, or else the task that the workload has started. Their leases stall together."""
     is_of_workload: bool = False
@@ -85,9 +96,12 @@ class Call(StoryRow):
     faults_before: int = 0
     """How many faults at calls had begun before this call."""
 
-    @property
-    def site(self) -> tuple[str, tuple[Line, ...]]:
-        return self.name, self.lines
+
+class _Callers(NamedTuple):
+    """The lines that have asked for an operation, the innermost first. ``is_origin`` if one has only created it."""
+
+    lines: tuple[Line, ...] = ()
+    is_origin: bool = False
 
 
 class _Client(NamedTuple):
@@ -105,6 +119,13 @@ class CallLog:
         self.unhandled: dict[Line, str] = {}
         """The errors of faults that have ended a task, by the line that they came from."""
         self.lines = lines
+        self.hidden: set[StoryRow] = set()
+        """The rows for which another row of the same method stands in the story."""
+        self.inlines_comprehensions = sys.version_info >= (3, 12)
+        """Whether a call that a comprehension creates counts as a call of the surrounding function."""
+        self.in_comprehensions: set[tuple[str, str]] = set()
+        """The surrounding function and the name of each such call."""
+        self._methods: dict[Operation, list[StoryRow]] = {}
         self._cluster = cluster
         self._numbers: Counter[tuple[str, str]] = Counter()
         self._task_numbers: Counter[str] = Counter()
@@ -154,22 +175,29 @@ class CallLog:
 
     async def observe(self, operation: Operation, proceed: Proceed) -> Any:
         """Record an operation if it is a call of the user's program."""
-        lines = self._callers(operation)
-        if not lines:
+        callers = self._callers(operation)
+        if not callers.lines:
             return await proceed()
         if operation.name in COMPOSITE:
-            _CALLERS.set(lines)
+            _CALLERS.set(callers.lines)
             return await proceed()
-        return await self._record(operation, proceed, lines)
+        method = operation.parent
+        while method is not None and method not in self._methods:
+            method = method.parent
+        if operation.name.startswith(COORDINATION):
+            return await (proceed() if method else self._record_method(operation, proceed, callers))
+        if operation.name == "lease.revoke" and not (method and method.name in _REVOKING):
+            return await proceed()
+        return await self._record(operation, proceed, callers, method)
 
-    def _callers(self, operation: Operation) -> tuple[Line, ...]:
+    def _callers(self, operation: Operation) -> _Callers:
         """Return the user's lines that have asked for an operation, or none if it is a part of another call."""
         stack = islice(traceback.walk_stack(inspect.currentframe()), 1, None)  # from the caller on
         lines: list[Line] = []
         # Below the coroutines of the present task, the stack belongs to the event loop and to the search.
         for frame, number in takewhile(lambda step: step[0].f_code.co_flags & _AWAITS, stack):
             if frame.f_code is self._record.__code__:
-                return ()
+                return _Callers()
             if is_user_frame(frame):
                 lines.append(self.lines.of_frame(frame, number))
         # In `gather(db.get(...), ...)`, a call is a task of its own, and only its coroutine knows who has created it.
@@ -177,21 +205,68 @@ class CallLog:
         task = asyncio.current_task()
         creators = getattr(task and task.get_coro(), "cr_origin", None) or ()
         origin = list(dropwhile(lambda creator: creator[0] in _WRAPPER_FILES, creators))
-        if not lines and origin and not is_library_file(origin[0][0]):
-            return (self.lines.at(*origin[0]),)
+        if not self.lines.own(lines) and origin and not is_library_file(origin[0][0]):
+            return _Callers((*dict.fromkeys(lines), self.lines.at(*origin[0])), is_origin=not lines)
         if not lines and operation.name == "service.call" and operation.parent is not None:
-            return _CALLERS.get()
-        return tuple(dict.fromkeys(lines))[:CALLERS_MAX]
+            return _Callers(_CALLERS.get())
+        return _Callers(tuple(dict.fromkeys(lines)))
 
-    async def _record(self, operation: Operation, proceed: Proceed, lines: tuple[Line, ...]) -> Any:
+    def _quoted(self, callers: _Callers) -> tuple[Line, ...]:
+        return tuple(self.lines.own(callers.lines) or callers.lines)[:CALLERS_MAX]
+
+    def _function_of(self, callers: _Callers, name: str) -> str:
+        """Return the function among whose calls a schedule counts this one."""
+        function = callers.lines[0].function
+        scopes = self.lines.scopes_of(callers.lines[0]) if callers.is_origin else []
+        outer = next((scope for scope in scopes if scope not in COMPREHENSIONS.values()), None)
+        native = outer if sys.version_info >= (3, 12) else next(iter(scopes), None)
+        if outer is None or outer == scopes[0] or function != native:
+            return function
+        self.in_comprehensions.add((outer, name))
+        return outer if self.inlines_comprehensions else scopes[0]
+
+    async def _record_method(self, method: Operation, proceed: Proceed, callers: _Callers) -> Any:
+        """Give a method of a lock, a lease or an election a row, which its calls take over one after the other."""
+        _, classes = self._cluster._user_classes()
+        text = describe_call(method, classes)
+        first = StoryRow(self._cluster.sim.now, self.current_client().name, text, self._quoted(callers), "never ends")
+        self.rows.append(first)
+        rows = self._methods[method] = [first]
+        try:
+            result = await proceed()
+        except (Exception, asyncio.CancelledError) as error:
+            rows[-1].result = f"raises {type(error).__name__}"
+            raise
+        else:
+            rows[-1].result = describe_result(method, result, classes)
+            first.time_s = self._cluster.sim.now  # `wait_lost` stands where it ends.
+            return result
+        finally:
+            del self._methods[method]
+
+    async def _record(self, operation: Operation, proceed: Proceed, callers: _Callers, method: Operation | None) -> Any:
         sim = self._cluster.sim
         _, classes = self._cluster._user_classes()
         client = self.current_client()
         name = call_name(operation)
-        self._numbers[lines[0].function, name] += 1
-        number = self._numbers[lines[0].function, name]
-        text = describe_call(operation, classes)
-        call = Call(sim.now, client.name, text, lines, "never ends", name=name, number=number, process=client.process)
+        function = self._function_of(callers, name)
+        self._numbers[function, name] += 1
+        lines = self._quoted(callers)
+        call = Call(
+            *(sim.now, client.name, describe_call(method or operation, classes), lines, "never ends"),
+            name=name,
+            number=self._numbers[function, name],
+            function=function,
+            site=(name, lines, callers.lines[:CALLERS_MAX]),
+            task=None if callers.is_origin else hash(asyncio.current_task()),
+            process=client.process,
+        )
+        if method is not None:
+            previous = self._methods[method][-1]
+            previous.result = ""
+            if not previous.fault:
+                self.hidden.add(previous)
+            self._methods[method].append(call)
         call.is_of_workload = self.phase == "workload" and client.process not in self._cluster.nodes
         call.is_read = operation.is_read
         if self.phase != "check":
@@ -225,7 +300,7 @@ class CallLog:
                 self.unhandled.setdefault(lines[0], describe_user_error(error) if is_wrapped else type(cause).__name__)
             elif isinstance(cause, BaseExceptionGroup):
                 causes += cause.exceptions
-            elif cause is not None and not isinstance(cause, _BUGS):
+            elif cause is not None and not isinstance(cause, _BUGS + assertion_types()):
                 causes += {cause.__cause__ or cause.__context__}.difference(causes)
 
     def note_dead_clients(self, raised: BaseException | None) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from html import escape
 from typing import Final
 
@@ -21,6 +21,9 @@ FOLDED_ROWS_MAX: Final = 400
 
 LOOP_ROWS_MAX: Final = 4
 """A row that repeats one of its client's last rows, as in a polling loop, is only counted."""
+
+_START_DISTANCE: Final = 4
+"""When rows are left out, a service's read before the workload counts as this many rows from a fault, or more."""
 
 _MARKED: Final = "background: rgba(255, 150, 0, 0.25); font-weight: bold"
 _COLUMNS: Final = ("time (s)", "client", "line", "call", "result", "fault")
@@ -67,8 +70,8 @@ class StoryReport:
             yield from ("The line that fails:", f"  {self.failed_line}")
 
     def _table(self, rows_max: int) -> Iterator[tuple[str, ...]]:
-        counts = _without_repeats(self.rows)
-        kept = set(_rows_near_faults(list(counts), rows_max))
+        counts = _without_repeats(_with_folded_watches(self.rows))
+        kept = set(_rows_near_faults(list(counts), rows_max, self.began_s))
         left_out = 0
         for row, count in counts.items():
             if row not in kept:
@@ -80,6 +83,34 @@ class StoryReport:
             result = f"{row.result} ({count:,} times)".strip() if count > 1 else row.result
             place = " from ".join(line.place for line in row.lines[:2])
             yield f"{row.time_s - self.began_s:.3f}", row.client, place, row.text, result, row.fault
+
+
+def _with_folded_watches(rows: Sequence[StoryRow]) -> list[StoryRow]:
+    """Keep only the last of a watch's changes, and of each read that a task repeats only to follow those changes.
+
+    The rows before and after a fault of that task are folded separately.
+    """
+    calls = [row for row in rows if isinstance(row, Call)]
+    writers = {call.task for call in calls if not call.is_read}
+    followers: set[int | None] = set()
+    faults: defaultdict[int | None, int] = defaultdict(int)
+    groups: defaultdict[object, list[Call]] = defaultdict(list)
+    for call in calls:
+        if call.name == "watch.next" and call.task is not None and call.task not in writers:
+            followers.add(call.task)
+        if call.fault or call.error:
+            faults[call.task] += 1
+        elif call.name == "watch.next" or call.task in followers:
+            groups[call.client, call.task, faults[call.task], call.lines, call.text].append(call)
+    shown = {row: row for row in rows}
+    for group in groups.values():
+        ended = [call for call in group if call.has_succeeded]
+        if len(ended) > 1:
+            shown[ended[-1]] = replace(ended[-1], result=f"{ended[-1].result} (the last of {len(ended):,})")
+            for call in group:
+                if call is not ended[-1]:
+                    del shown[call]
+    return list(shown.values())
 
 
 def _without_repeats(rows: Iterable[StoryRow]) -> dict[StoryRow, int]:
@@ -99,9 +130,11 @@ def _without_repeats(rows: Iterable[StoryRow]) -> dict[StoryRow, int]:
     return counts
 
 
-def _rows_near_faults(rows: Sequence[StoryRow], count: int) -> list[StoryRow]:
+def _rows_near_faults(rows: Sequence[StoryRow], count: int, began_s: float) -> list[StoryRow]:
     """Return the rows that are nearest to a fault or the end. Those that are related to a fault count as nearer."""
     faults = [(index, row) for index, row in enumerate(rows) if row.fault]
+    early_reads = [row for row in rows if row.time_s < began_s and isinstance(row, Call) and row.is_read]
+    from_start: dict[StoryRow, int] = {row: _START_DISTANCE + rank for rank, row in enumerate(early_reads)}
 
     def distance(index: int) -> float:
         def from_fault(position: int, fault: StoryRow) -> float:
@@ -111,7 +144,8 @@ def _rows_near_faults(rows: Sequence[StoryRow], count: int) -> list[StoryRow]:
                 return rows_apart / 8  # It shows what the same code does without the fault.
             return rows_apart / 2 if row.client == fault.client else rows_apart
 
-        return min([2 * (len(rows) - 1 - index), *(from_fault(*fault) for fault in faults)])
+        from_end = 2 * (len(rows) - 1 - index)
+        return min([from_end, from_start.get(rows[index], from_end), *(from_fault(*fault) for fault in faults)])
 
     return [rows[index] for index in sorted(range(len(rows)), key=distance)[:count]]
 

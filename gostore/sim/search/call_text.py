@@ -12,6 +12,9 @@ from gostore.client.service_calls import TYPED_CALL, decode_value
 from gostore.core.keyvalue import Change, CommitResult, Page, VersionedValue, Write
 from gostore.protocol.value_classes import ClassTable
 
+COORDINATION: Final = "coordination."
+"""The prefix of the operations that are methods of a lock, a lease or an election."""
+
 _NAMES: Final = {"kv.commit": "commit", "kv.get": "db.get", "kv.scan": "db.keys"}
 _POSITIONAL: Final = ("container", "key", "value", "amount", "prefix", "name", "path", "content", "target")
 
@@ -39,8 +42,10 @@ def describe_call(operation: Operation, classes: ClassTable) -> str:
         return f"commit {', '.join(map(_write, arguments['writes'])):.200}".strip()
     if operation.name.startswith("watch."):
         return describe_arguments(operation.name, [operation.handle.container], {})
-    if operation.name.startswith(("lock.", "lease.")):
-        return f"{operation.name} {operation.handle!r}"
+    if operation.name.startswith(COORDINATION):
+        method = "revoke" if operation.name == "coordination.close" else operation.name.removeprefix(COORDINATION)
+        value = f"({_SHORT.repr(arguments['value'])})" if "value" in arguments else ""
+        return f"{operation.handle._kind}.{method}{value} {operation.handle!r}"
     args = [value for name, value in arguments.items() if name in _POSITIONAL]
     if isinstance(arguments.get("path"), tuple):  # the path within an object
         args[-1:] = args[-1]
@@ -50,9 +55,10 @@ def describe_call(operation: Operation, classes: ClassTable) -> str:
 
 def describe_result(operation: Operation, result: Any, classes: ClassTable) -> str:
     """Return the part of a call's result that explains what its caller does next."""
+    is_query = operation.is_read or operation.name == "coordination.leader"
     if operation.name == "service.call":
         result = _decoded(result, classes)
-    elif operation.name == "watch.open" or (result is None and not operation.is_read):
+    elif operation.name in ("watch.open", "coordination.grant") or (result is None and not is_query):
         return "done"
     match result:
         case CommitResult():

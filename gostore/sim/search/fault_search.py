@@ -33,6 +33,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.check.predicates import Invariant, subject_of
 from gostore.check.shrinking import minimal_subset
 from gostore.check.specification import Specification
+from gostore.core.call_site import calling_modules
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.plural import plural
@@ -61,10 +62,11 @@ from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.sim.protocol.determinism_check import first_different_event
 from gostore.sim.protocol.watched_run import refuse_unchecked_fields
 from gostore.sim.search.program_sources import REAL_CLOCKS, find_redirection
-from gostore.sim.search.result import NOT_EVALUATED, STOPPED, FaultSearchResult, Moment, Trial
+from gostore.sim.search.result import INTERRUPTED, NOT_EVALUATED, STOPPED, FaultSearchResult, Moment, Trial
 from gostore.sim.search.trials import TrialRunner, Workload
 from gostore.system.browser_stubs import refuse_without
 from gostore.system.progress_line import delayed_status
+from gostore.testbed.interrupted_script import exit_if_interrupted, note_interrupt
 
 if TYPE_CHECKING:
     from gostore.protocol import NodesArgument
@@ -111,6 +113,9 @@ _NETWORK_SPEED_OPTIONS: Final = ("latency", "bandwidth", "service_time", "send_t
 _KINDS_WITHOUT_RESTART: Final = frozenset({CRASH_STOP, *NETWORK, "pause", "slow_disk", "skew"})
 """The kinds of fault that never start a node again."""
 
+_STOPPED_BY_INTERRUPTS: Final = ("_pytest.", "gostore.experiments.")
+"""The callers that must see an interrupt. Otherwise pytest would go on, and a sweep would save the row."""
+
 
 class _CrashChoice(NamedTuple):
     """One way to crash a node: the place in its code, and the kind of crash."""
@@ -129,8 +134,12 @@ class _Search:
         self._notes = [REAL_CLOCKS] if trials.has_test_code and not find_redirection() else []
         self._limit_s = limit_s
         self._began_s = time.monotonic()
-        if limit_s < math.inf:
-            trials.is_time_over = lambda: self._left_s() <= 0
+        trials.is_time_over = lambda: self._left_s() <= 0
+        trials.cuts_runs = limit_s < math.inf
+        self._baseline: tuple[int | str, Schedule] | None = None
+        """The seed and the schedule of the last run that has passed without faults, or with the given ones."""
+        self._failure: Trial | None = None
+        """The failed run with the fewest faults so far."""
         self._crashes: Counter[_CrashChoice] = Counter()
         """How often each choice has been tried, over all seeds and weighted by ``_CRASH_WEIGHTS``."""
         self._stalls: Counter[Hashable] = Counter()
@@ -144,12 +153,16 @@ class _Search:
         bounds: dict[str, Any] = {"seeds": len(seeds), "faults": faults if schedule is None else "the given schedule"}
         last_passed: Trial | None = None
         seen = self._trials.seen
-        with delayed_status() as show:
+        with delayed_status() as show, self._trials.interrupts.handled():
             for run in self._runs_of(seeds, faults, max_down, schedule):
                 if run.ends_search:
                     show(f"run {seen['runs']:,} has failed; shrinking its faults")
-                    failure = self._shrink(run) if schedule is None else run
-                    return self._result(failure, bounds)
+                    self._examine(
+                        run, is_given=schedule is not None, is_replay=schedule is not None and len(seeds) == 1
+                    )
+                    break
+                if schedule is not None or not run.schedule:
+                    self._baseline = run.seed, run.schedule
                 # A run without faults is no evidence that the system tolerates them.
                 is_evidence = bool(run.schedule) or not needs_faults
                 if is_evidence and not run.reason:
@@ -161,6 +174,12 @@ class _Search:
                 limit = f", at most {left_s:,.0f} s more" if left_s < math.inf else ""
                 show(f"seed {seen['seeds']:,} of {len(seeds):,}, {plural(seen['runs'], 'run')}, no violation{limit}")
 
+        if self._trials.interrupts.has_occurred:
+            return self._interrupted_result(last_passed, bounds)
+        if self._failure is not None:
+            return self._result(self._failure, bounds)
+        if self._trials.forgotten_await:
+            return self._result(last_passed or run, bounds, self._trials.forgotten_await)
         if last_passed is None and STOPPED in bounds:
             return self._result(run, bounds, f"limit_s={self._limit_s:g} was over before a run with faults; raise it")
         if last_passed is None:
@@ -169,6 +188,36 @@ class _Search:
             subject = subject_of("sometimes", self._trials.unreached[0])
             return self._result(last_passed, bounds, f"{subject} was true in no run")
         return self._result(last_passed, bounds)
+
+    def _examine(self, failed: Trial, *, is_given: bool, is_replay: bool) -> None:
+        """Find the run to report for a failure. A replay performs no further run, and given faults are not shrunk."""
+        self._failure = failed
+        self._trials.cuts_runs = False  # A run that is cut off would look like one that passes.
+        if is_replay:
+            return
+        if not is_given:
+            self._failure = self._shrink(failed)
+        elif control := self._find_surviving_state(failed):
+            self._failure = control
+        elif failed.schedule and self._trials.run_control(failed.seed, []).symptom == failed.symptom:
+            self._notes.append("Note: the run also fails when it is repeated without faults.")
+
+    def _interrupted_result(self, last_passed: Trial | None, bounds: Mapping[str, Any]) -> FaultSearchResult:
+        """Return the failure or the coverage so far. Within a test or a sweep, raise the interrupt again instead."""
+        if self._failure is not None:
+            self._notes.append("Note: the search was interrupted before it had checked that these faults are needed.")
+            result = self._result(self._failure, bounds)
+        elif run := last_passed or self._trials.latest:
+            seen = self._trials.seen
+            scope = f"{plural(seen['runs'], 'run')} with {plural(seen['faults'], 'fault')}"
+            run.discard(f"the search was interrupted after {scope}, and had found no violation")
+            result = self._result(run, {**bounds, INTERRUPTED: True})
+        else:
+            raise KeyboardInterrupt
+        if any(module.startswith(_STOPPED_BY_INTERRUPTS) for module, _ in calling_modules()):
+            raise KeyboardInterrupt(result.summary)
+        note_interrupt("search")
+        return result
 
     def _left_s(self) -> float:
         return self._began_s + self._limit_s - time.monotonic()
@@ -297,7 +346,6 @@ class _Search:
     def _shrink(self, failed: Trial) -> Trial:
         """Return a run with fewer faults that has the same symptom. It is inconclusive if it does not repeat."""
         smallest = failed
-        self._trials.is_time_over = None  # A run that is cut off would look like one that passes.
 
         def fails(steps: list[Any]) -> bool | None:
             nonlocal smallest
@@ -306,9 +354,12 @@ class _Search:
             trial = self._trials.run(failed.seed, steps)
             if trial.symptom == failed.symptom:
                 smallest = trial
+                self._failure = replace(trial, shrunk_from=failed.schedule)
             return smallest is trial
 
         fewest_faults, _ = minimal_subset(failed.schedule, fails)
+        if control := self._find_surviving_state(failed):
+            return control
         shrunk = self._trials.run(failed.seed, fewest_faults)
         if shrunk.symptom == failed.symptom:
             return replace(shrunk, shrunk_from=failed.schedule)
@@ -320,6 +371,18 @@ class _Search:
             f"a failure did not repeat; find the cause with gs.check_determinism. {difference} It was: {first_line}"
         )
         return replace(failed, violation="", reason=reason)
+
+    def _find_surviving_state(self, failed: Trial) -> Trial | None:
+        """Repeat a run that has passed. If it fails now, no fault is to blame, so return it as inconclusive."""
+        if self._baseline is None or not (control := self._trials.run_control(*self._baseline)).ends_search:
+            return None
+        problem, _, _ = (failed.violation or failed.reason).partition("\n")
+        control.discard(
+            f"a run {'with the given' if control.schedule else 'without'} faults has passed earlier and fails now, so "
+            "state has survived between the runs, as in a global list or a random generator; reset it at the start of "
+            f"the workload. The failure was: {problem}"
+        )
+        return control
 
     def _result(self, run: Trial, bounds: Mapping[str, Any], reason: str = "") -> FaultSearchResult:
         """Return the result that shows ``run``. A ``reason`` says why the search as a whole is inconclusive."""
@@ -546,7 +609,7 @@ def search_faults(
     """Run a workload under random faults for many seeds, and shrink the faults of the first failure.
 
     A failed assertion and a node's unhandled exception are violations too. Faults begin with the workload, after the
-    first start.
+    first start. An interrupt returns the failure or the coverage so far; under pytest, it is raised again.
 
     Args:
         system: The hosts, as for :func:`gostore.simulate_hosts`, or a protocol, as for :func:`gostore.simulate`. If it
@@ -573,12 +636,14 @@ def search_faults(
 
     Returns:
         The result. It is inconclusive if the test raises another exception under faults, if no run with a fault could
-        be judged, if no run satisfies ``sometimes``, or if a run stays busy without satisfying ``eventually``.
+        be judged, if no run satisfies ``sometimes``, or if a run stays busy without satisfying ``eventually``. The
+        same holds if the test forgets an ``await`` or keeps state between its runs, and after an interrupt.
 
     Raises:
         BadRequest: An argument is invalid. Any other exception that the test raises without faults propagates.
         ConfigError: The specification has a field that the faults do not respect, such as ``max_delay_s``.
     """
+    exit_if_interrupted("search")
     for keyword, remedy in _REMEDIES.items():
         if options.get(keyword) and not _has_hosts(system):
             raise ConfigError(f"gs.search_faults has no argument {keyword!r}; {remedy}")

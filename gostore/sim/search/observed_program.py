@@ -82,6 +82,8 @@ class ObservedProgram:
     def __init__(self, cluster: SimCluster, schedule: Sequence[Any], lines: LineFinder, *, has_model: bool) -> None:
         self.log = CallLog(cluster, lines)
         self.faults = CallFaults(cluster, self.log, schedule)
+        # The runs with faults at calls are many, so only their report shows what they print.
+        self.shows_output = not self.faults.planned
         self.db_history = DbHistory(cluster, self.log)
         self._cluster = cluster
         self._has_model = has_model
@@ -105,9 +107,19 @@ class ObservedProgram:
 
     def _attach_services(self, node: Node) -> None:
         if node.user.host is not None:
+            node.user.host.connection.observers.append(self._count_refusal)
             self._attach(node.user.host.connection)
         for life in node.user.lives.values():
             life.on_failure = self.log.note_failure
+
+    async def _count_refusal(self, operation: Operation, proceed: Proceed) -> Any:
+        """Do for a service's calls what the cluster's runner does for those of the test."""
+        try:
+            return await proceed()
+        finally:
+            on_refusal = self._cluster._sim_runner.on_refusal
+            if on_refusal is not None and isinstance(error := sys.exception(), Exception):
+                await on_refusal(error)
 
     def _on_uncaught(self, node: str, error: BaseException) -> None:
         self.log.note_failure(error)
@@ -119,8 +131,7 @@ class ObservedProgram:
         """Surround each stretch in which the simulation advances."""
         depth = sys.get_coroutine_origin_tracking_depth()
         sys.set_coroutine_origin_tracking_depth(max(depth, 1))
-        # The runs with faults at calls are many, so only their report shows what they print.
-        tap = OutputTap(self.log, is_shown=not self.faults.planned)
+        tap = OutputTap(self.log, is_shown=self.shows_output)
         try:
             with self._sources.installed(), tap:
                 yield

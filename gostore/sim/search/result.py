@@ -34,6 +34,9 @@ NOT_EVALUATED: Final = "not evaluated"
 STOPPED: Final = "limit_s"
 """The key of ``checked.bounds`` that has the time limit, if that has ended the search."""
 
+INTERRUPTED: Final = "interrupted"
+"""The key of ``checked.bounds`` that is present if an interrupt has ended the search before a failure."""
+
 
 class Moment(NamedTuple):
     """A time at which a node could crash. ``site`` is equal for the moments at one place in its code."""
@@ -51,6 +54,7 @@ class Trial:
     schedule: list[Any]
     cluster: Any
     has_begun: bool = False
+    has_ended: bool = False
     began_s: float = 0.0
     duration_s: float = 0.0
     file_changes: list[tuple[str, float, int]] = field(default_factory=list)
@@ -172,6 +176,8 @@ class FaultSearchResult(Verdict):
     def _display(self) -> str:
         assumptions = [f"the faults are {self._fault_kinds()}.", *self._caveats()]
         remedy = "Remove the cause that the first line names, or raise seeds=." if self.reason else self._remedy()
+        if INTERRUPTED in self.checked.bounds:
+            remedy = "For a shorter search with a verdict, lower seeds=, or pass limit_s=."
         return displayed_verdict([self._verdict_line()], assumptions, [remedy])
 
     def _remedy(self) -> str:

@@ -15,6 +15,7 @@ from gostore.sim.search.call_faults import is_call_fault
 from gostore.sim.search.call_log import StoryRow
 from gostore.sim.search.call_story import CallCoverage, StoryReport
 from gostore.sim.search.result import STOPPED, FaultSearchResult
+from gostore.sim.search.user_lines import Line
 
 if TYPE_CHECKING:
     from gostore.public_types import ClusterView
@@ -34,6 +35,7 @@ class StoreSearchResult(FaultSearchResult):
     _begin_again: Callable[[], SimCluster]
     call_coverage: CallCoverage
     _is_replay: bool
+    _failed_line: Line | None
 
     @property
     def token(self) -> str:
@@ -43,7 +45,10 @@ class StoreSearchResult(FaultSearchResult):
     @property
     def story(self) -> list[StoryRow]:
         """All calls, output and faults of the run, in order. The report shows those that are nearest to the faults."""
-        rows = (row for row in self._run.program.log.rows if row.time_s >= self._run.began_s)
+        log = self._run.program.log
+        # What a service has read before the workload may explain what it does later.
+        rows = [row for row in log.rows if row.time_s >= self._run.began_s or row.client in self.cluster.nodes]
+        rows = [row for row in rows if row not in log.hidden]
         return sorted(rows, key=lambda row: row.time_s)
 
     def view(self, **options: Any) -> ClusterView:
@@ -86,9 +91,7 @@ class StoreSearchResult(FaultSearchResult):
         return [self.summary, *self.violation.splitlines()[1:]] if self._run.ends_search else [self._display()]
 
     def _story_report(self) -> StoryReport:
-        failure = self._run.failure or self._run.error
-        lines = [] if failure is None else self._run.program.log.lines.of_error(failure)
-        return StoryReport(self.story, self._run.began_s, lines[0] if lines else None)
+        return StoryReport(self.story, self._run.began_s, self._failed_line)
 
     def _closing_lines(self) -> Iterator[str]:
         yield from self.call_coverage.describe_unhandled()

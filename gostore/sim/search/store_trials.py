@@ -27,6 +27,7 @@ from gostore.core.errors import BadRequest, GoStoreError, PolicyError, Timeout
 from gostore.core.plural import plural
 from gostore.core.replay_token import TokenKind
 from gostore.faults.nemesis import CRASH_STOP, Step
+from gostore.faults.scripted_scenario import Schedule
 from gostore.protocol.notices import CAVEATS
 from gostore.services.user.life_cycle import POLL_S, RESTART_PAUSE_S_MAX
 from gostore.sim.clusters.store_cluster import SimCluster
@@ -39,7 +40,7 @@ from gostore.sim.search.result import FaultSearchResult, Moment, Trial
 from gostore.sim.search.store_result import StoreSearchResult
 from gostore.sim.search.trials import NO_EXCEPTION, TrialRunner, Workload, run_workload
 from gostore.sim.search.user_lines import LineFinder
-from gostore.usercode.runtime.error_reports import describe_user_error
+from gostore.usercode.runtime.error_reports import assertion_types, describe_user_error
 
 TOKEN_SIZE_BYTES_MAX: Final = 1024 * 1024
 
@@ -76,9 +77,12 @@ class RunToken(NamedTuple):
     patience_s: float
     given: list[str]
     """The names of the arguments that define the test. Without one of them, a replay could pass by mistake."""
+    has_overtaking: bool = False
+    """Whether a write has overtaken another task's late write. It is stored only if true; no earlier release has it."""
 
     def __str__(self) -> str:
-        data = msgpack.packb(self, default=lambda part: asdict(part) if isinstance(part, Step) else sorted(part))
+        parts = self if self.has_overtaking else self[:-1]
+        data = msgpack.packb(parts, default=lambda part: asdict(part) if isinstance(part, Step) else sorted(part))
         return replay_token.text_of(data, TokenKind.FAULT_SEARCH.value)
 
     @classmethod
@@ -89,9 +93,9 @@ class RunToken(NamedTuple):
             with suppress(ValueError, TypeError, msgpack.UnpackException):
                 data = replay_token.data_of(text.strip(), TokenKind.FAULT_SEARCH.value, TOKEN_SIZE_BYTES_MAX)
                 match msgpack.unpackb(data):
-                    case [int() | str() as seed, int(nodes), list(steps), float(patience_s), list(given)]:
+                    case [int() | str() as seed, int(nodes), list(steps), float(patience_s), list(given), *rest]:
                         schedule = [Step(**step) if isinstance(step, dict) else step for step in steps]
-                        return cls(seed, nodes, schedule, patience_s, given)
+                        return cls(seed, nodes, schedule, patience_s, given, *rest)
         raise BadRequest(f"replay = {text!r:.40} is no token of gs.search_faults; copy the result's whole token")
 
 
@@ -113,8 +117,8 @@ class StoreTrialRunner(TrialRunner):
             raise BadRequest(f"setup must be an async function of the cluster, got {setup!r:.60}")
         super().__init__(create, workload, check, specs=())
         self._setup = setup
-        self._lines: LineFinder | None = None
         self._coverage = CallCoverage()
+        self._counts_as_other_python = False
         self._suppressed = ""
         """The first exception of a remote function. If the test handles it, it may be a deliberate refusal."""
         self._only_errors = ""
@@ -128,10 +132,26 @@ class StoreTrialRunner(TrialRunner):
         if self.replayed and (missing := [f"{name}=" for name in self.replayed.given if name not in self._given]):
             raise BadRequest(f"a token holds no code and no settings; also pass its search's {', '.join(missing)}")
 
+    def run(self, seed: int | str, schedule: Schedule) -> Trial:
+        trial = super().run(seed, schedule)
+        is_ambiguous = any(
+            address[:2] in trial.program.log.in_comprehensions for address in trial.program.faults.planned
+        )
+        if self.replayed is None or trial.ends_search or not is_ambiguous:
+            return trial
+        # A token does not say which Python has made it, and that decides how the calls in comprehensions are numbered.
+        self._counts_as_other_python = True
+        other = self.run_control(seed, schedule)
+        self._counts_as_other_python = other.ends_search or len(other.program.faults.begun) > len(
+            trial.program.faults.begun
+        )
+        return other if self._counts_as_other_python else trial
+
     def _watch(self, trial: Trial) -> list[FaultyRun]:
         if self.replayed and self.replayed.nodes != len(trial.cluster.nodes):
             raise BadRequest(f"the token is from a run of {self.replayed.nodes} nodes; pass that search's arguments")
-        trial.token = str(RunToken(trial.seed, len(trial.cluster.nodes), trial.schedule, self._patience_s, self._given))
+        self._token = RunToken(trial.seed, len(trial.cluster.nodes), trial.schedule, self._patience_s, self._given)
+        trial.token = str(self._token)
         self._observe(trial)
         return []
 
@@ -139,6 +159,9 @@ class StoreTrialRunner(TrialRunner):
         self._lines = self._lines or LineFinder(trial.cluster._user_classes()[0])
         self._program = ObservedProgram(trial.cluster, trial.schedule, self._lines, has_model=self._has_model)
         trial.program = self._program
+        self._program.shows_output &= not self._is_control
+        self._program.faults.allows_overtaking = self.replayed is None or self.replayed.has_overtaking
+        self._program.log.inlines_comprehensions ^= self._counts_as_other_python
 
     async def _scenario(self, trial: Trial, watchers: Sequence[FaultyRun]) -> None:
         cluster = trial.cluster
@@ -219,7 +242,7 @@ class StoreTrialRunner(TrialRunner):
         reader = OutsideReader(cluster)
 
         def end_if_time_is_over() -> None:
-            if self.is_time_over is not None:
+            if self.cuts_runs:
                 if self.is_time_over():
                     trial.discard(
                         f"limit_s was over after {cluster.sim.now:.0f} s of a run; raise it, or shorten the test"
@@ -251,7 +274,7 @@ class StoreTrialRunner(TrialRunner):
             trial.reason = str(error)
         elif isinstance(error, GoStoreError) and trial.schedule and trial.has_recovered and not has_lost_nodes:
             trial.fail(_RECOVERY, f"in the healed cluster, the check gets {describe_user_error(error)}")
-        elif not trial.schedule and not trial.ends_search:
+        elif not (trial.schedule or trial.ends_search or self._is_control):
             self._patience_s = PATIENCE_S + 2 * (cluster.sim.now - trial.began_s)
             self._note_failed_calls(trial)
 
@@ -270,7 +293,10 @@ class StoreTrialRunner(TrialRunner):
                 trial.reason = self._only_errors
 
     def _review(self, trial: Trial) -> None:
-        """Leave a run unjudged if the program has not handled an error that a fault at a call may have caused."""
+        """Complete a run's record. Leave it unjudged if the program has not handled the error of a fault at a call."""
+        trial.schedule = list(map(trial.program.faults.with_node, trial.schedule))
+        if trial.program.faults.has_overtaken:
+            trial.token = str(self._token._replace(has_overtaking=True))
         self._coverage.add(trial)
         unhandled = trial.program.log.unhandled
         if trial.program.faults.injected and unhandled:
@@ -298,6 +324,9 @@ class StoreTrialRunner(TrialRunner):
             values["checked"] = replace(result.checked, bounds={**result.checked.bounds, CAVEATS: notes})
         is_replay = is_scheduled and result.checked.bounds["seeds"] == 1
         begin_again = partial(self._begin, result.seed, result.schedule)
+        failure = result._run.failure or result._run.error
+        lines = [] if failure is None else result._run.program.log.lines.of_error(failure)
+        values["_failed_line"] = lines[0] if lines else None
         return StoreSearchResult(**values, _begin_again=begin_again, call_coverage=self._coverage, _is_replay=is_replay)
 
     def _begin(self, seed: int | str, schedule: list[Any]) -> SimCluster:
@@ -308,7 +337,7 @@ class StoreTrialRunner(TrialRunner):
         cluster.start_sync()
 
         async def test() -> None:
-            with suppress(Exception):  # The search has already reported how this run ends.
+            with suppress(Exception, *assertion_types()):  # The search has already reported how this run ends.
                 await self._scenario(trial, ())
                 if inspect.iscoroutinefunction(self._check):
                     await self._check_in_time(cluster)

@@ -13,8 +13,9 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import nullcontext, suppress
+import sys
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, Final
 
@@ -29,10 +30,13 @@ from gostore.faults.scripted_scenario import Schedule
 from gostore.sim.machines.errors import DeterminismError
 from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.sim.search.faulty_run import PATIENCE_S, FaultyRun, RunEnded
+from gostore.sim.search.forgotten_awaits import ForgottenAwaits
 from gostore.sim.search.program_sources import ProgramSources
 from gostore.sim.search.result import Trial
+from gostore.sim.search.stopping import RefusalLimit, SearchInterrupts
+from gostore.sim.search.user_lines import LineFinder
 from gostore.testbed.base import Cluster
-from gostore.usercode.runtime.error_reports import describe_user_error, quiet
+from gostore.usercode.runtime.error_reports import assertion_types, describe_user_error, quiet
 
 NO_EXCEPTION: Final = "no unhandled exception"
 _ASSERTIONS: Final = "the assertions of the test"
@@ -57,8 +61,16 @@ class TrialRunner:
         self._check = check
         self._specs = specs
         self.has_test_code = workload is not None or inspect.iscoroutinefunction(check)
-        self.is_time_over: Callable[[], bool] | None = None
-        """If the search has a time limit, whether it is over. A run of the store then ends early."""
+        self.is_time_over: Callable[[], bool] = lambda: False
+        self.cuts_runs = False
+        """Whether a run of the store ends early when the time is over."""
+        self.interrupts = SearchInterrupts(TrialRunner.run)
+        self.latest: Trial | None = None
+        """The last run that has begun."""
+        self.forgotten_await = ""
+        """Describes the first coroutine that a run without faults has never awaited."""
+        self._lines: LineFinder | None = None
+        self._is_control = False
         self.seen = {"seeds": 0, "runs": 0, "faults": 0, "inconclusive runs": 0}
         """The totals over all runs, which the result reports."""
         self.properties = dict.fromkeys(_property_names(specs, workload))
@@ -89,14 +101,23 @@ class TrialRunner:
             self.broken_by_arguments = cluster.broken_assumptions
             if self.has_test_code:
                 cluster.sim.scheduler.around = ProgramSources(cluster.sim.scheduler).installed
+        refusals = RefusalLimit(trial, lambda: self.interrupts.has_occurred or self.is_time_over())
+        cluster._sim_runner.on_refusal = refusals.count
+        follows_calm_run = self.latest is not None and not self.latest.schedule
+        self.latest = trial
         with quiet():
             try:
-                with suppress(RunEnded):  # a watcher has ended the run early, and holds the result
+                with (
+                    self.interrupts.running(cluster.sim.scheduler),
+                    suppress(RunEnded),  # a watcher has ended the run early, and holds the result
+                    self._noting_forgotten_awaits(trial, scans=self.tests_store and not follows_calm_run),
+                ):
                     cluster.start_sync()
                     self._perform(trial, watchers)
                 node_failures = cluster.node_failures()
             finally:
-                cluster.stop_sync()
+                trial.has_ended = True
+                _stop(cluster)
 
         for watcher in watchers:
             self._note_coverage(watcher)
@@ -105,6 +126,8 @@ class TrialRunner:
             # A node's exception is the likely cause of any other symptom, so it replaces them.
             trial.fail(NO_EXCEPTION, node_failures[0])
         self._review(trial)
+        if self._is_control:
+            return trial
 
         if not self._has_violation:  # Later runs try parts of its schedule, which need not be within the model.
             self.broken_by_runs |= dict.fromkeys(getattr(cluster, "broken_assumptions", ()))
@@ -114,6 +137,25 @@ class TrialRunner:
         if trial.reason:
             self.seen["inconclusive runs"] += 1
         return trial
+
+    def run_control(self, seed: int | str, schedule: Schedule) -> Trial:
+        """Perform a run that only checks another run's verdict, and therefore does not count."""
+        self._is_control = True
+        try:
+            return TrialRunner.run(self, seed, schedule)
+        finally:
+            self._is_control = False
+
+    @contextmanager
+    def _noting_forgotten_awaits(self, trial: Trial, *, scans: bool) -> Iterator[None]:
+        if trial.schedule or not self.has_test_code:  # A fault may keep a correct test from awaiting a coroutine.
+            yield
+            return
+        ignored = () if self.tests_store else trial.cluster.nodes
+        awaits = ForgottenAwaits(trial.cluster, self._lines or LineFinder(()), ignored)
+        with awaits.watching(scans=scans):
+            yield
+        self.forgotten_await = self.forgotten_await or awaits.problem
 
     def _review(self, trial: Trial) -> None:
         """Let a subclass overrule the outcome of a finished run."""
@@ -169,12 +211,14 @@ class TrialRunner:
             self._judge(trial)
         except (BadRequest, DeterminismError, RunEnded):
             raise
-        except Exception as error:
+        except BaseException as error:
             assertion = _failed_assertion(error)
             if assertion:
                 trial.failure = assertion
                 trial.violated = [_ASSERTIONS]
                 trial.violation = describe_user_error(assertion)
+            elif not isinstance(error, Exception):
+                raise
             else:
                 # Any other exception, such as a timeout, shows a gap in the test, and no bug in the system.
                 trial.error = error
@@ -245,6 +289,16 @@ class TrialRunner:
         self.properties = dict.fromkeys(names) | self.properties
 
 
+def _stop(cluster: Any) -> None:
+    try:
+        cluster.stop_sync()
+    except KeyboardInterrupt:  # Each task that awaits an interrupted one raises the interrupt again.
+        cluster.sim.close()
+        raise
+    finally:
+        cluster._sim_runner.on_refusal = None
+
+
 def _property_names(specs: Sequence[Specification], workload: Workload | None) -> list[str]:
     """Return the names of the properties that every run evaluates, apart from those of ``check``."""
     names: list[str] = []
@@ -291,10 +345,12 @@ def _functions_in_check(check: Any) -> tuple[Invariant, ...]:
 
 
 def _failed_assertion(error: BaseException) -> BaseException | None:
-    """Return the ``AssertionError`` that an exception is, or that the exception of a task group contains."""
+    """Return the failed assertion that an exception is, or that the exception of a task group contains."""
     if isinstance(error, BaseExceptionGroup):
         for member in error.exceptions:
             if assertion := _failed_assertion(member):
                 return assertion
         return None
-    return error if isinstance(error, AssertionError) else None
+    pytest = sys.modules.get("pytest")
+    is_expected = pytest is not None and isinstance(error, pytest.xfail.Exception)
+    return error if isinstance(error, assertion_types()) and not is_expected else None

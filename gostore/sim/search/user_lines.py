@@ -2,17 +2,30 @@
 
 from __future__ import annotations
 
+import ast
+import gc
 import inspect
 import linecache
+import sys
 import traceback
 from collections.abc import Iterable
+from contextlib import suppress
+from functools import cache
 from itertools import takewhile
 from pathlib import Path
-from types import FrameType, FunctionType
-from typing import NamedTuple
+from types import FrameType, FunctionType, ModuleType
+from typing import Any, Final, NamedTuple
 
 from gostore.protocol.value_classes import is_standard
+from gostore.usercode.capture.line_lookup import find_line
+from gostore.usercode.capture.source_lookup import texts_of_file
+from gostore.usercode.free_names import codes_in
 from gostore.usercode.module_origin import is_library_file
+
+COMPREHENSIONS: Final = {ast.ListComp: "<listcomp>", ast.SetComp: "<setcomp>", ast.DictComp: "<dictcomp>"}
+"""The expressions that are functions of their own in Python 3.11, and inlined in later versions."""
+
+_UNNAMED: Final = {ast.Lambda: "<lambda>", ast.GeneratorExp: "<genexpr>", **COMPREHENSIONS}
 
 
 class Line(NamedTuple):
@@ -35,34 +48,74 @@ class LineFinder:
 
     def __init__(self, services: Iterable[type]) -> None:
         self._services = list(services)
-        self._known: dict[tuple[str, int, str], Line] = {}
+        self._known: dict[object, Line] = {}
+        self._sources: dict[Line, tuple[str, int]] = {}
+        self._installed: set[Line] = set()
+        self._functions_of = cache(_live_functions)
+        self.scopes_of = cache(self._scopes_of)
 
     def of_frame(self, frame: FrameType, number: int) -> Line:
         # A comprehension has its own frame only in some versions of Python, so it counts as its function.
         names = [name for name in frame.f_code.co_qualname.split(".") if not name.startswith("<")]
-        return self.at(frame.f_code.co_filename, number, names[-1] if names else frame.f_code.co_name)
+        return self.at(frame.f_code.co_filename, number, names[-1] if names else frame.f_code.co_name, frame)
 
     def of_error(self, error: BaseException) -> list[Line]:
         """Return the user's lines through which an exception has passed, the innermost first."""
         steps = traceback.walk_tb(error.__traceback__)
-        return [self.of_frame(frame, number) for frame, number in steps if is_user_frame(frame)][::-1]
+        lines = [self.of_frame(frame, number) for frame, number in steps if is_user_frame(frame)][::-1]
+        return self.own(lines) or lines
 
-    def at(self, file: str, number: int, function: str) -> Line:
-        key = file, number, function
+    def own(self, lines: Iterable[Line]) -> list[Line]:
+        """Leave out the lines of installed packages, such as a library for retries."""
+        return [line for line in lines if line not in self._installed]
+
+    def at(self, file: str, number: int, function: str, frame: FrameType | None = None) -> Line:
+        key = file, number, function, frame and frame.f_code
         if key not in self._known:
-            text = linecache.getline(file, number).strip()
+            is_installed = Path(file).is_file() and is_library_file(file)
+            if Path(file).is_file() and not is_installed:
+                number, text = self._verified(file, number, function, frame) or (number, "")
+            else:
+                text = linecache.getline(file, number).strip()
             if text and file.startswith("<"):  # The source may be a generated one.
                 file, number = self._original(file, number, text)
-            is_saved = Path(file).is_file()  # A notebook's cell has a file name that tells its author nothing.
-            place = f"{Path(file).name}:{number}" if is_saved else f"{function}, line {number}"
-            self._known[key] = Line(function, place, text)
+            place = f"{function}, line {number}"  # A notebook's cell has a file name that tells its author nothing.
+            if Path(file).is_file():
+                place = f"{Path(file).name}:{number}" if text else f"{place} before {Path(file).name} was edited"
+            self._known[key] = line = Line(function, place, text)
+            self._sources[line] = file, number
+            if is_installed:
+                self._installed.add(line)
         return self._known[key]
+
+    def _verified(self, file: str, number: int, function: str, frame: FrameType | None) -> tuple[int, str] | None:
+        if frame is not None:
+            return find_line(frame.f_code, frame.f_globals, number)
+        # The origin of a coroutine has only the name of its function.
+        for live in self._functions_of(file):
+            for code in codes_in(live.__code__):
+                if code.co_name == function and any(line == number for _, _, line in code.co_lines()):
+                    return find_line(code, live.__globals__, number)
+        return number, linecache.getline(file, number).strip()  # The code belongs to no function that can be found.
+
+    def _scopes_of(self, line: Line) -> list[str]:
+        """Return the functions and comprehensions whose body has a line, the innermost first."""
+        file, number = self._sources[line]
+        scopes: list[str] = []
+        with suppress(SyntaxError):
+            node: Any
+            for node in ast.walk(ast.parse("\n".join(_lines_of(file)))):
+                if isinstance(node, (*_UNNAMED, ast.FunctionDef, ast.AsyncFunctionDef)):
+                    body: Any = getattr(node, "elt", node)
+                    if body.lineno <= number <= body.end_lineno:
+                        scopes.insert(0, _UNNAMED.get(type(node)) or body.name)
+        return scopes
 
     def _original(self, file: str, number: int, text: str) -> tuple[str, int]:
         """Return the line with this text that has the most lines above it in common with the copy."""
 
         def lines_up_from(file: str, number: int) -> Iterable[str]:
-            return filter(None, map(str.strip, reversed(linecache.getlines(file)[:number])))
+            return filter(None, map(str.strip, reversed(_lines_of(file)[:number])))
 
         def common_lines(place: tuple[str, int]) -> int:
             pairs = zip(lines_up_from(*place), lines_up_from(file, number), strict=False)
@@ -71,9 +124,22 @@ class LineFinder:
         methods = _functions_in(self._services)
         helpers = _functions_in(value for method in methods for value in method.__globals__.values())
         files = dict.fromkeys(function.__code__.co_filename for function in [*methods, *helpers])
-        lines = ((one, *line) for one in files for line in enumerate(linecache.getlines(one), 1))
+        lines = ((one, *line) for one in files for line in enumerate(_lines_of(one), 1))
         places = [(one, position) for one, position, content in lines if content.strip() == text]
         return max(places, key=common_lines, default=(file, number))
+
+
+def _lines_of(file: str) -> list[str]:
+    """Return the present lines of a file or a cell. ``linecache`` keeps those from before an edit."""
+    return next(texts_of_file(file), "").split("\n")
+
+
+def _live_functions(file: str) -> list[FunctionType]:
+    """Return the functions of a file: first those of its module, then others, which a reload may have replaced."""
+    scopes = [vars(module) for module in list(sys.modules.values()) if type(module) is ModuleType]
+    named = _functions_in(value for scope in scopes if scope.get("__file__") == file for value in scope.values())
+    functions = [*map(inspect.unwrap, named), *gc.get_objects()]
+    return [one for one in functions if type(one) is FunctionType and one.__code__.co_filename == file]
 
 
 def _functions_in(values: Iterable[object]) -> list[FunctionType]:

@@ -329,13 +329,17 @@ def made_by(function: types.FunctionType, code: types.CodeType) -> bool:
     live = function.__code__
     if live == code:  # The file is unchanged, as it usually is.
         return True
-    loader = getattr(function.__globals__.get("__spec__"), "loader", None)
-    is_rewritten = any(name[:1] == "@" for name in names_in(live))  # in another process, only the code shows this
-    if is_rewritten or not (type(loader) in _EXACT or hasattr(loader, "arrived")):
-        # An import hook, such as pytest's, has rewritten the code. Only the line number and arguments can be compared.
+    if is_rewritten(live, function.__globals__):  # Only the line number and arguments can be compared.
         count = code.co_argcount + code.co_kwonlyargcount
         return (live.co_firstlineno, live.co_varnames[:count]) == (code.co_firstlineno, code.co_varnames[:count])
     return _same_code(live, code) or _same_code(recompiled(function), code)
+
+
+def is_rewritten(code: types.CodeType, scope: Mapping[str, Any]) -> bool:
+    """Return whether an import hook, such as pytest's, may have rewritten code that has these globals."""
+    loader = getattr(scope.get("__spec__"), "loader", None)
+    has_generated_names = any(name[:1] == "@" for name in names_in(code))  # in another process, only they show it
+    return has_generated_names or not (type(loader) in _EXACT or hasattr(loader, "arrived"))
 
 
 def _same_code(one: object, other: object) -> bool:

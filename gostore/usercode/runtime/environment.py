@@ -185,6 +185,9 @@ class ServiceEnvironment(ProtocolEnvironment):
         time.sleep(seconds)
 
     def _make(self, name: str) -> Any:
+        if name == "random":
+            generator = virtual_random.SplittingGenerator(self._rng)
+            return virtual_random.random_module(generator, self.modules.is_loading, self._entropy())
         return imported(name) if name in ("itertools", "pickle", *SYNCHRONIZATION) else super()._make(name)
 
 

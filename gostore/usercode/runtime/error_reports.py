@@ -74,6 +74,12 @@ def leave_to_debugger(error: BaseException) -> None:
             sys.last_exc = error
 
 
+def assertion_types() -> tuple[type[BaseException], ...]:
+    """Return the exceptions by which a test fails. That of ``pytest.fail`` is no subclass of ``Exception``."""
+    pytest = sys.modules.get("pytest")
+    return (AssertionError,) if pytest is None else (AssertionError, pytest.fail.Exception)
+
+
 def raised_at(error: Exception, filename: str, line: int) -> Exception:
     """Return ``error`` with a traceback that points to a line of user code that is not running."""
     try:

@@ -5,6 +5,7 @@ Three installers replace these functions, each for another kind of code:
 * :mod:`gostore.usercode.runtime.virtual_time` and :mod:`gostore.usercode.runtime.virtual_random` give the code of a
   protocol or policy its own copies of the modules, which use the node's clocks and generator.
 * :mod:`gostore.sim.hosts.sources` redirects the functions themselves for the programs of simulated hosts.
+  A fault search borrows some of these patches for its test.
 * :mod:`gostore.sim.machines.determinism_guard` covers all other code that runs inside a simulation. It makes the clocks
   virtual, and forbids the random functions.
 

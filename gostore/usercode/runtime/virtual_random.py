@@ -103,6 +103,23 @@ class Entropy(random.SystemRandom):
         return self.getrandbits(53) * 2**-53
 
 
+class SplittingGenerator:
+    """Draws from ``rng`` until it is seeded, and then from its own generator, so that ``rng`` repeats no UUID."""
+
+    def __init__(self, rng: Any) -> None:
+        self._current = rng
+        vars(self).update({name: self._forwarding(name) for name in RANDOM_FUNCTIONS})
+        self._shared = rng
+
+    def _forwarding(self, name: str) -> Callable[..., Any]:
+        def call(*args: Any, **options: Any) -> Any:
+            if name in ("seed", "setstate") and self._current is self._shared:
+                self._current = random.Random(0)
+            return getattr(self._current, name)(*args, **options)
+
+        return call
+
+
 def os_module(rng: Any) -> ModuleType:
     """Return a node's replacement for the ``os`` module, whose ``urandom`` and ``getrandom`` use ``rng``."""
 

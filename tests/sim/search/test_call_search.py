@@ -22,18 +22,7 @@ from gostore.faults import Step
 from gostore.sim.machines.errors import NoFaultWarning
 from gostore.sim.search.call_faults import CALL_FAULTS, is_call_fault
 from gostore.sim.search.store_trials import StoreTrialRunner
-
-
-async def create(cluster):
-    await cluster.db.create_container("c")
-
-
-def search(workload, check=None, nodes=1, **options):
-    return gs.search_faults(nodes, workload, check, **{"setup": create, "db": {"shards": 1}, "seeds": 1, **options})
-
-
-def fault(word, function, call, number=1, lasting_s=1.0):
-    return Step(0, lasting_s, f"call_{word}", {"function": function, "call": call, "number": number})
+from tests.support.store_searches import create, fault, search
 
 
 def place_of(function, text):

@@ -1,4 +1,4 @@
-"""Ends a script whose sweep was interrupted, after it has had the chance to keep the finished rows.
+"""Ends a script whose sweep or fault search was interrupted, after it has had the chance to keep the result.
 
 In a notebook or a shell, the user decides what follows an interrupt. A script would carry on by itself, and report
 success to make or to a batch system.
@@ -21,21 +21,23 @@ from gostore.usercode.module_origin import is_library, is_standard_library
 EXIT_STATUS: Final = 130
 """The status by which shells report Ctrl-C: 128 plus the number of SIGINT."""
 
-_interrupted_process: list[int] = []
-"""Holds the id of this process after an interrupt. A child that it forks later has another."""
+_interrupted_process: dict[int, str] = {}
+"""Maps the id of this process to the kind of work that was interrupted. A child that it forks later has another id."""
 
 
-def note_interrupt() -> None:
-    """If a script has called the sweep, let it start no further sweep, and exit with :data:`EXIT_STATUS`."""
+def note_interrupt(work: str = "sweep") -> None:
+    """If a script has called this work, let it start no more of that kind, and exit with :data:`EXIT_STATUS`."""
     if _is_called_by_script():
-        _interrupted_process[:] = [os.getpid()]
+        _interrupted_process[os.getpid()] = work
         after_exit_handlers(_replace_exit_status)
 
 
-def exit_if_interrupted() -> None:
-    """Raise ``SystemExit`` if an earlier sweep of this script was interrupted."""
-    if os.getpid() in _interrupted_process:
-        print("An earlier sweep was interrupted, so this script starts no further one.", file=sys.stderr)
+def exit_if_interrupted(work: str = "sweep") -> None:
+    """Raise ``SystemExit`` if earlier work of this kind was interrupted. A sweep also ends after any other kind."""
+    earlier = _interrupted_process.get(os.getpid())
+    if earlier is not None and work in (earlier, "sweep"):
+        further = "further one" if work == earlier else work
+        print(f"An earlier {earlier} was interrupted, so this script starts no {further}.", file=sys.stderr)
         raise SystemExit(EXIT_STATUS)
 
 

@@ -1,0 +1,124 @@
+"""Ends the runs of a fault search early: after an interrupt, and in a loop of refused calls.
+
+An exception alone does not end a run, because a loop of retries may catch it. The scheduler therefore raises it,
+between two callbacks. That also keeps it out of the code that installs and removes the simulator's patches.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import threading
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from types import FrameType
+from typing import Any, Final
+
+from gostore.check import check as check_run
+from gostore.sim.machines import determinism_guard
+from gostore.sim.machines.scheduler import Scheduler
+from gostore.sim.search.faulty_run import RunEnded
+from gostore.sim.search.result import Trial
+from gostore.sim.search.user_lines import is_user_frame
+from gostore.usercode.runtime.error_reports import describe_user_error
+
+LOOP_REFUSALS: Final = 1_000
+REFUSALS_MAX: Final = 100_000
+"""The errors at one virtual time that end a run if ``limit_s`` is over, and those that end it in any case."""
+
+
+class SearchInterrupts:
+    """The interrupts of one search. A second one is raised wherever it strikes."""
+
+    def __init__(self, entry: Callable[..., Any]) -> None:
+        self.has_occurred = False
+        self._entry = entry.__code__  # The frames above this function belong to a run.
+        self._scheduler: Scheduler | None = None
+
+    @contextmanager
+    def handled(self) -> Iterator[None]:
+        """Record an interrupt within a block, which then ends quietly in the present run or the next."""
+        previous = signal.getsignal(signal.SIGINT)
+        can_handle = callable(previous) and threading.current_thread() is threading.main_thread()
+
+        def handle(number: int, frame: FrameType | None) -> None:
+            is_repeated = self.has_occurred
+            self.has_occurred = True
+            if self._scheduler is not None:
+                self._scheduler.fail(KeyboardInterrupt())
+            with suppress(KeyboardInterrupt):
+                assert callable(previous)
+                previous(number, frame)  # For example, asyncio cancels its main task.
+            if is_repeated or self._may_be_stuck(frame):
+                raise KeyboardInterrupt
+
+        try:
+            if can_handle:
+                signal.signal(signal.SIGINT, handle)
+            yield
+        except KeyboardInterrupt:
+            self.has_occurred = True
+        finally:
+            if can_handle:
+                signal.signal(signal.SIGINT, previous)
+
+    def _may_be_stuck(self, top: FrameType | None) -> bool:
+        """Return whether a run is in the user's code or in a checker, or waits for the thread of its hosts."""
+        is_foreign = False
+        for frame, _ in traceback.walk_stack(top):
+            if frame.f_code is self._entry:
+                return is_foreign and self._scheduler is not None
+            is_waiting = frame.f_code is threading.Event.wait.__code__
+            is_foreign |= is_waiting or is_user_frame(frame) or frame.f_code is check_run.__code__
+        return False
+
+    @contextmanager
+    def running(self, scheduler: Scheduler) -> Iterator[None]:
+        """Let an interrupt end the run within a block with ``KeyboardInterrupt``, whatever the test makes of it."""
+        try:
+            self._scheduler = scheduler
+            if self.has_occurred:
+                raise KeyboardInterrupt
+            yield
+        finally:
+            self._scheduler = None
+            if self.has_occurred:
+                scheduler.failure = None
+                raise KeyboardInterrupt
+
+
+class _Forever(asyncio.Future[None]):
+    """Keeps a task waiting even if it is cancelled, which its loop of retries might ignore."""
+
+    def cancel(self, msg: Any = None) -> bool:
+        return False
+
+
+class RefusalLimit:
+    """Ends a run whose calls fail again and again while the virtual time stands still."""
+
+    def __init__(self, trial: Trial, is_time_over: Callable[[], bool]) -> None:
+        self._trial = trial
+        self._is_time_over = is_time_over
+        self._at_s = 0.0
+        self._count = 0
+
+    async def count(self, error: BaseException) -> None:
+        """Count the error of a call. If the run is to end, the calling task never continues."""
+        scheduler = self._trial.cluster.sim.scheduler
+        if determinism_guard.current_scheduler() is not scheduler:
+            return
+        self._count = self._count + 1 if scheduler.now == self._at_s else 1
+        self._at_s = scheduler.now
+        if self._count < LOOP_REFUSALS:
+            return
+        with determinism_guard.suspended():
+            if self._count < REFUSALS_MAX and not self._is_time_over():
+                return
+        if not self._trial.has_ended:
+            problem = "a loop repeats a refused call, and no simulated time passes; correct the call, or sleep after"
+            self._trial.discard(f"{problem} its error: {describe_user_error(error)}")
+            self._trial.is_stalled = True
+            scheduler.fail(RunEnded())
+        await _Forever()
