@@ -36,11 +36,11 @@ def fold_shards(picture: Picture, graph: nx.DiGraph) -> Picture:
     vertex = _plain_node(FOLDED, {"label": label}, (first["x"], 0), DROP if troubled else MUTED)
     vertex |= {"facts": facts, "r": 7, "tag": first["tag"] | {"text": label}}
     words = f"{label} without files" + (f", {troubled} not healthy" if troubled else "")
-    return picture | {
-        "nodes": [*(node for node in picture["nodes"] if node["id"] not in fileless), vertex],
-        "links": [link for link in picture["links"] if fileless.keys().isdisjoint((link["a"], link["b"]))],
-        "legend": [*picture["legend"], [words, "none", "words"]],
-    }
+    nodes = [*(node for node in picture["nodes"] if node["id"] not in fileless), vertex]
+    links = [link for link in picture["links"] if fileless.keys().isdisjoint((link["a"], link["b"]))]
+    marks = {"gone" if part["change"] == "gone" else "marker" for part in nodes + links if "change" in part}
+    legend = [entry for entry in picture["legend"] if entry[2] not in {"gone", "marker"} - marks]
+    return picture | {"nodes": nodes, "links": links, "legend": [*legend, [words, "none", "words"]]}
 
 
 def thin_out_beliefs(picture: Picture, *, has_news: bool) -> Picture:

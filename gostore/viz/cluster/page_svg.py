@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.viz.cluster import protocol_svg, svg
 from gostore.viz.cluster.animation import animate_frames
 from gostore.viz.cluster.message_svg import draw_walkthrough, walkthrough_places
-from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at
+from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.table_svg import NodeColumns, draw_table
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import MUTED
@@ -34,7 +34,7 @@ SMALL_STAGE_PX: Final = 340
 SMALL_NODES_MAX: Final = 12
 HOP_PX: Final = 66
 TIMED_MAX: Final = 5
-"""A rumour's tree has room for the times of arrival if no hop has more nodes."""
+"""A hop of a rumour's tree has room for the times of this many nodes."""
 _CENTRED_X: Final = WIDTH_PX / 2 - svg.MIDDLE[0]
 
 
@@ -107,6 +107,10 @@ class _Page(Sheet):
 
     def _draw_graph(self) -> None:
         legend, legend_px = svg.draw_legend(self._picture, 8)
+        if self._picture["stretch"]:
+            factor = svg.RING_PX / self._stage_px(reserved_px=legend_px + 16)
+            nodes = [node | {"x": factor * node["x"]} for node in self._picture["nodes"]]
+            self._picture = self._picture | {"nodes": nodes}
         self.y += 10  # for a label above the highest vertex
         self._draw_ring(self._stage_px(reserved_px=legend_px + 6))
         self.place(legend, _CENTRED_X, 0, legend_px)
@@ -117,10 +121,13 @@ class _Page(Sheet):
         places = walkthrough_places(rumour, self._picture, middle, COLUMN_PX - 40, half_px)
         self.parts += draw_walkthrough(rumour, places)
         self.parts += svg.draw_nodes(self._picture, places, stable=False, has_ring=False)
-        for step in rumour["steps"][1:] if max(Counter(y for _, y, _ in places.values()).values()) <= TIMED_MAX else ():
-            if place := places.get(step["informed"]):
-                x, y, radius = place
-                self.parts.append(text_at(x + radius + 5, y + 4, step["time"], size=11, color=MUTED, halo=True))
+        notes = {node["id"]: node["state"] for node in self._picture["nodes"] if node["state"] != "online"}
+        notes |= {step["informed"]: step["time"] for step in rumour["steps"][1:]}
+        widths = Counter(y for _, y, _ in places.values())
+        for name, (x, y, radius) in places.items():
+            if name in notes and widths[y] <= TIMED_MAX:
+                left = x - radius - 5 - text_px(notes[name]) if x < middle[0] else x + radius + 5
+                self.parts.append(text_at(left, y + 4, notes[name], size=11, color=MUTED, halo=True))
         self.y += 2 * half_px
 
     def _draw_write(self, steps: Sequence[Mapping[str, Any]]) -> None:
@@ -144,7 +151,10 @@ class _Page(Sheet):
             row = table["rows"][table["open"]]
             if replay.get("kind") == "repair":
                 copies = replay["steps"][0]["table"]["rows"]["files"]["ring"]["arrows"]
-                lines = [*lines, *(_message(*copy) for copy in copies)]
+                # The replay ends with the last chunk, while the header's shard may still have been recovering.
+                chunks = [line for line in lines[1:] if line["kind"] != "shard"]
+                path = {"kind": "heading", "label": lines[0]["label"]}
+                lines = [path, *chunks, *(_message(a, b, words or "other files") for a, b, words in copies)]
             NodeColumns(self, picture, row.get("columns") or table["columns"], lines).draw(self._bottom)
         else:
             self._draw_ring(self._stage_px(reserved_px=40 if picture["mark"] or "joined" in self._ring else 6))

@@ -18,7 +18,7 @@ from gostore.protocol.values import short
 from gostore.viz.cluster.animation import Moment, animate_frames
 from gostore.viz.cluster.message_svg import draw_pulses, draw_walkthrough, walkthrough_places
 from gostore.viz.cluster.protocol_svg import draw_protocol
-from gostore.viz.cluster.ring_svg import NAMES_PX, RingAnnotations, rank_badge
+from gostore.viz.cluster.ring_svg import NAMES_PX, STRIP_PX, RingAnnotations, rank_badge
 from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.table_svg import TABLE_PX, draw_ring_data, draw_table
 from gostore.viz.cluster.view_model import Picture
@@ -226,7 +226,8 @@ def ring_stage(
     parts += _replica_marks(mark, radius, positions) if mark else []
     parts += draw_walkthrough(walkthrough, positions) if walkthrough else draw_pulses(pulses, positions)
     if mark.get("walk") and not walkthrough:
-        parts += [*annotations.walk(mark["walk"], is_outside=is_at_tokens), *annotations.strip(mark["walk"])]
+        parts += annotations.walk(mark["walk"], is_outside=is_at_tokens)
+        parts += annotations.strip(mark["walk"]) if radius > STRIP_PX else []
     if table:
         data = row.get("key_ring", row["ring"]) | ({"dots": ()} if picture.get("chunks") else {})
         parts += draw_ring_data(data, complex(*MIDDLE), radius, positions)

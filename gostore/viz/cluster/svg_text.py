@@ -12,7 +12,7 @@ from gostore.viz.palette import INK, PAPER
 
 TROUBLE: Final = "#b34e00"
 """The text colour for unhealthy states: a vermilion that is dark enough to read."""
-LINES_MAX: Final = 3
+PARAGRAPH_LINES_MAX: Final = 3
 
 _WIDTHS: Final = {ascii_uppercase: 0.75, "ijl.,:;'|/ ": 0.32, "frt()[]-!": 0.4, "w=+<>#&~": 0.84, "mMW@%": 1.0}
 _EMS: Final = {letter: ems for letters, ems in _WIDTHS.items() for letter in letters}
@@ -46,7 +46,7 @@ def text_px(text: str, size: int = 11, weight: int = 400) -> float:
 def wrap_text(text: str, width_px: float, size: int = 11, weight: int = 400) -> list[str]:
     """Break a text into up to three lines. Only a word that is wider than a line is divided."""
     lines: list[str] = []
-    while text and len(lines) < LINES_MAX:
+    while text and len(lines) < PARAGRAPH_LINES_MAX:
         widths = accumulate(text_px(letter, size, weight) for letter in text)
         end = next((max(count, 1) for count, width in enumerate(widths) if width > width_px), len(text))
         if end < len(text) and " " in text[1 : end + 1]:

@@ -115,6 +115,10 @@ class NodeColumns:
             return strip
         strip = Sheet(0, 8 if line["kind"] == "step" else 3, self._label_px - 4)
         strip.write(_label_of(line), TROUBLE if line.get("is_troubled") else MUTED)
+        if line["kind"] in ("role", "entry"):
+            terms = line["notes"]
+            line = {**line, "notes": {}} if terms.items() <= self._terms.items() else line
+            self._terms |= terms
         for node, text in (line["cells"] | line.get("brief", {})).items():
             if line["kind"] == "request":
                 cell = Sheet(self._label_px + 2, 2, self._sheet.width - self._label_px)
@@ -133,10 +137,6 @@ class NodeColumns:
         cell = self._cell(node)
         look = line.get("looks", {}).get(node, "" if "looks" in line else text)
         notes = [line.get("notes", {}).get(node)]
-        if line["kind"] in ("role", "entry"):
-            is_repeated = self._terms.get(node) == notes[0]
-            self._terms[node] = notes[0]
-            notes = [] if is_repeated else notes
         notes += ["former replica"] if node in line.get("former", ()) else []
         if line["kind"] == "belief" or text in _SYMBOLS:
             text = self._fitted(text)

@@ -126,7 +126,7 @@ extend(
         const arc = `A${this.reach} ${this.reach} 0 0 1`;
         put(line, { d: `M${from.x} ${from.y}${arc} ${middle}${arc} ${end}` });
       }
-      line.classList.toggle("gs-unrelated", ![edge.faint ? undefined : null, edge.a, edge.b].includes(this.selected));
+      line.classList.toggle("gs-unrelated", ![null, edge.a, edge.b].includes(this.selected));
       line.classList.toggle("gs-news", Boolean(edge.is_news));
       // Colours, widths and dashes have their meanings already, so a change is underlaid.
       if (edge.change && (edge.on_ring || !isGone)) layer.prepend(svg("path", { class: "gs-marker", d: line.getAttribute("d"), "stroke-width": (edge.on_ring ? 24 : edge.width + 5) * k }));
