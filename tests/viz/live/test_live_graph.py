@@ -210,7 +210,7 @@ def test_an_observer_of_the_stores_view_can_refresh_a_graph_that_waits_for_the_p
             is_polling.set()
             view.refresh()
         update.join()
-    assert got_poll == [True, True]
+        assert got_poll == [True, True]
 
 
 def marked(view, parts, change):
