@@ -20,6 +20,17 @@ ONE_LINE_NAMES: Final = ("run", "find_bugs", "demo")
 
 MAIN_NAMES: Final = ("simulate", "launch", "explore", "check", "replay", "algorithms", "role", "lab", "sweep", "plot")
 
+STORE_MEMBERS: Final = {
+    "fs": ('await cluster.fs.write("/a.txt", "text")', "The replicated file system."),
+    "db": ('await cluster.db.set("bank", "bob", 30)', "The database: objects, transactions, watches and locks."),
+    "cls": ("await cluster.cls.members()", "The membership: which nodes are online, and which is the master."),
+    "view": ("cluster.view()", "The live view of the ring, the replicas and the gossip."),
+    "faults": ('await cluster.faults.kill("n2")', "Inject a fault. By itself, it displays the active faults."),
+    "locate": ('await cluster.locate("bob", container="bank")', "The shard and the replicas of a key."),
+    "path": ("cluster.path", "The directory of a launched cluster, for `gs.connect` and the command line's `--at`."),
+}
+"""The members of a store's cluster that most programs need, each with an example and its purpose."""
+
 MAIN_MEMBERS: Final = {
     "ask": ('await cluster.ask("n1", "read")', "Send a request to a node, and return its reply."),
     "faults": ('await cluster.faults.kill("n2")', "Inject a crash, a partition or another fault."),
@@ -36,9 +47,10 @@ MAIN_MEMBERS: Final = {
 
 MEMBER_PAGES: Final = {
     "faults": "api-clusters.md#faults",
-    **dict.fromkeys(("sleep", "view", "nodes"), "api-clusters.md#every-cluster"),
+    **{name: f"api-store.md#cluster{name}" for name in ("fs", "db", "cls")},
+    **dict.fromkeys(("sleep", "view", "nodes", "path"), "api-clusters.md#every-cluster"),
 }
-"""The pages of those main members that every cluster has."""
+"""The main members whose entry is not with that of their cluster's class."""
 
 _ENTRY: Final = re.compile(r"^\.\. auto(?:function|class|module):: ([\w.]+)", re.MULTILINE)
 
@@ -67,6 +79,13 @@ def _topic_of(page: Path) -> str:
     return topic[0].upper() + topic[1:]
 
 
+def _member_rows(members: dict[str, tuple[str, str]], page: str) -> Rows:
+    rows: Rows = [("member", "example", "purpose")]
+    for name, (example, purpose) in members.items():
+        rows.append((f"[`{name}`]({MEMBER_PAGES.get(name, page)})", f"`{example}`", purpose))
+    return rows
+
+
 def tables(summary_of: Callable[[object], str]) -> dict[str, Rows]:
     """Return the rows of each table, beginning with its header, by the word in the table's mark."""
     pages = _pages_by_name()
@@ -74,9 +93,6 @@ def tables(summary_of: Callable[[object], str]) -> dict[str, Rows]:
     def rows_of(names: Iterable[str]) -> Rows:
         return [(f"[`gs.{name}`]({pages[name].name})", summary_of(_documented(name))) for name in names]
 
-    members: Rows = [("member", "example", "purpose")]
-    for name, (example, purpose) in MAIN_MEMBERS.items():
-        members.append((f"[`{name}`]({MEMBER_PAGES.get(name, 'api-protocol-clusters.md')})", f"`{example}`", purpose))
     topics: dict[str, list[str]] = {}
     for name in sorted(set(pages) - {*ONE_LINE_NAMES, *MAIN_NAMES}, key=str.lower):
         topics.setdefault(_topic_of(pages[name]), []).append(name)
@@ -86,6 +102,7 @@ def tables(summary_of: Callable[[object], str]) -> dict[str, Rows]:
     return {
         "one line": [("name", "summary"), *rows_of(ONE_LINE_NAMES)],
         "names": [("name", "summary"), *rows_of(MAIN_NAMES)],
-        "members": members,
+        "store": _member_rows(STORE_MEMBERS, "api-store.md"),
+        "members": _member_rows(MAIN_MEMBERS, "api-protocol-clusters.md"),
         "topics": others,
     }
