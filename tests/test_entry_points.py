@@ -205,7 +205,7 @@ for call in sys.argv[1:]:
     try:
         print(eval(call))
     except (ImportError, gs.GoStoreError) as error:
-        print(call, "pip install '.[notebook]'" in str(error))
+        print(call, "run: pip install " in str(error))
 """
     calls = [
         "gs.demo(ring)",

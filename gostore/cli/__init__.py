@@ -5,7 +5,7 @@ runs.
 """
 
 import sys
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -31,6 +31,17 @@ from gostore.system.process.children import use_utf8_output
 
 __all__ = ["accessors", "main"]
 
+_SECTIONS: Final[dict[str, tuple[click.Command, ...]]] = {
+    "Start here": (up, demo, materials),
+    "Use a running cluster": (fs, db, status, token),
+    "Operate a cluster": (node, add, remove, recover),
+    "Learn and teach": (lab, glossary),
+    "Test and verify": (sim, explore, find_bugs, test, check, trace),
+    "Measure": (experiment, reproduce, bench),
+    "Set up the shell": (completion,),
+}
+"""All commands, in the order of ``gostore --help``."""
+
 
 class _Program(click.Group):
     """The top-level command, which refuses repeated options, and adapts its arguments and its output on Windows."""
@@ -40,6 +51,14 @@ class _Program(click.Group):
         # Click expands *, ~ and $NAME on Windows, even within quotes. That would corrupt keys, values and remote paths.
         options.setdefault("windows_expand_args", sys.argv[1:2] not in (["db"], ["fs"]))
         return super().main(*args, **options)
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the commands by topic, each with the whole first sentence of its help."""
+        width = max(map(len, self.commands))
+        for title, commands in _SECTIONS.items():
+            rows = [(f"{one.name:{width}}", one.get_short_help_str(sys.maxsize)) for one in commands]
+            with formatter.section(title):
+                formatter.write_dl(rows)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if not ctx.resilient_parsing:  # shell completion never fails
@@ -53,10 +72,16 @@ def main() -> None:
     """GoStore: learn, teach and research distributed systems with a real cluster."""
 
 
-_COMMANDS = (
-    add, bench, check, completion, db, demo, experiment, explore, find_bugs, fs, glossary, lab, materials, node,
-    recover, remove, reproduce, sim, status, test, token, trace, up,
-)  # fmt: skip
+def _keep_descriptions(group: click.Group) -> None:
+    """Keep Click from cutting off the descriptions in a group's list of commands."""
+    for command in group.commands.values():
+        command.short_help = command.get_short_help_str(sys.maxsize)
+        if isinstance(command, click.Group):
+            _keep_descriptions(command)
 
-for _command in _COMMANDS:
-    main.add_command(_command)
+
+for _commands in _SECTIONS.values():
+    for _command in _commands:
+        main.add_command(_command)
+        if isinstance(_command, click.Group):
+            _keep_descriptions(_command)

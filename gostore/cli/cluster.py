@@ -98,7 +98,7 @@ def up(
     try:
         from gostore.viz.live.web_page import LiveViewServer
     except ImportError as error:
-        raise NotSupported(f"the page needs {error.name}; {how_to_install('notebook')}") from None
+        raise NotSupported(f"the page needs {error.name}; {how_to_install('notebook', error.name)}") from None
 
     settings = read_settings(pairs)
     record = read_record(path)

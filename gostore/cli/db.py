@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +29,21 @@ def accessors(path: str) -> list[str | int]:
     return [int(part) if part.isdecimal() else part for part in path.split(".") if part]
 
 
+def _in_container(at: str, container: str, job: Callable[[Any], Awaitable[Any]]) -> Any:
+    """Run ``job`` with a client. The error for a missing container names a command, instead of a call of Python."""
+
+    async def run(c: Any) -> Any:
+        try:
+            return await job(c)
+        except NotFound:
+            if container in await c.db.containers():
+                raise
+            remedy = "create it with `gostore db set --create`, or list the containers with `gostore db ls`"
+            raise NotFound(f"container {container!r:.100} does not exist: {remedy}") from None
+
+    return client(at, run)
+
+
 @db.command("get")
 @click.argument("container")
 @click.argument("key")
@@ -35,7 +51,7 @@ def accessors(path: str) -> list[str | int]:
 @on_cluster
 def db_get(container: str, key: str, path: str, at: str) -> None:
     """Read an object, or one value in it."""
-    value = client(at, lambda c: c.db.get(container, key, *accessors(path), default=_NOTHING))
+    value = _in_container(at, container, lambda c: c.db.get(container, key, *accessors(path), default=_NOTHING))
     if value is _NOTHING:
         where = f" at {path}" if path else ""
         raise NotFound(f"{container} has no value for the key {key!r}{where}; write one with `gostore db set`")
@@ -55,7 +71,7 @@ def db_ls(container: str | None, prefix: str, limit: int | None, at: str) -> Non
             click.echo(escape_for_terminal(name))
         result: dict[str, Any] = {"containers": names}
     else:
-        keys, more = client(at, lambda c: _keys(c, container, prefix, limit))
+        keys, more = _in_container(at, container, lambda c: _keys(c, container, prefix, limit))
         result = {"container": container, "keys": keys, "more": more}
         if more:
             say(f"There are more than {limit} keys; give a larger --limit, or none.")
@@ -102,7 +118,7 @@ def db_set(container: str, key: str, value: str, path: str, create: bool, at: st
             await c.db.create_container(container)
             await c.db.set(container, key, parsed, *accessors(path))
 
-    client(at, job)
+    _in_container(at, container, job)
     print_json({"container": container, "key": key})
 
 
@@ -113,7 +129,7 @@ def db_set(container: str, key: str, value: str, path: str, create: bool, at: st
 @on_cluster
 def db_rm(container: str, key: str, path: str, at: str) -> None:
     """Delete an object, or one value in it."""
-    client(at, lambda c: c.db.delete(container, key, *accessors(path)))
+    _in_container(at, container, lambda c: c.db.delete(container, key, *accessors(path)))
     print_json({"container": container, "key": key})
 
 

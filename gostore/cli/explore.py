@@ -275,7 +275,7 @@ def _network(nodes: int, graph: Path | None, *, is_directed: bool, has_header: b
     if is_count_given:
         raise BadRequest("--graph already gives the nodes; leave out --nodes")
     if find_spec("networkx") is None:
-        raise BadRequest(f"--graph needs networkx; {how_to_install('notebook')}")
+        raise BadRequest(f"--graph needs networkx; {how_to_install(module='networkx')}")
     from gostore.cli.graph_files import read_graph
     from gostore.explore.model.object_states import NODES_MAX
 

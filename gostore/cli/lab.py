@@ -68,7 +68,7 @@ def lab_run(name: str, folder: str | None) -> None:
     from gostore.system.materials import copy
 
     if find_spec("jupyterlab") is None:
-        raise NotSupported(f"JupyterLab is missing here; it comes with gostore[notebook]: {how_to_install('notebook')}")
+        raise NotSupported(f"JupyterLab is missing here; {how_to_install(module='jupyterlab')}")
 
     entry = find_lab(folder, name)
     # It is in the installed package, where an upgrade would delete the student's work.

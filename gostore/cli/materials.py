@@ -26,6 +26,6 @@ def materials(folder: Path, solutions: bool) -> None:
         click.echo(f"kept {folder / path}: it differs from the original; rename it to get a fresh copy")
     if solutions:
         click.echo(f"{folder} holds the solutions of the labs: keep it where no student can read it")
-    click.echo(f"Open them with: jupyter lab {folder}   (if it is missing, {how_to_install('notebook')})")
+    click.echo(f"Open them with: jupyter lab {folder}   (if it is missing, {how_to_install(module='jupyterlab')})")
     summary = {"folder": str(folder), "copied": len(copied.new), "kept": len(copied.kept)}
     report(summary, title="materials")

@@ -1,28 +1,44 @@
-"""The installation hint for a missing optional dependency. GoStore is installed from a clone of its repository."""
+"""The installation hint for a missing dependency.
+
+It names the packages themselves, because GoStore is in no package index, and the user may have no clone of it.
+"""
 
 from __future__ import annotations
 
 import re
 from typing import Final
 
-_REQUIREMENT: Final = r"""(?P<package>[\w.-]+)(?P<options>\[.*?\])?.*;.*\bextra == ['"](?P<extra>[\w-]+)['"]"""
+from gostore.core.notebook_markup import running_shell
 
-_FOR_USERS: Final = ("notebook", "bench", "peers")
-"""The extras that features need, smallest first. The others are for developers."""
+_REQUIREMENT: Final = (
+    r"(?P<package>[\w.-]+)(?P<options>\[.*?\])?(?P<versions>[^;]*)"
+    r"""(?:;.*\bextra == ['"](?P<extra>[\w-]+)['"])?"""
+)
 
-_NOTEBOOK_SOFTWARE: Final = ("ipykernel", "jupyterlab")
-"""Colab has its own kernel and server, whose dependencies an installation of these packages would replace."""
+_FOR_USERS: Final = (None, "notebook", "bench", "peers")
+"""The ordinary dependencies, and the extras that features need. The other extras are for developers."""
+
+_NOTEBOOK_SOFTWARE: Final = ("ipykernel", "ipywidgets", "jupyterlab")
+"""The user's Jupyter has its own versions of these, which the installation of another package must not replace."""
 
 
-def how_to_install(extra: str = "") -> str:
-    """Return the pip instruction that ends an error message. ``extra`` names a dependency group in pyproject.toml."""
-    target = f"'.[{extra}]'" if extra else "."
+def how_to_install(extra: str = "", module: str | None = None) -> str:
+    """Return the pip instruction that ends an error message.
+
+    It installs the package of the missing ``module`` if that is known, or else the packages of ``extra``, a dependency
+    group in pyproject.toml. Without either, it installs GoStore.
+    """
+    package = (module or "").partition(".")[0]
+    group = [one for one in _requirements() if one["extra"] == extra and one["package"] not in _NOTEBOOK_SOFTWARE]
+    # Lower bounds would replace packages that Colab pins. Without bounds, pip keeps what is installed.
+    parts = ("package", "options") if _is_colab() else ("package", "options", "versions")
+    targets = ["".join(one[part] or "" for part in parts) for one in _requirements_for(package)[:1] or group]
+    if not targets:
+        return f"run: pip install {package}" if package else "run in the clone of GoStore's repository: pip install ."
     if _is_colab():
-        # The extra's lower bounds would replace packages that Colab pins. Without bounds, pip keeps what is installed.
-        if packages := _packages_for_colab(extra):
-            return f"run in a cell: %pip install {' '.join(packages)}"
-        target = "."
-    return f"run in the clone of GoStore's repository: pip install {target}"
+        return f"run in a cell: %pip install {' '.join(targets)}"
+    command = "run: pip" if running_shell() is None else "run in a cell: %pip"
+    return f"{command} install " + " ".join(f'"{target}"' for target in targets)
 
 
 def _is_colab() -> bool:
@@ -32,17 +48,12 @@ def _is_colab() -> bool:
     return any(True for _ in distributions(name="google-colab"))
 
 
-def _packages_for_colab(extra: str) -> list[str]:
-    """Return the packages of an extra without their versions, and without the notebook software."""
-    return [
-        requirement["package"] + (requirement["options"] or "")
-        for requirement in _optional_requirements()
-        if requirement["extra"] == extra and requirement["package"] not in _NOTEBOOK_SOFTWARE
-    ]
+def _requirements_for(package: str) -> list[re.Match[str]]:
+    return [one for one in _requirements() if one["package"].lower() == package.lower() and one["extra"] in _FOR_USERS]
 
 
-def _optional_requirements() -> list[re.Match[str]]:
-    """Return the requirements of all extras, as matches of ``_REQUIREMENT``."""
+def _requirements() -> list[re.Match[str]]:
+    """Return all of GoStore's requirements, as matches of ``_REQUIREMENT``."""
     from importlib.metadata import PackageNotFoundError, requires
 
     try:
@@ -53,12 +64,8 @@ def _optional_requirements() -> list[re.Match[str]]:
 
 
 def missing_extra(error: BaseException) -> str:
-    """Return what to install if ``error`` says that a package of one of GoStore's extras is missing, or else ``""``."""
+    """Return what to install if ``error`` says that a package that GoStore uses is missing, or else ``""``."""
     if not isinstance(error, ModuleNotFoundError) or not error.name:
         return ""
     package = error.name.partition(".")[0]
-    extras = {match["extra"] for match in _optional_requirements() if match["package"].lower() == package.lower()}
-    for extra in _FOR_USERS:
-        if extra in extras:
-            return f"needs {package}; {how_to_install(extra)}"
-    return ""
+    return f"needs {package}; {how_to_install(module=package)}" if _requirements_for(package) else ""

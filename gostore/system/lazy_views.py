@@ -51,5 +51,5 @@ def load_view(name: str, method: str) -> Callable[..., Any]:
     try:
         view: Callable[..., Any] = getattr(importlib.import_module(HOMES[name]), name)
     except ImportError as error:
-        raise NotSupported(f"{method}() needs {error.name}; {how_to_install('notebook')}") from None
+        raise NotSupported(f"{method}() needs {error.name}; {how_to_install('notebook', error.name)}") from None
     return view
