@@ -23,7 +23,23 @@ if TYPE_CHECKING:
     from gostore.callable_packages import check, lab
     from gostore.check.specification import Specification
     from gostore.cluster import HashRing
+    from gostore.core.errors import AlreadyExists as AlreadyExists
+    from gostore.core.errors import BadRequest as BadRequest
+    from gostore.core.errors import ConfigError as ConfigError
+    from gostore.core.errors import Conflict as Conflict
+    from gostore.core.errors import Fenced as Fenced
     from gostore.core.errors import GoStoreError
+    from gostore.core.errors import LeaseExpired as LeaseExpired
+    from gostore.core.errors import NotEmpty as NotEmpty
+    from gostore.core.errors import NotFound as NotFound
+    from gostore.core.errors import NotSupported as NotSupported
+    from gostore.core.errors import PreconditionFailed as PreconditionFailed
+    from gostore.core.errors import RequestFailed as RequestFailed
+    from gostore.core.errors import Timeout as Timeout
+    from gostore.core.errors import TooLarge as TooLarge
+    from gostore.core.errors import Unavailable as Unavailable
+    from gostore.core.errors import Unreachable as Unreachable
+    from gostore.core.errors import WrongType as WrongType
     from gostore.demonstration.playing import demo
     from gostore.demonstration.rules import rules
     from gostore.experiments.sweeps.compare import compare
@@ -161,6 +177,14 @@ _HOMES = {
     "service": "gostore.services.user.decorators",
     "workload": "gostore.workloads.run",
 }
+
+# These are not in __all__, because `from gostore import *` would replace a program's own `Timeout` or `Conflict`.
+_COMMON_ERRORS = (
+    "AlreadyExists", "BadRequest", "ConfigError", "Conflict", "Fenced", "LeaseExpired", "NotEmpty", "NotFound",
+    "NotSupported", "PreconditionFailed", "RequestFailed", "Timeout", "TooLarge", "Unavailable", "Unreachable",
+    "WrongType",
+)  # fmt: skip
+_HOMES |= dict.fromkeys(_COMMON_ERRORS, "gostore.core.errors")
 
 if IN_TAB:
     _HOMES |= dict.fromkeys(

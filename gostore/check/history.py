@@ -122,6 +122,9 @@ class History:
     of the history.
     """
 
+    empty_hint = ""
+    """The clause that tells the user how to record operations, if a check finds none."""
+
     def __init__(self, model: str, *, now: Callable[[], float] | None = None) -> None:
         self.model = model
         self.operations: list[Operation] = []
@@ -156,6 +159,7 @@ class History:
         derived.operations = list(operations)
         derived.seed = self.seed
         derived.run = self.run
+        derived.empty_hint = self.empty_hint
         derived._saved_failures = self._saved_failures
         return derived
 

@@ -48,7 +48,7 @@ def why_history_inconclusive(history: History, result: HistoryResult) -> str:
 def why_nothing_completed(history: History) -> str:
     """Return a clause that says so if no operation of a history has completed, or ""."""
     if not history.operations:
-        return "the history has no operation"
+        return "the history has no operation" + history.empty_hint
     if not any(operation.known for operation in history):
         failed = sum(operation.outcome is Outcome.FAIL for operation in history)
         return f"no operation completed: {failed:,} failed, and {len(history) - failed:,} have no known result"

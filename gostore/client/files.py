@@ -8,13 +8,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from gostore.client.file_operations import FileOperations
-from gostore.core.usage_hints import HandleHints
+from gostore.core.usage_hints import FS_RECIPES, MemberHints
 
 if TYPE_CHECKING:
     from gostore.client.fsspec import GoStoreFileSystem
 
 
-class FsHandle(FileOperations, HandleHints):
+class FsHandle(FileOperations, MemberHints):
     """A client handle for the files and directories of a cluster.
 
     Paths are absolute, such as ``"/notes/a.txt"``, and have at most 4 KiB (``fs.path_size_bytes_max``). Any node can
@@ -25,6 +25,8 @@ class FsHandle(FileOperations, HandleHints):
     path or argument), :class:`Unavailable`, :class:`Unreachable` and :class:`Timeout`. Unless the error's attribute
     ``definite`` is true, a write may have happened.
     """
+
+    _recipes = FS_RECIPES
 
     def to_fsspec(self) -> GoStoreFileSystem:
         """Return this file system as an fsspec file system, for libraries such as pandas, pyarrow, zarr and dask.

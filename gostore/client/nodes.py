@@ -7,8 +7,8 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from gostore.core.errors import BadRequest
-from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
-from gostore.core.usage_hints import raise_missing_attribute
+from gostore.core.sync_wrappers import Runner, SyncTwins, note_poll, sync_twin
+from gostore.core.usage_hints import MemberHints, guessed_member, suggests_keywords
 
 if TYPE_CHECKING:
     from gostore.protocol.topology import Topology
@@ -62,7 +62,7 @@ class NodeOwner(Protocol):
     def attribute_hint(self, name: str, attribute: str) -> str: ...
 
 
-class NodeHandle(SyncTwins):
+class NodeHandle(SyncTwins, MemberHints):
     """A handle for inspecting and controlling one node of a cluster: ``cluster.nodes["n2"]``."""
 
     def __init__(self, owner: NodeOwner, runner: Runner, name: str) -> None:
@@ -74,6 +74,7 @@ class NodeHandle(SyncTwins):
     @property
     def life(self) -> ProcessState:
         """The state of the node's process, as known to the testbed (the object that runs and controls the cluster)."""
+        note_poll(self._runner)
         return self._owner.process_state(self.name)
 
     @property
@@ -81,6 +82,7 @@ class NodeHandle(SyncTwins):
         """The node's state: that of its process (``killed``, ``paused``, ...) if the cluster object knows it to be down
         or paused, otherwise its membership state (``online``, ...).
         """
+        note_poll(self._runner)
         return self._owner.state_of(self.name)
 
     @property
@@ -152,6 +154,7 @@ class NodeHandle(SyncTwins):
 
     statistics_sync = sync_twin(statistics)
 
+    @suggests_keywords
     def logs(self, lines: int = 20) -> str:
         """Return the last ``lines`` lines of the node's log.
 
@@ -160,11 +163,16 @@ class NodeHandle(SyncTwins):
         """
         return "\n".join(self._owner.log_of(self.name, lines))
 
-    if not TYPE_CHECKING:  # a type checker would otherwise accept every attribute
-
-        def __getattr__(self, name):
-            is_public = not name.startswith("_") and "name" in vars(self)
-            raise_missing_attribute(self, name, self._owner.attribute_hint(self.name, name) if is_public else "")
+    def _member_hint(self, name: str) -> str:
+        if "name" not in vars(self):  # copy and pickle look for members before they restore the attributes
+            return ""
+        faults = self._owner.faults
+        fault = name if hasattr(type(faults), name) else guessed_member(name, dir(faults))
+        if fault and not hasattr(type(self), fault):
+            members = f"did you mean cluster.faults.{fault}?"
+        else:
+            members = f"{super()._member_hint(name)}."
+        return f"{members} {self._owner.attribute_hint(self.name, name)}".rstrip(". ")
 
     def __repr__(self) -> str:
         return f"<node {self.name}: {self.state_words}>"

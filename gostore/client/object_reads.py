@@ -8,7 +8,7 @@ from contextlib import aclosing
 from typing import NamedTuple
 
 from gostore.client.operations import ObservedHandle
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, WrongType
 from gostore.core.keyvalue import SCAN_LIMIT_MAX, Entry, Path, Value, VersionedValue
 from gostore.core.sync_wrappers import (
     on_runner,
@@ -72,7 +72,11 @@ class ObjectReader(ObservedHandle, ABC):
                 the value that the nearest replica has applied; this may be outdated, but works without a majority.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        result = await self._read(container, key, path, consistency, via)
+        try:
+            result = await self._read(container, key, path, consistency, via)
+        except (BadRequest, WrongType) as error:
+            _mention_default(error, path)
+            raise
         return result.value if result.found else default
 
     get_sync = sync_twin(get)
@@ -93,7 +97,11 @@ class ObjectReader(ObservedHandle, ABC):
             default: The result if the object or its part does not exist.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        result = await self._read(container, key, path, "linearizable", via)
+        try:
+            result = await self._read(container, key, path, "linearizable", via)
+        except (BadRequest, WrongType) as error:
+            _mention_default(error, path)
+            raise
         return result.value if result.found else default, result.version
 
     get_versioned_sync = sync_twin(get_versioned)
@@ -215,3 +223,9 @@ def _checked_start(start: object) -> str:
     if not isinstance(start, str):
         raise BadRequest(f'start: expected a string ("" for the first key), not {start!r:.60}')
     return start
+
+
+def _mention_default(error: Exception, path: Path) -> None:
+    """Add a note to the error of a read whose path may have been meant as a default, as in ``dict.get``."""
+    if len(path) == 1:
+        error.add_note(f"An argument after the key is a path into the object. A default is default={path[0]!r:.60}.")

@@ -32,6 +32,7 @@ from gostore.cluster.member_state import WEIGHT_MAX
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import PolicySource, Slot, declare_slot
 from gostore.core.ring_tokens import hash_key, token_of
+from gostore.core.usage_hints import suggests_keywords
 from gostore.system.lazy_views import load_view
 from gostore.usercode.runtime.error_reports import describe_failure
 
@@ -117,6 +118,7 @@ class HashRing:
 
     __slots__ = ("_owners", "_tokens", "nodes", "replicas", "tokens_per_node")
 
+    @suggests_keywords
     def __init__(
         self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int, *, seed: int | None = None
     ) -> None:

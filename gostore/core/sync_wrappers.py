@@ -22,6 +22,7 @@ from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, cast
 
 from gostore.core.forgotten_await import explain_in_notebook
 from gostore.core.result_tables import show_as_table
+from gostore.core.usage_hints import argument_error, suggests_keywords
 
 P = ParamSpec("P")
 S = TypeVar("S", bound="SyncTwins")
@@ -104,7 +105,10 @@ def sync_iterator_twin(
     def twin(self: S, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         method = getattr(self, function.__name__)
         paged = pages if getattr(method, "__func__", None) is function else None  # A subclass may have overridden it.
-        iterator: Any = paged(self, *args, **kwargs) if paged else method(*args, **kwargs)
+        try:
+            iterator: Any = paged(self, *args, **kwargs) if paged else method(*args, **kwargs)
+        except TypeError as error:
+            raise argument_error(error, function, (self, *args), kwargs) from None
         try:
             while (item := self._runner.run_sync(_step(iterator))) is not _END:
                 yield from item if paged else (item,)
@@ -141,7 +145,7 @@ def _dispatch(
         except TypeError as error:
             if on_refusal := getattr(self._runner, "on_refusal", None):  # A fault search ends a loop of such calls.
                 await on_refusal(error)
-            raise _argument_error(error, function, args, kwargs) from None
+            raise argument_error(error, function, (self, *args), kwargs) from None
         runner = reader_of(self._runner) if is_read else self._runner
         result = await (coroutine if stays else runner.run(coroutine))
         if columns:
@@ -153,24 +157,13 @@ def _dispatch(
     return run
 
 
-def _argument_error(error: TypeError, function: Callable[..., Any], args: tuple[Any, ...], kwargs: Any) -> TypeError:
-    """Improve the error for too few arguments. Python blames the last parameter, but any may have been left out."""
-    _, *parameters = inspect.signature(function).parameters.values()
-    required = [one.name for one in parameters if one.default is one.empty and one.kind is one.POSITIONAL_OR_KEYWORD]
-    has_unknown = not kwargs.keys() <= {one.name for one in parameters}
-    if not args or has_unknown or all(name in kwargs for name in required[len(args) :]):
-        return error
-    given = ", ".join(f"{name} = {value!r:.40}" for name, value in zip(required, args, strict=False))
-    return TypeError(
-        f"{function.__name__}({', '.join(required)}) needs {len(required)} arguments, but got only {given}"
-    )
-
-
 def _dispatch_iterator(function: Callable[..., Any]) -> Callable[..., AsyncIterator[Any]]:
+    begin = suggests_keywords(function)
+
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
         runner = reader_of(self._runner) if is_read_only(function) else self._runner
-        async with aclosing(on_runner(runner, function(self, *args, **kwargs))) as items:
+        async with aclosing(on_runner(runner, begin(self, *args, **kwargs))) as items:
             async for item in items:
                 yield item
 
@@ -192,6 +185,12 @@ def is_read_only(method: object) -> bool:
 def reader_of(runner: Runner) -> Runner:
     """Return the runner for work that changes nothing. Only the runner of a user's service has a separate one."""
     return getattr(runner, "reader", runner)
+
+
+def note_poll(runner: Runner) -> None:
+    """Report a read of the cluster that needs no coroutine. Only a simulation's runner watches for polling loops."""
+    if (detector := getattr(runner, "polling", None)) is not None:
+        detector.note_call()
 
 
 def shown_as_table(*columns: str) -> Callable[[F], F]:

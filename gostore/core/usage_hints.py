@@ -5,10 +5,10 @@ from __future__ import annotations
 import functools
 import inspect
 import types
-from collections.abc import Callable, Collection, Generator, Mapping
+from collections.abc import Callable, Collection, Generator, Mapping, Sequence
 from difflib import get_close_matches
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Any, Final, NoReturn, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, ParamSpec, Self, TypeVar
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -49,23 +49,61 @@ _GUESSES: Final = {
     "seed": ("random_state", "rng"),
     "mistake": ("bug",),
 }
-"""The words that users guess for each keyword."""
+"""The words that users guess for each keyword of an engine."""
 
-_METHOD_GUESSES: Final = {
+_ALL_GUESSES: Final = _GUESSES | {
+    "path": ("dir", "directory", "folder", "persist", "persistent"),
+    "probability": ("rate", "p", "chance"),
+    "delay_s": ("seconds", "latency", "ms"),
+    "timeout_s": ("seconds", "within", "deadline"),
+    "source": ("src", "sender"),
+    "target": ("dst", "to", "receiver", "node"),
+    "via": ("node",),
+    "if_version": ("version", "expected"),
+    "size": ("length",),
+}
+"""The same, and the guesses for the keywords of a cluster and its methods."""
+
+_MEMBER_GUESSES: Final = {
     "set": ("put", "insert", "write", "update"),
-    "write": ("put", "set", "upload", "create"),
+    "add": ("increment", "incr"),
+    "write": ("put", "set", "create"),
     "read": ("cat", "open"),
     "get": ("read", "download"),
     "list": ("ls", "listdir"),
-    "scan": ("list", "items"),
-    "delete": ("rm", "remove"),
+    "scan": ("list", "items", "range"),
+    "delete": ("rm", "remove", "unlink", "rmdir", "rmtree"),
+    "drop_container": ("delete_container", "remove_container"),
     "move": ("mv", "rename"),
     "copy": ("cp",),
     "abort": ("rollback",),
     "master": ("leader", "primary"),
     "members": ("nodes",),
+    "ask": ("request", "send"),
+    "stop": ("close", "shutdown"),
+    "close": ("stop", "disconnect"),
+    "sleep": ("wait", "advance", "tick", "run_for"),
+    "time_s": ("now", "time", "clock"),
+    "statistics": ("stats", "metrics"),
+    "snapshot": ("status", "health"),
+    "totals": ("messages", "message_count", "traffic"),
+    "locate": ("owner", "owners", "replicas", "where"),
+    "add_node": ("join", "add", "grow"),
+    "remove_node": ("leave", "remove", "decommission"),
+    "path": ("directory", "dir", "data_dir", "folder"),
+    "rest_url": ("url", "address", "port"),
+    "state": ("alive", "is_alive", "running", "is_running"),
+    "kill": ("crash", "stop", "fail", "terminate"),
+    "restart": ("start", "revive", "recover"),
+    "pause": ("freeze", "suspend"),
+    "resume": ("unpause", "unfreeze"),
+    "heal": ("clear", "reset", "reconnect", "unpartition"),
+    "isolate": ("disconnect",),
+    "partition": ("split", "cut"),
+    "delay": ("latency", "slow"),
+    "loss": ("drop", "lose"),
 }
-"""The words that users guess for each method of the store's handles."""
+"""The words that users guess for each member of a cluster, or of one of its handles."""
 
 _EXAMPLES: Final = {
     "nodes": "nodes=5, or nodes=nx.cycle_graph(5)",
@@ -84,27 +122,38 @@ _COMMON_REMEDIES: Final[KeywordRemedies] = {
 }
 
 
+FS_RECIPES: Final[KeywordRemedies] = {
+    ("put", "upload", "put_file", "upload_file"): "did you mean write? It stores a string as the content, so pass a "
+    "local file as a Path: fs.write(path, pathlib.Path(file))",
+    ("locate", "owner", "owners", "replicas", "where"): "to find a file's replicas, use cluster.locate_file(path)",
+}
+DB_RECIPES: Final[KeywordRemedies] = {
+    ("locate", "owner", "owners", "replicas", "where", "leader"): "to find a key's replicas, use "
+    "cluster.locate(key, container=container)",
+    ("cas", "compare_and_set", "compare_and_swap"): "read the version with get_versioned, and then use "
+    "db.set(container, key, value, if_version=version)",
+}
+
+
 class MemberHints:
-    """The base of a class that answers a missing attribute with those that it has."""
+    """The base of a class that answers a missing attribute, such as ``db.put``, with those that it has."""
 
     __slots__ = ()
 
+    _recipes: ClassVar[KeywordRemedies] = {}
+    """What to write instead of each guessed member, where the name of another member would not be enough."""
+
+    def _member_hint(self, name: str) -> str:
+        """Return the advice for the missing public member ``name``."""
+        for guesses, recipe in self._recipes.items():
+            if name.removesuffix("_sync") in guesses:
+                return recipe
+        return member_hint(name, dir(self))
+
     if not TYPE_CHECKING:  # A type checker should still report the mistake.
 
         def __getattr__(self, name: str) -> NoReturn:
-            raise_missing_attribute(self, name, "" if name.startswith("_") else member_hint(name, dir(self)))
-
-
-class HandleHints:
-    """The base of a handle of the store, which answers a guessed method, such as ``db.put``, with the right one."""
-
-    if not TYPE_CHECKING:  # A type checker should still report the mistake.
-
-        def __getattr__(self, name: str) -> NoReturn:
-            members = [member for member in dir(type(self)) if not member.endswith("_sync")]
-            guess = name.removesuffix("_sync")
-            meant = next((member for member in members if guess in _METHOD_GUESSES.get(member, ())), guess)
-            raise_missing_attribute(self, name, "" if name.startswith("_") else member_hint(meant, members))
+            raise_missing_attribute(self, name, "" if name.startswith("_") else self._member_hint(name))
 
 
 class FinishedResult(MemberHints):
@@ -150,11 +199,34 @@ def first_argument_hint(value: object) -> str:
     return class_hint(value)
 
 
+def guessed_member(name: str, members: Collection[str]) -> str:
+    """Return the member for which ``name`` is a usual guess, or "". A guess with ``_sync`` gets the blocking form."""
+    word = name.removesuffix("_sync")
+    for member, guesses in _MEMBER_GUESSES.items():
+        if word in guesses and member in members:
+            return _in_form_of(name, member, members)
+    return ""
+
+
+def _in_form_of(name: str, member: str, members: Collection[str]) -> str:
+    blocking = f"{member}_sync"
+    return blocking if name.endswith("_sync") and blocking in members else member
+
+
 def member_hint(name: str, members: Collection[str]) -> str:
     """Return a clause that lists the public ``members``, beginning with the one that ``name`` may stand for."""
-    public = sorted(member for member in members if not member.startswith("_"))
-    near = get_close_matches(name, public, 1, cutoff=0.75) or [word for word in name.split("_") if word in public]
-    return (f"did you mean {near[0]}? It" if near else "it") + f" has {', '.join(public)}"
+    return _member_hint(name, frozenset(members))
+
+
+@functools.lru_cache(maxsize=256)  # Every `hasattr` that fails asks for a hint too.
+def _member_hint(name: str, members: frozenset[str]) -> str:
+    public = sorted(member for member in members if not member.startswith("_") and not member.endswith("_sync"))
+    stem = name.removesuffix("_sync")
+    near = get_close_matches(stem, public, 1, cutoff=0.75) or [word for word in stem.split("_") if word in public]
+    meant = guessed_member(name, members)
+    if near and not meant:
+        meant = _in_form_of(name, near[0], members)
+    return (f"did you mean {meant}? It" if meant else "it") + f" has {', '.join(public)}"
 
 
 def raise_missing_attribute(owner: object, name: str, hint: str) -> NoReturn:
@@ -167,18 +239,66 @@ def raise_missing_attribute(owner: object, name: str, hint: str) -> NoReturn:
 
 
 def suggests_keywords(function: Callable[P, T]) -> Callable[P, T]:
-    """Let a function answer a misspelled keyword, such as ``colour``, with the one that was probably meant."""
+    """Let a function answer arguments that do not fit it, such as ``colour``, with :func:`argument_error`."""
 
     @functools.wraps(function)
     def call(*args: Any, **keywords: Any) -> T:
-        known = inspect.signature(function).parameters
-        for keyword in keywords:
-            if keyword not in known and (near := get_close_matches(keyword, known, 1)):
-                name = function.__qualname__.removesuffix(".__init__").rpartition(".")[2]
-                raise TypeError(f"{name}() has no argument {keyword!r}; did you mean {near[0]!r}?")
-        return function(*args, **keywords)
+        try:
+            return function(*args, **keywords)
+        except TypeError as error:
+            explained = argument_error(error, function, args, keywords)
+            if explained is error:
+                raise
+            raise explained from None
 
     return call
+
+
+def argument_error(
+    error: TypeError, function: Callable[..., Any], args: Sequence[Any], keywords: Mapping[str, Any]
+) -> TypeError:
+    """Return an error that shows the right form of a call, or ``error`` itself if the arguments fit ``function``."""
+    if _accepts(function, args, keywords):
+        return error
+    parameters = dict(inspect.signature(function).parameters)
+    if parameters.pop("self", None):
+        args = args[1:]
+    name = function.__qualname__.removesuffix(".__init__").rpartition(".")[2]
+    usage = f"The call is {name}({', '.join(map(_usage_of, parameters.values()))})"
+    known = [one.name for one in parameters.values() if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
+    takes_any = any(one.kind is one.VAR_KEYWORD for one in parameters.values())
+    unknown = [] if takes_any else [keyword for keyword in keywords if keyword not in known]
+    if unknown and (meant := meant_keyword(unknown[0], known)):
+        return TypeError(f"{name}() has no argument {unknown[0]!r}; did you mean {meant!r}? {usage}")
+    positional = [one for one in parameters.values() if one.kind is one.POSITIONAL_OR_KEYWORD]
+    required = [one.name for one in positional if one.default is one.empty]
+    if args and not unknown and not keywords.keys() >= set(required[len(args) :]):
+        # Python blames the last parameter, but any may have been left out.
+        given = ", ".join(f"{one} = {value!r:.40}" for one, value in zip(required, args, strict=False))
+        return TypeError(f"{name}({', '.join(required)}) needs {len(required)} arguments, but got only {given}")
+    return TypeError(f"{error}. {usage}")
+
+
+def _accepts(function: Callable[..., Any], args: Sequence[Any], keywords: Mapping[str, Any]) -> bool:
+    try:
+        inspect.signature(function).bind(*args, **keywords)
+    except TypeError:
+        return False
+    return True
+
+
+def _usage_of(parameter: inspect.Parameter) -> str:
+    if parameter.kind is parameter.KEYWORD_ONLY:
+        return f"{parameter.name}=..."
+    return str(inspect.Parameter(parameter.name, parameter.kind))
+
+
+def meant_keyword(keyword: str, known: Collection[str]) -> str:
+    """Return the one of the ``known`` keywords that ``keyword`` misspells or is a usual guess for, or ""."""
+    candidates = get_close_matches(keyword, known, 1, cutoff=0.7)
+    for word in (keyword, *reversed(keyword.split("_"))):
+        candidates += [one for one in known if word == one or word in _ALL_GUESSES.get(one, ())]
+    return candidates[0] if candidates else ""
 
 
 def suggests_save(method: Callable[P, T]) -> Callable[P, T]:

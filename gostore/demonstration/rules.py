@@ -16,6 +16,7 @@ from gostore import algorithms
 from gostore.check.predicates import functions_in, name_of
 from gostore.core.errors import BadRequest
 from gostore.core.notebook_markup import html_output
+from gostore.core.usage_hints import suggests_keywords
 from gostore.system.package_root import PACKAGE_ROOT
 
 if TYPE_CHECKING:
@@ -132,6 +133,7 @@ def _list_item_of(mistake: ClassicMistake) -> str:
     return f"<li><i>Mistake</i> <code>{mistake.name}</code>: {about}</li>"
 
 
+@suggests_keywords
 def rules(cls: type) -> Rules:
     """Return the numbered rules of a library algorithm, with the classic mistakes that break them.
 

@@ -24,10 +24,14 @@ from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.core.tab_completion import hidden_members
+from gostore.core.usage_hints import guessed_member
 from gostore.faults.link_rules import OTHERS, LinkRule, effect_on
 
 FAULTS_MAX: Final = 1_000
 """The most network faults that can be active at the same time."""
+
+SHOWN_MAX: Final = 20
+"""The most faults that the display of ``cluster.faults`` lists."""
 
 CHANCES: Final = {
     "loss": "are lost",
@@ -90,7 +94,7 @@ class UnknownFault(BadRequest, AttributeError):
 
 def unknown_fault(word: str) -> UnknownFault:
     """Return the error for an unknown fault name. It lists all faults, and suggests a similar name if there is one."""
-    meant = get_close_matches(word, WORDS, 1)
+    meant = get_close_matches(guessed_member(word, WORDS) or word, WORDS, 1)
     hint = f"did you mean {meant[0]}? " if meant else ""
     return UnknownFault(f"fault {word!r} does not exist; {hint}existing faults: {', '.join(WORDS)}")
 
@@ -100,7 +104,7 @@ class Faults(SyncTwins):
     """Injects faults into a cluster: ``cluster.faults``.
 
     A node is given by its name or its handle. Network faults last until :meth:`heal`; several may be active at once,
-    and add up: to change a fault, heal it and inject another.
+    and add up: to change a fault, heal it and inject another. The object displays the active faults.
     All functions raise :class:`BadRequest` for invalid arguments and :class:`NotSupported` if this kind of cluster
     cannot inject the fault; only simulated clusters can inject all of them.
     """
@@ -109,11 +113,16 @@ class Faults(SyncTwins):
     """Whether the nodes run a user's protocol, whose messages can be altered. The store's messages are encrypted."""
 
     def __init__(
-        self, runner: Runner, names: Callable[[], Collection[str]], publish: Callable[[str, Mapping[str, Any]], None]
+        self,
+        runner: Runner,
+        names: Callable[[], Collection[str]],
+        publish: Callable[[str, Mapping[str, Any]], None],
+        process_state: Callable[[str], str] = lambda name: "running",
     ) -> None:
         self._runner = runner
         self._names = names
         self._publish = publish
+        self._process_state = process_state
         self.name_of: Callable[[Any], Any] = lambda node: node
         """Replaces a label of the cluster's graph by the name of its node."""
         self.guard: Callable[[str, Mapping[str, Any]], None] = lambda kind, arguments: None
@@ -127,6 +136,20 @@ class Faults(SyncTwins):
         if word.startswith("_"):
             raise AttributeError(f"{type(self).__name__!r} object has no attribute {word!r}")
         raise self._explain(unknown_fault(word.removesuffix("_sync")))
+
+    def __repr__(self) -> str:
+        """List the active faults: those of the network, and then those of each node."""
+        faults = [repr(fault) for fault in self.active]
+        for name in self._names():
+            faults += self._faults_of(name)
+        if len(faults) > SHOWN_MAX:
+            faults[SHOWN_MAX:] = [f"and {len(faults) - SHOWN_MAX:,} more"]
+        return f"<faults: {'; '.join(faults) or 'none'}>"
+
+    def _faults_of(self, name: str) -> list[str]:
+        """Describe the active faults of a node's process and machine."""
+        state = self._process_state(name)
+        return [f"{name} {state}"] if state in ("killed", "crashed", "paused") else []
 
     def _explain(self, error: UnknownFault) -> UnknownFault:
         """Add context to an error and return it. A simulated cluster overrides this to add the seed and the time."""

@@ -37,6 +37,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from gostore.core.usage_hints import suggests_keywords
 from gostore.system.lazy import callable_package, lazy
 
 if TYPE_CHECKING:
@@ -121,6 +122,7 @@ __getattr__, __dir__ = lazy(
 )
 
 
+@suggests_keywords
 def lab(name: str | int, folder: str | None = None) -> OpenLab:
     """Open a lab by its number or by a standard name: ``gs.lab("03")`` or ``gs.lab("vector clocks")``.
 

@@ -23,6 +23,7 @@ from gostore.client.nodes import ProcessState
 from gostore.cluster.classroom_placement import AnchoredRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.notebook_markup import html_output, volatile
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import is_exact_int
 from gostore.launch.classroom_code import LETTERS, LOOPBACK, CodeExchangeServer, JoinCode
 from gostore.launch.process_cluster import ProcessCluster, weak_callback
@@ -178,6 +179,7 @@ class Classroom(AttachedCluster):
         )
 
 
+@suggests_keywords
 def classroom(
     nodes: int = ANCHORS,
     *,

@@ -19,6 +19,7 @@ from gostore.cluster.classroom_placement import is_anchor
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, ConfigError, Timeout, Unauthorized, Unreachable
 from gostore.core.sync_wrappers import sync_twin
+from gostore.core.usage_hints import suggests_keywords
 from gostore.launch.classroom import CLUSTER, SETTINGS
 from gostore.launch.classroom_code import LOOPBACK, JoinCode, redeem_short_code
 from gostore.launch.cluster_dir import ClusterDirectory, check_node_name
@@ -170,6 +171,7 @@ _seats: dict[str, ClassroomClient] = {}
 """This notebook's classroom nodes by name. They are kept here so that they survive if the caller drops the result."""
 
 
+@suggests_keywords
 def join(code: str, name: str | None = None) -> ClassroomClient:
     """Add a node to the teacher's cluster with this join code. The node belongs to this notebook and exits with it.
 

@@ -14,6 +14,7 @@ from gostore.check.specification import Specification, specification_of
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.core.events import Event
 from gostore.core.plural import plural
+from gostore.core.usage_hints import suggests_keywords
 from gostore.explore.counterexample_token import Token, budget_of
 from gostore.explore.diagnosis.step_text import draws_text
 from gostore.explore.diagnosis.turning_point import TurningPoint, turning_point
@@ -540,6 +541,7 @@ def _shrunk_run(player: Player, run: Any) -> tuple[GameTokenStep, ...]:
     raise BadRequest(replayed.reason or f"{NO_VIOLATION}; pass another property")
 
 
+@suggests_keywords
 def play(
     protocol: ProtocolOrSpecification | RecordedRun,
     nodes: NodesArgument | ProtocolOrSpecification | None = None,

@@ -174,8 +174,9 @@ def declared_problem(protocol: Any) -> Problem:
     if _is_problem_class(cls):
         raise ConfigError(f"{cls.__name__} is a problem; pass a class that solves it, such as one of gs.algorithms")
     raise ConfigError(
-        f"{cls.__name__} does not say which problem it solves; put a line such as @gs.solves('election') above the "
-        f"class. The problems are {', '.join(map(repr, PROBLEMS))}"
+        f"{cls.__name__} does not say which problem it solves. To run it as it is, use gs.simulate({cls.__name__}, 3); "
+        f"to check it, pass gs.Specification({cls.__name__}, 3, ask=..., check=...) to gs.find_bugs. Otherwise, put a "
+        f"line such as @gs.solves('election') above the class. The problems are {', '.join(map(repr, PROBLEMS))}"
     )
 
 

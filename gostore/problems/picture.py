@@ -53,7 +53,7 @@ MARK: Final = palette.OKABE_ITO[1]
 def draw_run(heading: str, problem: Problem, view: RunView, ax: Axes | None, layout: Any) -> Axes:
     """Draw the end of a run under a title that begins with ``heading``. Raises :class:`NotSupported`."""
     if importlib.util.find_spec("matplotlib") is None:
-        raise NotSupported(f"the picture needs matplotlib; {how_to_install('notebook')}")
+        raise NotSupported(f"the picture needs matplotlib; {how_to_install(module='matplotlib')}")
     picture = problem.picture(view)
     if picture is None:
         rows = {node: _cells_of(view, node) for node in view.names[:ROWS_MAX]}

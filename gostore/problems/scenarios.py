@@ -326,7 +326,7 @@ def _with_missing_inputs(problem: Problem, names: Sequence[str], rng: Random) ->
     try:
         import networkx as nx
     except ModuleNotFoundError:
-        raise NotSupported(f"random inputs need networkx; {how_to_install('notebook')}") from None
+        raise NotSupported(f"random inputs need networkx; {how_to_install(module='networkx')}") from None
 
     graph = state_graph(names, {}) if isinstance(names, Topology) else nx.complete_graph(names)
     drawn = graph.copy()
@@ -396,7 +396,7 @@ def random_graph(rng: Random, shape: str, size: int, sparse_share: float = 0.0) 
     try:
         import networkx as nx
     except ModuleNotFoundError:
-        raise NotSupported(f"a random graph needs networkx; {how_to_install('notebook')}") from None
+        raise NotSupported(f"a random graph needs networkx; {how_to_install(module='networkx')}") from None
 
     names = [f"n{number}" for number in range(1, size + 1)]
     if shape == "complete":

@@ -126,7 +126,7 @@ def run(
     except ModuleNotFoundError as error:
         if error.name != "networkx":
             raise
-        raise NotSupported(f"this run needs networkx; {how_to_install('notebook')}") from None
+        raise NotSupported(f"this run needs networkx; {how_to_install(module='networkx')}") from None
 
 
 def _solve(

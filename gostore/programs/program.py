@@ -11,6 +11,7 @@ from typing import Any, Final, Self, Unpack
 
 from gostore.core.errors import ConfigError
 from gostore.core.policy_slots import PolicySource
+from gostore.core.usage_hints import suggests_keywords
 from gostore.programs.messages import SERVICES
 from gostore.programs.node import ProgramCore
 from gostore.programs.supervisor_client import SupervisorClient
@@ -23,6 +24,7 @@ from gostore.system.process.command_line import find_program
 Word = str | os.PathLike[str]
 
 
+@suggests_keywords
 def program(
     command: Word | Sequence[Word], *, services: Iterable[str] = (), logs: str | os.PathLike[str] | None = None
 ) -> Program:

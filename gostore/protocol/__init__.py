@@ -75,6 +75,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from gostore.core.errors import ConfigError
+from gostore.core.usage_hints import meant_keyword
 from gostore.usercode.program_snapshot import program_snapshot
 
 if TYPE_CHECKING:
@@ -245,7 +246,11 @@ def refuse_store_options(**options: Any) -> None:
     for name, value in options.items():
         if value and name in ("graph", "topology"):
             raise ConfigError(f"{name}: pass the graph in place of the number of nodes, as in gs.simulate(Echo, graph)")
-        if value and name in ("crashes", "partition"):
+        if value and name in ("crashes", "partition", "loss", "drop", "faults"):
             raise ConfigError(f"{name}: inject faults into the running cluster, as with cluster.faults.kill('n1')")
         if value:
-            raise ConfigError(f"{name}: a cluster with protocol=... runs only that class and does not have this option")
+            meant = meant_keyword(name, ("nodes", "latency", "channels"))
+            hint = f"; did you mean {meant}?" if meant else ""
+            raise ConfigError(
+                f"{name}: a cluster with protocol=... runs only that class and does not have this option{hint}"
+            )

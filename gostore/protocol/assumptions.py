@@ -15,6 +15,7 @@ from typing import Any, Final, TypeVar
 
 from gostore.core.errors import ConfigError
 from gostore.core.plural import plural
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import is_exact_int
 from gostore.protocol import CHANNELS
 from gostore.protocol.breaches import SUFFICIENT_CHANNELS
@@ -248,6 +249,7 @@ def _check_choice(name: str, value: object, choices: Sequence[str], alternative:
     raise ConfigError(f"{name} must be {alternative}one of {listed}, got {value!r:.60}")
 
 
+@suggests_keywords
 def assumes(
     *,
     channels: str | None = None,

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from gostore.core.errors import ConfigError
+from gostore.core.usage_hints import suggests_keywords
 from gostore.system.extras import missing_extra
 
 if TYPE_CHECKING:
@@ -44,6 +45,7 @@ class Presentation:
     script: Callable[[Any, Any], object] | None = None
 
 
+@suggests_keywords
 def shows(
     module: str | None = None,
     /,

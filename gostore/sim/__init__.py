@@ -209,7 +209,7 @@ def simulate(
     given, protocol, others, channels = cluster_arguments(what, nodes, protocol, others, channels, byzantine)
     # Searches and sweeps pass a seed of their own, which is certainly not meant for the class.
     check_arguments_against(protocol, simulate, arguments | ({"seed": None} if user_stacklevel() > 2 else {}))
-    refuse_misspelled(simulate, settings)
+    refuse_misspelled(simulate, settings, is_store=protocol is None)
     count = DEFAULT_NODES if given is None else given
     seed = choose_seed(seed)
     options = SimOptions(

@@ -42,7 +42,7 @@ def lazy(
         except ModuleNotFoundError as error:
             if not extra or not error.name or error.name.startswith("gostore"):
                 raise
-            message = f"{name} needs {error.name}; {how_to_install(extra)}"
+            message = f"{name} needs {error.name}; {how_to_install(extra, error.name)}"
             raise ModuleNotFoundError(message, name=error.name) from None
         value = module if home == f"{package}.{name}" else getattr(module, name)
         vars(sys.modules[package])[name] = value
@@ -58,6 +58,8 @@ def lazy(
 def _hint(name: str, homes: Mapping[str, str]) -> str:
     """Return the public name that ``name`` misspells, or else all of them."""
     public = sorted(known for known in homes if not known.startswith("_"))
+    if "GoStoreError" in homes and name[:1].isupper() and name in vars(importlib.import_module(homes["GoStoreError"])):
+        return f"write: from {homes['GoStoreError']} import {name}"
     if near := [known for known in public if _is_misspelling(name, known)]:
         return f"did you mean {' or '.join(near)}?"
     has_library = "algorithms" in homes and name[:1].isupper()

@@ -7,7 +7,7 @@ cluster.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Unpack, overload
 
@@ -15,7 +15,7 @@ from gostore.client.cluster_location import Target, parse_seeds, read_connection
 from gostore.client.store_client import StoreClient
 from gostore.core.errors import ConfigError
 from gostore.core.sync_wrappers import sync_twin
-from gostore.core.usage_hints import suggests_keywords
+from gostore.core.usage_hints import MemberHints, suggests_keywords
 from gostore.core.view_arguments import Encoding, GraphSource, Layout, Show
 
 if TYPE_CHECKING:
@@ -27,11 +27,12 @@ if TYPE_CHECKING:
     from gostore.protocol.layer_views import Hide
     from gostore.public_types import ClusterView, DiagramOptions, GraphView, PlotOptions, Report, SpaceTime
     from gostore.testbed.attached import AttachedCluster, AttachedFaults
+    from gostore.testbed.base import Cluster
     from gostore.testbed.membership import ClsHandle
     from gostore.trace import Journal
 
 
-class Client(StoreClient):
+class Client(StoreClient, MemberHints):
     """A connection to a running cluster, for use with ``async with`` or ``with``.
 
     ``fs`` gives access to the cluster's files (:class:`~gostore.client.files.FsHandle`), ``db`` to its objects
@@ -250,15 +251,16 @@ class Client(StoreClient):
         return self.cluster.space_time(event, **options)
 
 
+@suggests_keywords
 def connect(
-    address: str | os.PathLike[str] | Sequence[str], secret: str | None = None, *, cluster: str = "gostore"
+    address: Cluster | str | os.PathLike[str] | Sequence[str], secret: str | None = None, *, cluster: str = "gostore"
 ) -> Client:
     """Connect to a running cluster: ``async with gs.connect(directory) as client``.
 
     Args:
-        address: The cluster's directory, as in ``gs.launch(path=...)``, or ``HOST:PORT`` with the TCP port of any
-            member. Several addresses, in a list or separated by commas, let the client connect while some members are
-            down.
+        address: A store that ``gs.launch`` has returned, its directory (``cluster.path``), or ``HOST:PORT`` with the
+            TCP port of any member. Several addresses, in a list or separated by commas, let the client connect while
+            some members are down.
         secret: The cluster's secret, which addresses need. The default is the environment variable ``GOSTORE_SECRET``.
         cluster: The cluster's name, which addresses need too.
 
@@ -268,7 +270,7 @@ def connect(
     Raises:
         ConfigError: An argument is invalid.
     """
-    at = os.fspath(address) if isinstance(address, str | os.PathLike) else ",".join(address)
+    at = _location_of(address)
     if secret is None:  # it comes from the cluster's directory, or from the environment
         target = read_connection(at)
         # The default of `cluster` must not override the name that was found there.
@@ -277,6 +279,22 @@ def connect(
     if len(secret) < 16:
         raise ConfigError(f"secret: {len(secret)} characters; a cluster's secret has at least 16")
     return Client(Target(cluster, secret, seeds=seeds, at=at))
+
+
+def _location_of(address: object) -> str:
+    """Return the directory or the addresses that the first argument of :func:`connect` stands for."""
+    if isinstance(address, str | os.PathLike):
+        return str(os.fspath(address))
+    if isinstance(address, Iterable):
+        return ",".join(address)
+    from gostore.testbed.store_cluster import Testbed  # Imported late because most clients never need it.
+
+    if isinstance(address, Testbed) and address.fs.at:
+        return address.fs.at
+    raise TypeError(
+        f"gs.connect takes a launched store, its directory or 'HOST:PORT', got {address!r:.80}. "
+        "Call a simulation or a protocol's cluster directly, as with cluster.db or cluster.ask"
+    )
 
 
 def connect_at(at: str | os.PathLike[str]) -> Client:

@@ -14,9 +14,11 @@ from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Se
 from contextlib import AbstractAsyncContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest, GoStoreError, NotSupported, Timeout
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.tab_completion import hidden_members
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import is_exact_int
 from gostore.protocol.graph_attributes import Attributes, copy_attributes, warn_of_unsendable
 from gostore.protocol.graph_change import Ends, GraphChange, GraphNode, change_of_link, difference
@@ -458,6 +460,7 @@ class GraphCluster(UserCodeCluster):
 
     # results
 
+    @suggests_keywords
     def graph(self, *, edges: EdgeSelector | None = None, plain: bool = False, hide: Hide = None) -> nx.Graph:
         """Return the cluster as a networkx graph.
 
@@ -506,7 +509,9 @@ class GraphCluster(UserCodeCluster):
         except NotSupported:  # a node runs a version of GoStore that cannot send its attributes
             return graph
         except GoStoreError as error:
-            warnings.warn(f"the graph lacks the nodes' attributes: {error.message}", RuntimeWarning, stacklevel=3)
+            warnings.warn(
+                f"the graph lacks the nodes' attributes: {error.message}", RuntimeWarning, stacklevel=user_stacklevel()
+            )
             return graph
         _warn_of_lost_attributes(objects, graph.nodes, "is hidden by")
         topology = self._unlinked_nodes()
@@ -561,7 +566,7 @@ def _warn_of_lost_attributes(
             if not is_same:
                 gaps.append(f"the attribute {key} {relation} the graph's own key {key!r}; rename it to have both")
     for gap in dict.fromkeys(gaps):  # each warning once, although many nodes may cause it
-        warnings.warn(f"graph: {gap}", RuntimeWarning, stacklevel=3)
+        warnings.warn(f"graph: {gap}", RuntimeWarning, stacklevel=user_stacklevel())
 
 
 def _topology_of(graph: object) -> Topology:

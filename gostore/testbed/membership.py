@@ -13,7 +13,7 @@ from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import BadRequest, TooLarge, Unavailable
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
-from gostore.core.usage_hints import HandleHints
+from gostore.core.usage_hints import MemberHints
 from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 
@@ -34,7 +34,7 @@ class MembershipChange(NamedTuple):
     time_s: float
 
 
-class ClsHandle(SyncTwins, HandleHints):
+class ClsHandle(SyncTwins, MemberHints):
     """A client handle for a cluster's membership service: ``cluster.cls``.
 
     Each node has its own copy of the membership *view*, which may lag. :meth:`beliefs` reads one node's copy. The other

@@ -28,8 +28,9 @@ from gostore.core.errors import (
     Unavailable,
 )
 from gostore.core.events import Event
-from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.core.sync_wrappers import Runner, note_poll, sync_twin
 from gostore.core.tab_completion import hidden_members
+from gostore.core.usage_hints import suggests_keywords
 from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.byzantine import is_byzantine
 from gostore.protocol.graph_change import GraphNode
@@ -421,11 +422,13 @@ class ProtocolCluster(GraphCluster):
         return bool(self._fault_log.recent or self._loads)
 
     def attribute_hint(self, name: str, attribute: str) -> str:
+        if attribute.removesuffix("_sync") in ("ask", "request", "send", "call"):
+            return f"A client sends a request with cluster.ask({name!r}, kind, *args)"
         if self.backend == "simulation":
             reading = f"cluster.instances()[{name!r}].{attribute}"
         else:
             reading = f"cluster.graph().nodes[{self.nodes.label_of(name)!r}][{attribute!r}]"
-        return f"a handle controls the node's process; for an attribute of your class, read {reading}"
+        return f"A handle controls the node's process; for an attribute of your class, read {reading}"
 
     def _unanswered(self, node: str, kind: str, timeout_s: float) -> Timeout:
         """Return the error for a request that got no reply in time, with the likely cause if one is known."""
@@ -483,8 +486,10 @@ class ProtocolCluster(GraphCluster):
         self.events.catch_up()
         kept = self._delivered.copy()
         forgotten = self._delivered_total - len(kept)
+        note_poll(self._runner)
         return Deliveries(kept, forgotten, self)
 
+    @suggests_keywords
     def delivered(self, node: Hashable) -> list[Any]:
         """Return the values that the user's protocol on ``node`` has delivered to the application, in order.
 

@@ -30,7 +30,7 @@ def import_pandas() -> Any:
     try:
         return imported("pandas")
     except ImportError:
-        raise NotSupported(f"a table needs pandas; {how_to_install('notebook')}") from None
+        raise NotSupported(f"a table needs pandas; {how_to_install(module='pandas')}") from None
 
 
 async def take_samples(

@@ -54,6 +54,10 @@ class ServiceClient:
         self._given = given
         self.classes = ClientClasses(self._value_classes)
         self.history = History(MODEL, now=lambda: proxy._time()[0])
+        self.history.empty_hint = (
+            "; calls of db and fs are recorded only by cluster.load(..., record=True), "
+            "for the model 'register' or 'transactions'"
+        )
         self.history.seed = getattr(cluster, "seed", None)
         self.exceptions: dict[str, str] = {}  # the first of each type from a remote function, but no error of GoStore
         self._recorder = RequestRecorder()

@@ -78,14 +78,6 @@ class StoreInstruments(Cluster):
         # A stored handle would be a cycle, and an unreferenced cluster must stop at once.
         return ClsHandle(cast("Testbed", self))
 
-    @property
-    def time_s(self) -> float:
-        """The seconds since the cluster's start: virtual time in a simulation, otherwise a monotonic clock.
-
-        After ``gs.connect``, the clock starts with the connection.
-        """
-        return self._time()[0]
-
     async def snapshot(self) -> Report:
         """Return the cluster's current state as JSON-compatible values; ``docs/reference/statistics.md`` has the keys.
 

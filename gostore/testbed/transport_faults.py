@@ -29,7 +29,7 @@ class TransportFaults(Faults):
 
     def __init__(self, cluster: Cluster, answers: Callable[[str], bool]) -> None:
         """``answers`` tells whether the node with a given name can answer a request."""
-        super().__init__(cluster._runner, lambda: list(cluster.nodes), cluster._publish_fault)
+        super().__init__(cluster._runner, lambda: list(cluster.nodes), cluster._publish_fault, cluster.process_state)
         self._connected = cluster._connected
         self._answers = answers
 

@@ -22,6 +22,7 @@ from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event, ReasonListener
 from gostore.core.plural import plural
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
+from gostore.core.usage_hints import suggests_keywords
 from gostore.system.files.local_paths import expand_home
 from gostore.system.gc_tuning import collection_paused
 from gostore.system.lazy_views import load_view
@@ -343,6 +344,7 @@ class Journal(SyncTwins):
         """
         return self.causality().past(event)
 
+    @suggests_keywords
     def select(
         self,
         *kinds: str,
@@ -369,6 +371,7 @@ class Journal(SyncTwins):
         indexes = select_indexes(causality, kinds, self.names_of(nodes), categories, since_s, until_s)
         return [causality.events[index] for index in indexes]
 
+    @suggests_keywords
     def table(
         self,
         *kinds: str,

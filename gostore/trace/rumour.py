@@ -81,7 +81,7 @@ class Rumour:
         try:
             import networkx as nx
         except ImportError:
-            raise NotSupported(f"graph() needs networkx; {how_to_install('notebook')}") from None
+            raise NotSupported(f"graph() needs networkx; {how_to_install(module='networkx')}") from None
         tree = nx.DiGraph(name=f"{self.news}, epoch {self.epoch}")
         for arrival in self.arrivals:
             tree.add_node(arrival.node, time_s=arrival.time_s)

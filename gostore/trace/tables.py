@@ -34,7 +34,7 @@ def table(causality: Causality, chosen: Iterable[int], *, plain: bool = False, o
     try:
         pd = imported("pandas")  # A plain import would be refused inside a simulation.
     except ImportError:
-        raise NotSupported(f"a table needs pandas; {how_to_install('notebook')}") from None
+        raise NotSupported(f"a table needs pandas; {how_to_install(module='pandas')}") from None
     order = list(chosen)
     events = [causality.events[index] for index in order]
     kinds_present = dict.fromkeys(event.kind for event in events)

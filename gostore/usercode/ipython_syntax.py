@@ -75,7 +75,7 @@ def as_python(text: str) -> str:
         if not _IPYTHON_ONLY.search(text):
             return text
         raise NotSupported(
-            f"this notebook uses magics or prompts, which need IPython; {how_to_install('notebook')}"
+            f"this notebook uses magics or prompts, which need IPython; {how_to_install(module='ipython')}"
         ) from None
     removed = text[: len(text) - len(text.lstrip())].count("\n")  # IPython strips leading blank lines
     try:

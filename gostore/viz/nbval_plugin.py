@@ -55,7 +55,13 @@ def _without_saved_views(text: re.Match[str]) -> str:
     return "".join(kept)
 
 
-_REMINDERS: Final = r"(?m)^(?:A transaction has written nothing yet|Await the call before you use its result):.*\n"
+_REMINDERS: Final = (
+    r"(?m)^(?:A transaction has written nothing yet|Await the call before you use its result"
+    r"|Virtual time stands still while this program polls the simulation):.*\n"
+)
+
+_RELEASED_FAULTS: Final = r"<gostore\.[\w.]+Faults\b[^>]*>"
+"""The display of ``cluster.faults`` in the releases that did not list the active faults."""
 
 PATTERNS: Final = {
     r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,
@@ -71,6 +77,9 @@ PATTERNS: Final = {
     r"(?m)^The run, in seconds from the start of the workload:\n(?:  .*\n?)+": "",
     r"(?s)(?:<details><summary>more rows</summary>)?<table><thead><tr style=\"\"><th [^>]*>time \(s\)</th>"
     r"<th [^>]*>client</th><th [^>]*>line</th>.*?</table>(?:</details>)?": "",
+    r"\bgostore\.sim\.(?:[a-z_]+\.)+": "gostore.sim.",  # The modules of the simulator differ between releases.
+    # Advice that earlier releases lack:
+    r"; calls of db and fs are recorded only by cluster\.load.*? or \S*?transactions(?:'|&#x27;)": "",
     # The kernel runs each cell from a temporary file. Only an absolute path may contain spaces.
     r"(?<!\S)(?:(?:[A-Za-z]:|~)?[/\\]\S[^:\n]*|\S+)\.py:\d+: (?=\w*Warning: )": "",
 }
@@ -95,6 +104,8 @@ def pytest_itemcollected(item: Any) -> None:
     cell = getattr(item, "cell", None)
     if cell is None or not hasattr(item.parent, "sanitize_patterns"):
         return
+    if re.search(_RELEASED_FAULTS, str(cell.outputs)):
+        item.parent.sanitize_patterns[f"{_RELEASED_FAULTS}|<faults: [^>]*>"] = "FAULTS"
     for output in cell.outputs:
         if '<table class="gostore-result">' in output.get("data", {}).get("text/html", ""):
             del output["data"]["text/html"]  # The plain text has the whole value.

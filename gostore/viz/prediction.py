@@ -17,7 +17,7 @@ from typing import Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest
-from gostore.core.usage_hints import needs_await
+from gostore.core.usage_hints import needs_await, suggests_keywords
 from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.live.cell_tracker import CellTracker
 from gostore.viz.static_image import live
@@ -125,6 +125,7 @@ class Prediction(FallbackWidget):
         return f"<Prediction: {self.question} {self.choice or 'nothing chosen yet'}>"
 
 
+@suggests_keywords
 def predict(
     question: str,
     choices: Sequence[str],

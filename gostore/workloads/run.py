@@ -19,6 +19,7 @@ from gostore.check.history import History, Operation, Outcome
 from gostore.compat.renames import renamed_keywords
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import from_numpy_scalar, is_exact_int, is_number
 from gostore.core.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, outcome_of
 from gostore.faults.generators import AlternatingFaults, check_alternating_kinds
@@ -90,6 +91,7 @@ class WorkloadPlan:
 
 
 @renamed_keywords(consistency_model="consistency")
+@suggests_keywords
 def workload(
     name: str,
     command: Word | Sequence[Word] | Program,

@@ -9,8 +9,10 @@ from decimal import Decimal
 from statistics import fmean, median, stdev
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.core.call_site import user_stacklevel
 from gostore.core.confidence_intervals import median_range, proportion_interval, runs_needed, t_quantile
 from gostore.core.errors import BadRequest
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar
 from gostore.experiments.sweeps.columns import canonical, is_missing, name_of
 from gostore.experiments.sweeps.samples import (
@@ -38,6 +40,7 @@ Published = Mapping[Any, float | str] | Callable[..., float]
 NOWHERE: Final = object()
 
 
+@suggests_keywords
 def compare(
     table: pd.DataFrame,
     x: str | Sequence[str],
@@ -117,7 +120,7 @@ def compare(
     if not results:
         raise BadRequest(f"nothing to compare: no value of {' and '.join(columns)} in the table has a published value")
     if unused := keys.unused():
-        warnings.warn(f"the table has no runs for these published values: {unused}", stacklevel=2)
+        warnings.warn(f"the table has no runs for these published values: {unused}", stacklevel=user_stacklevel())
     compared = pandas.DataFrame(results)
     return compared if compared["note"].any() else compared.drop(columns="note")
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.confidence_intervals import percentile_name
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import accepted_arguments
 from gostore.experiments.sweeps.columns import canonical, is_finite_number, is_missing, is_number, label_of, setting_of
 from gostore.experiments.sweeps.layers import (
@@ -61,6 +62,7 @@ POINTS_MAX: Final = 1_000
 """Maximum number of points at which a theoretical curve is evaluated in a cumulative distribution plot."""
 
 
+@suggests_keywords
 def plot(
     table: pd.DataFrame,
     x: str,

@@ -352,7 +352,7 @@ def _pandas() -> Any:
     try:
         import pandas
     except ImportError:
-        raise NotSupported(f"a sweep returns a pandas DataFrame; {how_to_install('notebook')}") from None
+        raise NotSupported(f"a sweep returns a pandas DataFrame; {how_to_install(module='pandas')}") from None
     return pandas
 
 

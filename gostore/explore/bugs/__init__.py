@@ -26,8 +26,10 @@ LIMIT_S: Final = 30.0
 @explains_keywords(
     {
         FAULT_KEYWORDS: "it injects the faults that the class tolerates; to choose them, pass "
-        "gs.problems.specify(TheClass, {keyword}=...) in place of the class",
-        SCENARIO_KEYWORDS: "pass gs.problems.specify(TheClass, {keyword}=...) in place of the class",
+        "gs.problems.specify(TheClass, {keyword}=...) in place of the class, or "
+        "gs.Specification(TheClass, nodes, {keyword}=...) if the class declares no problem",
+        SCENARIO_KEYWORDS: "pass gs.problems.specify(TheClass, {keyword}=...) in place of the class, or "
+        "gs.Specification(TheClass, nodes, {keyword}=...) if the class declares no problem",
         NETWORK_KEYWORDS: "it chooses the delays itself; for one run on such a network, use gs.run",
         ("within_s",): "its time limit is limit_s",
         ("mode", "max_states"): "that is an argument of gs.explore",

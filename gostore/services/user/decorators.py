@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 
 from gostore.core.errors import ConfigError, PolicyError
 from gostore.core.policy_slots import Slot, declare_slot
+from gostore.core.usage_hints import suggests_keywords
 from gostore.usercode.runtime.class_contract import check_callback, check_constructor
 
 C = TypeVar("C", bound=type)
@@ -26,6 +27,7 @@ _NAME: Final = "__gostore_user_service__"
 _REMOTE: Final = "__gostore_user_remote__"
 
 
+@suggests_keywords
 def service(name: str) -> Callable[[C], C]:
     """Return a class decorator that declares a service, which can run on every node of a cluster.
 
@@ -62,6 +64,7 @@ def service(name: str) -> Callable[[C], C]:
     return decorate
 
 
+@suggests_keywords
 def remote(function: F) -> F:
     """Mark a method of a service as callable by other nodes and by clients. Use it as a decorator.
 

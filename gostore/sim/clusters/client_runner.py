@@ -25,6 +25,7 @@ from gostore.client.interrupts import wake_on_signals
 from gostore.core.errors import GoStoreError, NotSupported, Unavailable
 from gostore.core.tracebacks import hide_internal_frames
 from gostore.sim.clusters.outside_callers import OutsideCallers
+from gostore.sim.clusters.polling_detector import PollingDetector
 from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.errors import LimitError, add_seed_and_time
 from gostore.sim.machines.loop import SimTask
@@ -70,6 +71,7 @@ class SimRunner:
         """The functions that :meth:`observe_in` has yet to call, each with its virtual time."""
         self.on_refusal: Callable[[BaseException], Awaitable[None]] | None = None
         """Awaited when a call of simulated code ends with an error, or within the handler of one."""
+        self.polling = PollingDetector(world.scheduler)
         self._can_pause = False
         self._is_observing = False
         self._reader: int | None = None  # the thread that is within reading()
@@ -86,10 +88,12 @@ class SimRunner:
         """Keep the simulation at one moment. This thread's blocking calls go to :meth:`read` meanwhile."""
         with self._turn:
             outer, self._reader = self._reader, threading.get_ident()
+            self.polling.is_view_reading = True
             try:
                 yield
             finally:
                 self._reader = outer
+                self.polling.is_view_reading = outer is not None
 
     def refuse_while_reading(self) -> None:
         if self._reader == threading.get_ident():
@@ -197,6 +201,7 @@ class SimRunner:
         if world is None or self._scheduler.dead:
             return None
         with self._turn:
+            self.polling.note_call()
             task = world.client().spawn(coroutine, name=getattr(coroutine, "__name__", "run"))
             # The run stops as soon as any awaited task has ended.
             task.add_done_callback(self._halt)
@@ -278,6 +283,7 @@ class SimRunner:
         world = self._world()
         with self._turn:
             if world is not None and not self._scheduler.running and not self._scheduler.dead:
+                self.polling.note_return()
                 if not self._callers:  # A sweep visits every task, so only the last caller does it.
                     world.client().loop.sweep()
                 if self.over:

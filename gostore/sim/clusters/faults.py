@@ -17,12 +17,30 @@ class SimFaults(Faults):
     """The fault injector of a simulated cluster. :class:`~gostore.faults.Faults` documents the faults."""
 
     def __init__(self, cluster: SimCluster) -> None:
-        super().__init__(cluster._sim_runner, lambda: cluster.nodes, cluster._publish_fault)
+        super().__init__(cluster._sim_runner, lambda: cluster.nodes, cluster._publish_fault, cluster.process_state)
         self._cluster = cluster
 
     def _explain(self, error: UnknownFault) -> UnknownFault:
         add_seed_and_time(error, self._cluster.sim.seed, self._cluster.sim.now)
         return error
+
+    def _faults_of(self, name: str) -> list[str]:
+        faults = super()._faults_of(name)
+        machine = self._cluster.sim.nodes.get(name)
+        if machine is None:  # The cluster has not started, or has stopped.
+            return faults
+        offset_s = round(machine.clock.offset_s(), 4)
+        if offset_s or machine.clock.rate != 1:
+            faults.append(f"skew({name!r}, offset_s={offset_s:g}, drift={machine.clock.rate - 1:g})")
+        if machine.disk_slow_s:
+            faults.append(f"slow_disk({name!r}, sync_s={machine.disk_slow_s:g})")
+        if machine.busy_s:
+            faults.append(f"busy({name!r}, wait_s={machine.busy_s:g})")
+        if machine.disk.free_bytes is not None:
+            faults.append(f"full_disk({name!r}, free_bytes={machine.disk.free_bytes})")
+        if machine.disk.failing:
+            faults.append(f"fail_syncs({name!r})")
+        return faults
 
     def _check(self, word: str, name: str) -> None:
         self._cluster.check_fault(word, name)

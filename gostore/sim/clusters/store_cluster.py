@@ -26,8 +26,9 @@ from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSuppor
 from gostore.core.events import Event, Events
 from gostore.core.message_sampler import MessageSampler
 from gostore.core.policy_slots import SERVICE_PREFIX
-from gostore.core.sync_wrappers import shown_as_table
+from gostore.core.sync_wrappers import note_poll, shown_as_table
 from gostore.core.tab_completion import hidden_members
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import is_exact_int
 from gostore.faults.injector import cover_new_nodes
 from gostore.faults.scripted_scenario import Schedule
@@ -585,6 +586,7 @@ class SimCluster(SimulatedCluster, Testbed):
             }
         return states
 
+    @suggests_keywords
     def instances(self, service: str | None = None) -> dict[str, Any]:
         """Return the objects of a service on the running nodes, by node. Read them, but do not modify them.
 
@@ -593,6 +595,7 @@ class SimCluster(SimulatedCluster, Testbed):
         name = self._chosen_service(service)
         link_copies()
         hosted = {node: app.user.instances() for node, app in self.running().items() if hasattr(app, "user")}
+        note_poll(self._runner)
         return {node: objects[name] for node, objects in hosted.items() if name in objects}
 
     def _user_classes(self) -> tuple[list[type], ClassTable]:

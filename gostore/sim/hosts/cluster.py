@@ -15,6 +15,7 @@ from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
 from gostore.core.events import Event, Events
 from gostore.core.sync_wrappers import sync_twin
+from gostore.core.usage_hints import suggests_keywords
 from gostore.faults.injector import cover_new_nodes
 from gostore.faults.scripted_scenario import Schedule
 from gostore.sim.clusters.base import SimOptions, SimulatedCluster
@@ -49,6 +50,7 @@ _is_scheduled: Final = ContextVar("is_scheduled", default=False)
 """Whether a schedule restarts the host. That does not wait, because the next fault may be due during the recovery."""
 
 
+@suggests_keywords
 def simulate_hosts(
     hosts: Mapping[str, Program | Host], *, seed: int | str | None = None, model: str = "register",
     private_modules: Iterable[str] = (), name: str = "gostore", latency: Latency | None = None,

@@ -21,7 +21,6 @@ from contextvars import Context
 from random import Random
 from typing import Any, ClassVar, Self, TypeVar
 
-from gostore.compat import released_name
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import check_positive_number
 from gostore.env import LOG_FORMAT, Env
@@ -463,9 +462,7 @@ def check_world(seed: Any, net: Any, processor: Any, trace_sink: Any, virtual_s_
         raise ConfigError(f"seed = {seed!r}: expected an integer or a string")
     for name, value, kind in (("net", net, NetConfig), ("processor", processor, Processor)):
         if value is not None and not isinstance(value, kind):
-            raise ConfigError(
-                f"{name} = {value!r}: expected a {'.'.join(released_name(kind.__module__, kind.__name__))}"
-            )
+            raise ConfigError(f"{name} = {value!r}: expected a {kind.__module__}.{kind.__name__}")
     if trace_sink is not None and not callable(trace_sink):
         raise ConfigError(f"trace_sink = {trace_sink!r}: expected a function that takes a line, such as print")
     check_positive_number("virtual_s_max", virtual_s_max)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Unpack
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.verdict import CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 from gostore.protocol.value_walk import DEPTH_MAX, is_deeper, is_plain_value
 from gostore.protocol.values import short
@@ -117,6 +118,7 @@ class DeterminismResult(Verdict):
         return "\n".join([self.summary, *self.violation.splitlines()[1:]])
 
 
+@suggests_keywords
 def check_determinism(run: Callable[[Any], object], seed: int | str | None = None) -> DeterminismResult:
     """Call ``run(seed)`` twice, and compare every callback, packet and fault of the simulations that it creates.
 

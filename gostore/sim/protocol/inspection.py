@@ -13,6 +13,8 @@ from typing import Any
 from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
 from gostore.check.predicates import Invariant, Invariants, SkippedState, functions_in, normalize_functions
 from gostore.core.errors import GoStoreError
+from gostore.core.sync_wrappers import note_poll
+from gostore.core.usage_hints import suggests_keywords
 from gostore.protocol import LOSSY_FIFO
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver, NodeCounters
@@ -71,6 +73,7 @@ class SimInspection(SimNodeLives):
         link_copies()
         failed = {name: record.failed_app for name, record in self._places.items() if record.failed_app is not None}
         found = failed | self._instances.by_name()
+        note_poll(self._runner)
         return self._with_labels({name: found[name] for name in self._places if name in found})
 
     def running_instances(self) -> dict[Any, Any]:
@@ -78,6 +81,7 @@ class SimInspection(SimNodeLives):
 
         Invariants are checked on these.
         """
+        note_poll(self._runner)
         return self._with_labels(self._instances.by_name())
 
     def _with_labels(self, instances: dict[str, Any]) -> dict[str, Any]:
@@ -168,6 +172,7 @@ class SimInspection(SimNodeLives):
 
     # invariants
 
+    @suggests_keywords
     def always(self, function: Invariant | Sequence[Invariant]) -> None:
         """Check an invariant, or a list of them, after every callback of a node.
 

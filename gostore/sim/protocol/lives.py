@@ -13,6 +13,7 @@ from typing import Any
 
 from gostore.client.nodes import ProcessState
 from gostore.core.errors import Unavailable
+from gostore.core.usage_hints import suggests_keywords
 from gostore.protocol.peer_names import SHARED_FROM
 from gostore.sim.clusters.base import SimulatedCluster
 from gostore.sim.clusters.faults import ProtocolFaults
@@ -91,6 +92,7 @@ class SimNodeLives(SimulatedCluster, ProtocolCluster):
         """Schedule ``function(*args)`` as a callback on the event loop of a node."""
         self.sim.node(node).loop.post(SimHandle((function, *args), Context()))
 
+    @suggests_keywords
     def fire(self, node: str, timer: Hashable) -> None:
         """Make the timer ``timer`` of a node expire now. Does nothing if the node is down.
 

@@ -48,5 +48,5 @@ def full_buffer_warning(world: World, node: str) -> str:
     return (
         f"the receive buffer of {node} was full at {world.now:.3f} s, so messages are being dropped; "
         'totals()["dropped"] counts them. To keep them, use channels="reliable" or '
-        "net=gostore.sim.net.NetConfig(receive_buffer_bytes=...)"
+        "net=gostore.sim.machines.net.NetConfig(receive_buffer_bytes=...)"
     )

@@ -213,7 +213,7 @@ def _new_pickler(stream: io.BytesIO) -> Any:
     try:
         import cloudpickle
     except ImportError:
-        raise NotSupported(f"a sweep needs cloudpickle; {how_to_install('notebook')}") from None
+        raise NotSupported(f"a sweep needs cloudpickle; {how_to_install(module='cloudpickle')}") from None
 
     aliases: dict[Any, list[Any]] = {}
     cells: dict[int, types.CellType] = {}

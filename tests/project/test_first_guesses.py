@@ -1,0 +1,182 @@
+"""A wrong first guess gets advice, and that advice works when it is run."""
+
+import pathlib
+import re
+import subprocess
+import sys
+
+import click
+import pytest
+from click.testing import CliRunner
+
+import gostore as gs
+from gostore.cli import main
+
+SMALL = {"db": {"shards": 1}}
+
+
+class Constant:
+    def on_request(self, request):
+        return 0
+
+
+@pytest.fixture
+def cluster():
+    with gs.simulate(1, **SMALL) as running:
+        running.db.create_container_sync("c")
+        running.db.set_sync("c", "k", 7)
+        yield running
+
+
+def advice(kind, code, pattern, **names):
+    """Return the part of the error of ``code`` that the group of ``pattern`` matches."""
+    with pytest.raises(kind) as raised:
+        eval(code, {"gs": gs, "Constant": Constant, **names})
+    text = " ".join([str(raised.value), *getattr(raised.value, "__notes__", ())])
+    found = re.search(pattern, text)
+    assert found, text
+    return found[1]
+
+
+def follow(code, **names):
+    """Run advice that is one call, through its blocking form."""
+    return eval(code.replace("(", "_sync(", 1), names)
+
+
+@pytest.mark.parametrize(
+    ("owner", "guess", "use"),
+    [
+        ("cluster", "stats_sync", "'n1' in {}()"),
+        ("cluster", "now", "{} > 0"),
+        ("cluster", "close_sync", "{}() or cluster.nodes['n1'].life == 'stopped'"),
+        ("cluster", "leader_sync", "{}() == 'n1'"),
+        ("cluster", "members_sync", "list({}()) == ['n1']"),
+        ("cluster", "crash_sync", "{}('n1') or cluster.nodes['n1'].life == 'killed'"),
+        ("cluster", "get_sync", "{}('c', 'k') == 7"),
+        ("cluster.db", "incr_sync", "{}('c', 'k', 1) and cluster.db.get_sync('c', 'k') == 8"),
+        ("cluster.nodes['n1']", "is_alive", "{} == 'online'"),
+        ("cluster.nodes['n1']", "crash_sync", "{}() or cluster.nodes['n1'].life == 'killed'"),
+        ("cluster.nodes['n1']", "power_cut_sync", "{}('n1') or cluster.nodes['n1'].life == 'killed'"),
+        ("cluster.faults", "drop", "{}_sync(0.5).kind == 'loss'"),
+    ],
+)
+def test_a_guessed_member_leads_to_one_that_does_the_job(cluster, owner, guess, use):
+    meant = advice(AttributeError, f"{owner}.{guess}", r"did you mean ([\w.]+)", cluster=cluster)
+    assert eval(use.format(meant if meant.startswith("cluster.") else f"{owner}.{meant}"))
+
+
+def test_the_advice_for_an_upload_stores_the_content_of_the_file(cluster, tmp_path):
+    (tmp_path / "a").write_text("content")
+    code = advice(AttributeError, "fs.upload", r"(fs\.write.*)", fs=cluster.fs)
+    follow(code, fs=cluster.fs, pathlib=pathlib, path="/a", file=str(tmp_path / "a"))
+    assert cluster.fs.read_sync("/a") == b"content"
+    code = advice(AttributeError, "fs.replicas", r"use (.*)", fs=cluster.fs)
+    assert "n1" in str(follow(code, cluster=cluster, path="/a"))
+
+
+def test_the_recipes_of_the_database_work(cluster):
+    names = {"cluster": cluster, "db": cluster.db, "container": "c", "key": "k", "value": 8}
+    assert follow(advice(AttributeError, "db.owner", "use (.*)", **names), **names)["owners"] == ["n1"]
+    names["version"] = cluster.db.get_versioned_sync("c", "k")[1]
+    follow(advice(AttributeError, "db.cas", "use (.*)", **names), **names)
+    assert cluster.db.get_sync("c", "k") == 8
+
+
+@pytest.mark.parametrize(
+    ("call", "guess"),
+    [
+        ("cluster.wait_settled_sync({}=10)", "timeout"),
+        ("cluster.faults.loss_sync({}=0.1)", "rate"),
+        ("cluster.faults.delay_sync({}=0.1)", "seconds"),
+        ("cluster.db.lock('a', {}=5)", "ttl"),
+        ("list(cluster.db.scan_sync('c', {}='k'))", "prefx"),
+        ("cluster.db.get_sync('c', 'k', {}='n1')", "node"),
+        ("gs.assumes({}='fifo')", "channel"),
+    ],
+)
+def test_a_guessed_keyword_leads_to_one_that_is_accepted(cluster, call, guess):
+    eval(call.format(advice(TypeError, call.format(guess), r"did you mean '(\w+)'", cluster=cluster)))
+
+
+def test_surplus_arguments_get_the_form_of_the_call(cluster):
+    usage = advice(TypeError, "cluster.locate_sync('c', 'k')", "The call is (.*)", cluster=cluster)
+    assert follow("cluster." + usage.replace("...", "'c'"), cluster=cluster, key="k")["owners"] == ["n1"]
+
+
+@pytest.mark.parametrize("default", [0, None, []])
+def test_a_default_by_position_leads_to_the_keyword(cluster, default):
+    keyword = advice(gs.GoStoreError, f"db.get_sync('c', 'k', {default})", r"(default=.*)\.", db=cluster.db)
+    assert eval(f"cluster.db.get_sync('c', 'absent', {keyword})") == default
+
+
+@pytest.mark.parametrize("guess", ["replication_factor", "replication", "replicas"])
+def test_a_guessed_setting_leads_to_its_section(guess):
+    setting = advice(gs.ConfigError, f"gs.launch({guess}=2)", r"did you mean (.*)\?").replace("...", "2")
+    with eval(f"gs.simulate(3, {setting}, **SMALL)") as cluster:
+        assert len(cluster.locate_sync("k")["owners"]) == 2
+
+
+def test_a_plain_class_is_led_to_the_calls_that_take_it():
+    with eval(advice(gs.ConfigError, "gs.run(Constant)", r"use (gs.simulate.*?);")) as cluster:
+        code = advice(AttributeError, "node.request", r"(cluster.ask.*)", node=cluster.nodes["n1"])
+        assert follow(code, cluster=cluster, kind="read", args=()) == 0
+    code = advice(TypeError, "gs.find_bugs(Constant, ask={})", r"(gs.Specification\(.*?\))")
+    names = {"gs": gs, "TheClass": Constant, "nodes": 1}
+    specification = eval(code.replace("...", "{'n1': [('write', 1), 'read']}, check='register'"), names)
+    assert gs.find_bugs(specification, runs=5, jobs=1).outcome == "violated"
+
+
+def test_errors_are_found_without_replacing_the_names_of_a_program(cluster):
+    with pytest.raises(gs.NotFound):
+        cluster.fs.read_sync("/absent")
+    names = {}
+    exec(advice(AttributeError, "gs.Compacted", "write: (.*)"), names)
+    assert issubclass(names["Compacted"], gs.GoStoreError)
+    assert "Timeout" not in gs.__all__
+
+
+def test_an_empty_history_says_how_to_record(cluster):
+    assert "record=True" in str(gs.check(cluster.history, "key_value"))
+    cluster.load_sync(None, "ycsb-a", clients=1, count=10, keys=2, record=True)
+    assert gs.check(cluster.history, "register")
+
+
+def test_the_injector_displays_the_faults_that_are_active():
+    with gs.simulate(Constant, 3) as cluster:
+        faults = cluster.faults
+        loss = faults.loss_sync(0.5)
+        faults.kill_sync("n2")
+        faults.slow_disk_sync("n3", 2)
+        assert repr(faults) == f"<faults: {loss}; n2 killed; slow_disk('n3', sync_s=2)>"
+        faults.heal_sync()
+        faults.restart_sync("n2")
+        faults.slow_disk_sync("n3", 0)
+        assert repr(faults) == "<faults: none>"
+    assert repr(faults) == "<faults: none>"
+
+
+@pytest.mark.processes
+def test_a_launched_cluster_is_reached_by_itself_and_by_its_path(tmp_path):
+    place = advice(gs.ConfigError, "gs.launch(data_dir='d')", r"pass (\w+)=")
+    count = advice(gs.ConfigError, "gs.launch(n=1)", r"did you mean (\w+)")
+    with gs.launch(**{place: tmp_path / "d", count: 1}, **SMALL) as cluster, gs.connect(cluster) as client:
+        assert cluster.path == tmp_path / "d"
+        command = [sys.executable, "-m", "gostore", "db", "set", "--at", cluster.path, "bank", "bob", "30"]
+        refusal = subprocess.run(command, capture_output=True, text=True, check=False).stderr
+        subprocess.run([*command, re.search(r"--\w+", refusal)[0]], check=True)
+        assert client.db.get_sync("bank", "bob") == 30
+        assert repr(client.faults) == "<faults: none>"
+
+
+def test_a_simulation_cannot_be_connected_to(cluster):
+    with pytest.raises(TypeError, match="directly"):
+        gs.connect(cluster)
+
+
+def test_help_begins_with_up_and_demo_and_cuts_off_no_description():
+    groups = [name for name, command in main.commands.items() if isinstance(command, click.Group)]
+    texts = [CliRunner().invoke(main, [*name.split(), "--help"]).output for name in ("", *groups)]
+    listed = re.findall(r"(?m)^  ([a-z][\w-]*)  ", texts[0])
+    assert listed[:2] == ["up", "demo"]
+    assert sorted(listed) == sorted(main.commands)
+    assert re.findall(r"(?m)^ .*\.\.\.$", "".join(texts)) == []
