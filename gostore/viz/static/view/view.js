@@ -555,14 +555,15 @@ class View {
     const note = this.picture.mode === "graph" ? "" : this.picture.note;
     this.join.hidden = !this.picture.join || this.store.isWanted; // a lecture has room for only one of them
     const silent = performance.now() - this.heard;
+    const silence = `no update for ${Math.floor(silent / 1000)} s`;
     const remedy = silent > BEAT_MS ? remedyIfDisconnected(this.model) : "";
     let [status, words] = [this.picture.status, this.picture.status];
     if (this.recorded) [status, words] = ["recorded", "recorded"];
     else if (this.paused) [status, words] = ["paused", "frozen"];
     else if (this.bar.t !== null || this.isReplaying()) [status, words] = ["paused", "replay"];
-    else if (status !== "stopped" && remedy) [status, words] = ["lost", "disconnected"];
+    else if (status !== "stopped" && remedy) [status, words] = ["lost", silence];
     else if (isOutdated(this.model)) [status, words] = ["late", "loading"];
-    else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["late", `no update for ${Math.floor(silent / 1000)} s`];
+    else if (status !== "stopped" && silent > NEWS_MS) [status, words] = ["late", silence];
     else if (note) [status, words] = ["lost", note];
     else if (status === "live" && this.freshness.ageS >= LATE_S) [status, words] = ["late", `${Math.floor(this.freshness.ageS)} s behind`];
     else if (this.picture.clock) [status, words] = ClockControls.status(this.picture.clock);
