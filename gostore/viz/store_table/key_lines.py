@@ -69,7 +69,7 @@ def _with_brief(line: Line, key: str | None = None) -> Line:
             omitted = rf"(?:set )?{name}(?: = |\.(?=\S+ \+?= )| (?=\+= ))|(delete|prepare|check) {name}(?=,|$)"
             text = re.sub(rf"(?:^|(?<=, ))(?:{omitted})|({_QUOTED})", r"\1\2", text)
         if record := re.fullmatch(r"\{(?:…, )?([^{}]+)\}", text):
-            text = re.sub(rf"'(\w+)'(?=: )|({_QUOTED})", r"\1\2", record[1])
+            text = re.sub(rf"'(\w+)'(?=:)|({_QUOTED})", r"\1\2", record[1])
         brief[node] = text
     return line | {"brief": brief}
 

@@ -16,6 +16,8 @@ from gostore.viz.store_table.rows import Line
 INDEXES_MAX: Final = 6
 NEWS_ENTRIES_MAX: Final = 16
 """The headline tells of an overwritten entry until the log has grown by this many. Its line stays longer."""
+LATER_WRITES_MAX: Final = 2
+"""After more writes of the followed keys, these take an overwritten entry's place in the headline and the table."""
 
 _REASONS: Final = {"conflict": "conflict with another transaction", "duplicate": "a retry of an earlier entry"}
 
@@ -50,8 +52,8 @@ class AlignedLogs:
         # Entries about leaders and voters appear only where the logs diverge or end, as a partition causes many.
         internal = (ELECTION_WORDS, *CONFIGURATION_WORDS)
         commands = sorted((one.position for one in self._entries.values() if one.words not in internal), reverse=True)
-        wanted = [*divergence, *stuck, *followed[:1], *lost, *commands[:1], *followed[1:3], *newest[:1], *commands]
-        ranked = list(dict.fromkeys(wanted))
+        urgent = [*divergence, *stuck, *followed[:1], *(lost if self._recent_loss() else [])]
+        ranked = list(dict.fromkeys([*urgent, *commands[:1], *followed[1:3], *lost, *newest[:1], *commands]))
         lines = []
         for index in sorted(ranked[:INDEXES_MAX]):
             line = {"kind": "entry", "label": f"log {index}", "index": index, "rank": ranked.index(index)}
@@ -77,12 +79,17 @@ class AlignedLogs:
                 return f"{stored}, but not known to be committed."
         if self._effects and (latest := self._effects[-1]).refusal:
             return f'"{latest.words}" had no effect ({_REASONS.get(latest.refusal, latest.refusal)}).'
-        old = self._overwritten
-        if old and old.is_followed and 0 <= self._committed - old.position < NEWS_ENTRIES_MAX:
+        old = self._recent_loss()
+        if old and 0 <= self._committed - old.position < NEWS_ENTRIES_MAX:
             retries = [new for new in self._effects if new.position > old.position and new.words == old.words]
             retry = f" Entry {retries[0].position} repeats it." if retries else ""
             return f'"{old.words}" was overwritten on {names_of(self._losers(old))} before it was committed.{retry}'
         return ""
+
+    def _recent_loss(self) -> ReportedEntry | None:
+        if (old := self._overwritten) is None or not old.is_followed:
+            return None
+        return old if sum(new.position > old.position for new in self._effects) <= LATER_WRITES_MAX else None
 
     def _differs(self, index: int) -> bool:
         return len({report.term_at(index) for report in self._reports.values()} - {None}) > 1

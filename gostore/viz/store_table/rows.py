@@ -292,8 +292,9 @@ def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumo
         rumour = with_uninformed(rumour, behind)
         lines += rumour_lines(rumour, len(rumour.arrivals))
         ring = rumour_on_ring(rumour, len(rumour.arrivals))
-        is_down = rumour.state == "offline" and node not in beliefs
-        told = {"news" if is_down else "state": describe_spread(rumour, len(rumour.arrivals))} if node else {}
+        is_latest = all((own.epoch or 0) <= rumour.epoch for own in index.nodes().values())
+        is_news = is_latest if node in beliefs else rumour.state == "offline"
+        told = {"news" if is_news else "state": describe_spread(rumour, len(rumour.arrivals))} if node else {}
     if masters := groups.get("masters"):
         cells = {cell["id"]: _master_state(cell) for cell in masters["cells"]}
         if beliefs:  # The leader's record of a node that has not answered may predate its restart.

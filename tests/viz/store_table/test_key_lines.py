@@ -76,6 +76,11 @@ def test_the_write_of_a_cut_off_leader_is_stored_and_then_overwritten(policy, le
         assert ("set x = 8", "overwritten") in log_of(view, old)
         assert set(lines(view, "value")[0]["cells"].values()) == {"3"}
         assert "overwritten" in row(view)["news"]
+        for value in (4, 5):
+            cluster.db.set_sync("demo", "x", value)
+        advance(view)
+        assert [line["brief"][old] for line in lines(view, "entry") if line["rank"] < 3] == ["3", "4", "5"]
+        assert view.picture["story"]["head"] == "x is 5."
 
 
 @pytest.mark.slow
@@ -264,6 +269,17 @@ def test_the_entries_of_a_single_key_omit_its_name(verb, arguments, brief):
         assert set(lines(view, "entry")[-1]["brief"].values()) == {brief}
         view.follow("x, y")
         assert lines(view, "entry")[-1]["brief"] == lines(view, "entry")[-1]["cells"]
+
+
+@pytest.mark.slow
+def test_a_followed_join_is_the_news_although_another_node_is_down():
+    with following(4) as (cluster, view):
+        cluster.faults.kill_sync("n4")
+        cluster.wait_settled_sync()
+        cluster.add_node_sync()
+        cluster.wait_settled_sync()
+        view.follow("n5")
+        assert view.picture["story"] == {"head": "4 of 4 know that n5 is up.", "more": "n4 is down."}
 
 
 def account(balance):
