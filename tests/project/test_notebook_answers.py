@@ -50,12 +50,19 @@ def is_checked(solution):
 
 def needs_whole_notebook(number):
     """Return whether a notebook has a quiz, or a solution that changes a cell or states an output."""
-    has_quiz = any(is_quiz(cell) and "answer" in cell["metadata"] for cell in read_cells(number))
+    has_quiz = any(is_quiz(cell) for cell in read_cells(number))
     return has_quiz or any(language != "python" for language, _ in blocks_of(solutions(number)))
 
 
 WITH_CHECKS = [number for number in NUMBERS if is_checked(solutions(number))]
 WORKED_THROUGH = [number for number in NUMBERS if needs_whole_notebook(number)]
+
+
+@pytest.mark.parametrize("number", NUMBERS)
+def test_a_quiz_names_its_answer_for_the_tests_and_is_stored_unanswered(number):
+    for cell in filter(is_quiz, read_cells(number)):
+        assert "answer" in cell["metadata"]
+        assert "(your prediction" not in str(cell["outputs"])
 
 
 def test_every_notebook_with_exercises_has_solutions():
