@@ -24,7 +24,18 @@ GoStore teaches distributed systems with clusters that really run. **Begin with 
 
 CALLS: Final = """## Which call answers which question
 
-After `import gostore as gs`, pass a class of your own or of [the library](../docs/protocols/algorithms.md). \
+After `import gostore as gs`, `cluster = await gs.launch(5)` starts the store in five processes.
+
+| question | call |
+|---|---|
+| How do I store a file, and which nodes hold it? | [`cluster.fs`](../docs/applications/files.md) |
+| Which nodes are members, and which have failed? | [`cluster.cls`](../docs/start/quickstart.md) |
+| How do I store values, and change several in one transaction? | [`cluster.db`](../docs/applications/objects.md) |
+| What is the cluster doing right now? | [`cluster.view`](01_first_cluster.ipynb) |
+| What happens if a node crashes, or the network splits? | [`cluster.faults`](../docs/protocols/faults.md) |
+| How does a measurement depend on a setting? | [`gs.sweep`](../docs/protocols/experiments.md) |
+
+To study an algorithm, pass a class of your own or of [the library](../docs/protocols/algorithms.md). \
 For example, `gs.demo(gs.algorithms.Raft)` plays a film of Raft.
 
 | question | call |
@@ -41,7 +52,8 @@ For example, `gs.demo(gs.algorithms.Raft)` plays a film of Raft.
 [`gs.search_faults`](../docs/protocols/fault-search.md) |
 | Were the replies of a cluster or an external program correct? | [`gs.check`](../docs/protocols/checks.md) |
 
-The first three calls take `nodes=`, as a number or a networkx graph, and return a finished result with `film()` and \
+`gs.demo`, `gs.run` and `gs.find_bugs` \
+take `nodes=`, as a number or a networkx graph, and return a finished result with `film()` and \
 `message_diagram()`. `gs.simulate` and `gs.launch` return a running cluster, which you control. Other pages say \
 [what a class must do](../docs/reference/api-problems.md) for each problem, and \
 [how to choose a picture's colours and labels](../docs/protocols/view.md)."""
@@ -60,7 +72,7 @@ def course_files() -> dict[Path, str]:
     for part in course.parts:
         for unit in part.units:
             header = _header(course, part, unit)
-            following = _tour_link(course, unit) + _next_link(course, unit)
+            following = _next_link(course, unit) + _tour_link(course, unit)
             if unit.is_lab:
                 files[unit.file] = _with_block(_with_block(_read(unit.file), "header", header), "next", following)
                 files[unit.file.with_name("lab.toml")] = _lab_settings(unit)
@@ -104,7 +116,7 @@ def _tour_link(course: Course, unit: Unit) -> str:
     if following is None:
         return ""
     link = course.units[following].link(unit.file)
-    return f"**The tour of the store** continues with {link}. If you take the whole course instead:\n\n"
+    return f"\n\n**The tour of the store** skips ahead, and continues with {link}."
 
 
 def _next_link(course: Course, unit: Unit) -> str:
@@ -113,21 +125,11 @@ def _next_link(course: Course, unit: Unit) -> str:
     following = units[units.index(unit) + 1 :]
     if not following:
         return f"This is the end of the course. The {contents} list all notebooks and labs."
-    (plan,) = (schedule for schedule in course.schedules if schedule.get("sets_next_links"))
-    planned = list(dict.fromkeys(course.units[name] for week in plan["weeks"] for name in week["units"]))
-    ending = ""
-    if unit in planned[:-1]:
-        in_contents = following[0]
-        following = planned[planned.index(unit) + 1 :]
-        if in_contents != following[0]:
-            ending = f", in which {in_contents.link(unit.file, in_contents.name)} comes next"
     text = f"**Next:** {following[0].link(unit.file)}."
     notebooks = [other for other in following if not other.is_lab]
     if following[0].is_lab and notebooks:
         text += f" Without the labs, continue with {notebooks[0].link(unit.file)}."
-    if ending:
-        text += " That is the order of the twelve-week plan."
-    return f"{text} The {contents} show the whole course{ending}."
+    return f"{text} The {contents} show the whole course."
 
 
 def _notebook(file: Path, header: str, following: str) -> str:

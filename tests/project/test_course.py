@@ -75,11 +75,31 @@ def test_every_lab_names_a_notebook():
         assert not unit.is_lab or any(name.startswith("notebook") for name in unit.requires), unit.name
 
 
-def test_the_next_links_lead_through_the_twelve_weeks():
-    (plan,) = (schedule for schedule in COURSE.schedules if "twelve" in schedule["title"])
-    units = dict.fromkeys(COURSE.units[name] for week in plan["weeks"] for name in week["units"])
+def test_the_contents_and_the_next_links_have_the_same_order():
+    units = list(COURSE.units.values())
+    parts = CONTENTS.read_text(encoding="utf-8").partition("## Part 1")[2]
+    assert [name.lower() for name in re.findall(r"- \[(\w+ \d\d):", parts)] == list(COURSE.units)
     for unit, following in pairwise(units):
         assert f"**Next:** {following.link(unit.file)}" in unit.file.read_text(encoding="utf-8")
+
+
+def units_of(plan):
+    """Return the units of a path or a schedule, in the order in which they begin."""
+    return list(dict.fromkeys(name for week in plan.get("weeks", [plan]) for name in week["units"]))
+
+
+@pytest.mark.parametrize("plan", [*COURSE.paths, *COURSE.schedules], ids=lambda plan: plan["title"])
+def test_a_plan_keeps_the_order_of_the_contents(plan):
+    planned = units_of(plan)
+    assert planned == [name for name in COURSE.units if name in planned]
+    assert_prerequisites_come_first(planned)
+
+
+def test_the_main_plan_and_the_table_of_calls_have_all_three_services():
+    (plan,) = (schedule for schedule in COURSE.schedules if "twelve" in schedule["title"])
+    assert {*COURSE.paths[0]["units"], "lab 04"} <= set(units_of(plan))
+    for service in ("fs", "cls", "db"):
+        assert f"[`cluster.{service}`]" in CONTENTS.read_text(encoding="utf-8")
 
 
 def test_the_generated_parts_are_current():
