@@ -8,10 +8,11 @@ import types
 from collections.abc import Callable, Collection, Generator, Mapping, Sequence
 from difflib import get_close_matches
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, ParamSpec, Self, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, ParamSpec, Self, TypeVar, cast
 
 P = ParamSpec("P")
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
 
 FAULT_KEYWORDS: Final = ("crashes", "restarts", "partition", "timers", "retries", "clock_drift")
 SCENARIO_KEYWORDS: Final = (
@@ -238,11 +239,11 @@ def raise_missing_attribute(owner: object, name: str, hint: str) -> NoReturn:
     raise AttributeError(f"{message}; {hint}" if hint else message, name=name, obj=owner)
 
 
-def suggests_keywords(function: Callable[P, T]) -> Callable[P, T]:
+def suggests_keywords(function: F) -> F:
     """Let a function answer arguments that do not fit it, such as ``colour``, with :func:`argument_error`."""
 
     @functools.wraps(function)
-    def call(*args: Any, **keywords: Any) -> T:
+    def call(*args: Any, **keywords: Any) -> Any:
         try:
             return function(*args, **keywords)
         except TypeError as error:
@@ -251,7 +252,7 @@ def suggests_keywords(function: Callable[P, T]) -> Callable[P, T]:
                 raise
             raise explained from None
 
-    return call
+    return cast("F", call)
 
 
 def argument_error(
