@@ -132,6 +132,12 @@ _examined: Final[set[str]] = set()
 _applied: Final[list[Patch]] = []
 
 
+@functools.cache
+def _numpy_generator(library: ModuleType) -> Patch:
+    replacements = numpy_support.replacements(library.__name__, library)
+    return shared(_compile(replacements, functools.partial(_find_reader, library)))
+
+
 def _library_patches(name: str, library: ModuleType) -> list[Patch]:
     if name == "_sqlite3":
         from gostore.sim.hosts import sqlite
@@ -141,6 +147,8 @@ def _library_patches(name: str, library: ModuleType) -> list[Patch]:
         return [assignment(library, attribute, new) for _, attribute, new in determinism_guard._TAKEN]
     if name == "concurrent.futures.process":
         return _compile(process_pool.replacements(library))
+    if name == "numpy.random":
+        return [_numpy_generator(library)]
     if name == "uvloop":
         return _compile(event_loop.uvloop_replacements(library))
     refusals = _compile(extensions.refusals(name, library), modules.responsible_process)
@@ -185,14 +193,16 @@ def installed() -> Iterator[None]:
 
 
 @contextmanager
-def lent_sources(borrower: object) -> Iterator[None]:
+def lent_sources(borrower: Any) -> Iterator[None]:
     """Redirect only the clocks and random functions. On this thread, ``borrower`` answers in place of a process."""
     thread = real_thread_id()
     outer = _borrowers.get(thread)
-    _lent.apply()
+    numpy_random = borrower.numpy_random
+    patch = _lent if numpy_random is None else shared([_lent, _numpy_generator(numpy_random)])
+    patch.apply()
     try:
         _borrowers[thread] = borrower
         yield
     finally:
         _borrowers[thread] = outer
-        _lent.undo()
+        patch.undo()

@@ -7,7 +7,9 @@ Simulated hosts redirect the function objects themselves, so the search borrows 
 from __future__ import annotations
 
 import functools
+import os
 import random
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
@@ -17,6 +19,7 @@ from typing import Final
 from gostore.core.errors import NotSupported
 from gostore.sim.machines.determinism_guard import current_scheduler
 from gostore.sim.machines.scheduler import Scheduler
+from gostore.usercode.module_origin import imported
 
 REAL_CLOCKS: Final = "Note: on this Python, datetime.now() and `from time import ...` read the real clock."
 
@@ -40,6 +43,15 @@ class ProgramSources:
         self.wall_s = scheduler.wall_s
         self.rng = scheduler.user_random
         self.entropy = scheduler.rng("entropy of the test").randbytes
+        # NumPy would import this module on first use, which is too late to redirect its global generator.
+        self.numpy_random = imported("numpy.random") if self.rng and sys.modules.get("numpy") else None
+        if self.numpy_random is not None:
+            seed = scheduler.rng("numpy").getrandbits(128)
+            self._numpy_generator = self.numpy_random.RandomState(self.numpy_random.MT19937(seed))
+
+    def part(self, create: object) -> object:
+        """Return the run's global generator of NumPy. Calling ``create`` would change the UUIDs of released seeds."""
+        return self._numpy_generator
 
     def time(self) -> float:
         return self._scheduler.now
@@ -50,7 +62,8 @@ class ProgramSources:
     def serves(self, module: ModuleType) -> bool:
         """Return whether a call of this module is the test's. That is not so while the guard is suspended."""
         expected = self._scheduler if self._scheduler.running else None
-        return current_scheduler() is expected and (module is time or self.rng is not None)
+        modules = (time,) if self.rng is None else (time, random, os, self.numpy_random)
+        return current_scheduler() is expected and module in modules
 
     @contextmanager
     def installed(self) -> Iterator[None]:

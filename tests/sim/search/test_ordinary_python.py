@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from random import getrandbits, randint
 from time import monotonic, perf_counter, time_ns
 
+import numpy as np
 import pytest
 
 import gostore as gs
@@ -102,6 +103,19 @@ def test_random_values_are_those_of_earlier_releases(has_redirection, monkeypatc
             monkeypatch.setattr(f"gostore.sim.search.{module}.find_redirection", lambda: None)
     assert (result := search(draw, schedule=[]))
     assert ("real clock" in result.summary) != has_redirection
+
+
+def test_the_global_generator_of_numpy_follows_the_seed():
+    drawn = []
+    expected = np.random.RandomState(7).rand()
+
+    async def draw(cluster):
+        drawn.append(np.random.rand())
+        np.random.seed(7)
+        assert np.random.rand() == expected
+
+    assert search(draw, seeds=[1, 1, 2], schedule=[])
+    assert drawn[0] == drawn[1] != drawn[2]
 
 
 def test_seeding_repeats_random_values_but_no_uuid():
