@@ -27,7 +27,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.client.nodes import ProcessState
 from gostore.client.operations import Operation, Proceed
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable
-from gostore.core.transaction_blocks import OPERATIONS, first_object
+from gostore.core.keyvalue import OPERATIONS
+from gostore.core.transaction_blocks import first_object
 from gostore.faults.nemesis import Step
 from gostore.faults.scripted_scenario import CALM_S, read_schedule
 from gostore.sim.search.call_log import COMPOSITE, Call, CallLog, StoryRow

@@ -23,7 +23,8 @@ from gostore.sim.search.user_lines import LineFinder
 from gostore.usercode.module_origin import is_library_file
 
 _WARNING_HOOK: Final = "_warn_unawaited_coroutine"
-_HOLDERS: Final = (list, tuple, dict, set, deque, CellType, type(iter([])), type(iter(())), asyncio.Queue)
+_ITERATORS: Final = (type(iter([0])), type(iter((0,))))
+_HOLDERS: Final[tuple[type, ...]] = (list, tuple, dict, set, deque, CellType, asyncio.Queue, *_ITERATORS)
 _HOLDER_DEPTH: Final = 4
 
 

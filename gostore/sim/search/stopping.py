@@ -106,7 +106,7 @@ class RefusalLimit:
 
     async def count(self, error: BaseException) -> None:
         """Count the error of a call. If the run is to end, the calling task never continues."""
-        scheduler = self._trial.cluster.sim.scheduler
+        scheduler: Scheduler = self._trial.cluster.sim.scheduler
         if determinism_guard.current_scheduler() is not scheduler:
             return
         self._count = self._count + 1 if scheduler.now == self._at_s else 1
