@@ -479,7 +479,7 @@ def fewer_than_20_messages_per_text(rumour, rng):
 @check(
     points=1,
     title="At most 10,000 bytes per text",
-    hint="Do your messages repeat old texts? Send new texts, and only a summary of the others.",
+    hint="How often does a node send each text? Send long lists less often or to fewer peers, or send a summary.",
     once=True,
 )
 def bytes_per_message(rumour, rng):

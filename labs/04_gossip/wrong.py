@@ -49,7 +49,7 @@ MISTAKES = [
     Mistake(
         "all texts in every message",
         "bytes_per_message",
-        "Do your messages repeat old texts? Send new texts, and only a summary of the others.",
+        "How often does a node send each text? Send long lists less often or to fewer peers, or send a summary.",
         ("self.push(peer, self.hot)", "self.push(peer, self.texts)"),
     ),
     Mistake(

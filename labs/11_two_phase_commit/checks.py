@@ -19,6 +19,9 @@ START = 1000  # on every account
 PATIENCE_S = 10.0  # for an answer
 SETTLED_S = 10.0  # after everybody is back, all must be settled
 LONG_S = 120.0
+EARLY_ABORT = (
+    'A participant gave up a transfer that committed. Can it hear "abort" while the votes are still collected?'
+)
 PAYS = "No fault has occurred, and there is enough money. Who must vote yes, and who replies?"
 RESERVED = "All nodes are up again. Which transfer still has money reserved?"
 TROUBLE = FaultModel(
@@ -53,6 +56,7 @@ class Client:
 
     def __init__(self, cluster, hint=""):
         self.cluster, self.hint = cluster, hint
+        self.unapplied_hint = ""  # replaces the hint if a node lacks a committed transfer
         self.before = dict.fromkeys(cluster.nodes, START)
         self.transfers = []
 
@@ -149,6 +153,7 @@ class Client:
             else:
                 continue
             return self.wrong(f"the transfer {transfer} at {transfer.node} {said}; {what}", time_s=transfer.time_s,
+                              hint=self.unapplied_hint if transfer.answer else "",
                               about=self.facts([transfer], [*done[:1], *missing[:1]]))  # fmt: skip
         return self.wrong(
             f"the balances are {after}, which the transfers do not explain", about=self.facts(self.transfers, after)
@@ -595,12 +600,14 @@ def a_transfer_counts_once(bank, rng):
         await client.succeed("n1", {"n2": -5, "n3": 5})
 
     async def late(cluster, client):
+        client.unapplied_hint = EARLY_ABORT
         await cluster.faults.duplicate(1.0)
         await cluster.faults.delay(0.0, 1.0)
         for amount in (1, 5, 25, 125):
             await client.transfer("n1", {"n2": -amount, "n3": amount})
 
     async def restarted(cluster, client):
+        client.unapplied_hint = f"{EARLY_ABORT} Does n2 still know its vote after a restart?"
         await cluster.faults.duplicate(1.0, source="n1", target="n2")
         await cluster.faults.delay(0.0, 1.5, source="n1", target="n2")
         for amount in (1, 5, 25, 125):

@@ -123,6 +123,12 @@ MISTAKES = [
         (" if id not in self.applied:", ":"),
     ),
     Mistake(
+        "presumes an abort while it collects votes",
+        "a_transfer_counts_once",
+        'A participant gave up a transfer that committed. Can it hear "abort" while the votes are still collected?',
+        ("DecisionRequest(id) if id not in self.undecided", "DecisionRequest(id)"),
+    ),
+    Mistake(
         "forgets what it has done",
         "a_transfer_counts_once",
         "n2 restarted, and got late copies of messages. Does it still know its votes and its finished transfers?",

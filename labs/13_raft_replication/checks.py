@@ -4,7 +4,7 @@ A directed check runs fixed schedules of requests and faults. A random check gen
 """
 
 import asyncio
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import product
@@ -24,6 +24,8 @@ from gostore.lab.adversary import (
     restart_around,
 )
 from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts
+from gostore.lab.grading.endless_runs import describe_endless_run
+from gostore.sim.machines.errors import LimitError
 
 NODES = 5
 THREE_OR_FIVE = None
@@ -59,6 +61,10 @@ SECOND_VOTE = "Two nodes were candidates together. Does a vote outlast the leade
 OLD_MATCH = "This node leads for the second time. Does it still use the old matchIndex?"
 STALE_ACK = "A node leads for the second time, and gets an acknowledgement from its first term. Does it count it?"
 FORGETS = "Every node was restarted. Had a majority saved the committed entries, and do the nodes restore them?"
+ENDLESS = (
+    "Does the leader resend what a follower keeps rejecting? That happens if a late message has removed acknowledged "
+    "entries: a follower may truncate its log only at a conflict. Otherwise, follow one message in the diagram."
+)
 LONG = 130
 """More entries than a solution is likely to send in one message."""
 UNUSUAL = ("noop", "no-op", "NOOP", "None", "grüße ✓", "long " * 60 + "a", "long " * 60 + "b")
@@ -168,7 +174,17 @@ def judge(cluster, client, hint="", answers=True):
 def play(log, rng, script, hint="", answers=True, nodes=NODES):
     """Run a directed schedule. If it fails, and a run without faults fails too, report that simpler failure."""
     scripted = partial(once, log, rng, script, hint, nodes, answers)
-    return simplest(scripted, partial(once, log, rng, calm, CALM), shrinking=log)
+    with explaining_endless_runs(log):
+        return simplest(scripted, partial(once, log, rng, calm, CALM), shrinking=log)
+
+
+@contextmanager
+def explaining_endless_runs(log):
+    """Use this outside of ``simplest``, which would repeat the long run."""
+    try:
+        yield
+    except LimitError as error:
+        raise describe_endless_run(log, error, ENDLESS) from None
 
 
 async def calm(cluster, client, nodes):
@@ -957,7 +973,8 @@ def random_runs(log, rng):
 
 
 def attacks_and_random_runs(log, rng):
-    adversary_attacks(log, rng)
+    with explaining_endless_runs(log):
+        adversary_attacks(log, rng)
     random_runs(log, rng)
 
 
@@ -984,7 +1001,8 @@ def all_logs_agree(log, rng):
         await adversary.heal()
         await calm_end(cluster, client, nodes)
 
-    once(log, rng, script, clocks_differ=True)
+    with explaining_endless_runs(log):
+        once(log, rng, script, clocks_differ=True)
 
 
 @check(

@@ -24,6 +24,7 @@ from gostore.lab.class_under_test import ProtocolSubject, Subject, subject_of
 from gostore.lab.errors import NO_GRADE, GraderError
 from gostore.lab.grading import attribution
 from gostore.lab.grading.break_it import SEED, ScheduleSubject
+from gostore.lab.grading.endless_runs import describe_endless_run
 from gostore.lab.labs import SCHEDULES, Lab
 from gostore.lab.library.library_use import copied_entries, refuse_library_use
 from gostore.lab.restart_losses import describe_losses, has_restarts
@@ -370,9 +371,7 @@ def _run_once(check: Check, subject: Subject, call: Callable[[Subject], Any]) ->
         unexpected = error if isinstance(error, ConfigError | InternalError | NotSupported) else None
         wrong = Wrong(error.message, time_s=error.details.get("time_s"), about=_failed(subject, error))
     except LimitError as error:
-        latest = [event for cluster in subject.clusters[-1:] for event in cluster.events.recent(1, kinds=["send"])]
-        wrong = Wrong("the nodes never stop sending messages or setting timers", time_s=error.time_s, about=latest,
-                      hint="Follow one message in the diagram. Does it ever stop?")  # fmt: skip
+        wrong = describe_endless_run(subject, error)
     except Exception as error:
         unexpected = error
         # The check did not expect a value that the class returned, or the check itself has a bug.
