@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from gostore.core.errors import BadRequest
 from gostore.core.sync_wrappers import Runner, SyncTwins, note_poll, sync_twin
-from gostore.core.usage_hints import MemberHints, guessed_member, suggests_keywords
+from gostore.core.usage_hints import NODE_RECIPES, MemberHints, guessed_member, suggests_keywords
 
 if TYPE_CHECKING:
     from gostore.protocol.topology import Topology
@@ -64,6 +64,8 @@ class NodeOwner(Protocol):
 
 class NodeHandle(SyncTwins, MemberHints):
     """A handle for inspecting and controlling one node of a cluster: ``cluster.nodes["n2"]``."""
+
+    _recipes = NODE_RECIPES
 
     def __init__(self, owner: NodeOwner, runner: Runner, name: str) -> None:
         self._owner = owner

@@ -61,6 +61,7 @@ _ALL_GUESSES: Final = _GUESSES | {
     "target": ("dst", "to", "receiver", "node"),
     "via": ("node",),
     "if_version": ("version", "expected"),
+    "lease": ("ttl", "expire", "expires"),
     "size": ("length",),
 }
 """The same, and the guesses for the keywords of a cluster and its methods."""
@@ -93,7 +94,6 @@ _MEMBER_GUESSES: Final = {
     "remove_node": ("leave", "remove", "decommission"),
     "path": ("directory", "dir", "data_dir", "folder"),
     "rest_url": ("url", "address", "port"),
-    "state": ("alive", "is_alive", "running", "is_running"),
     "kill": ("crash", "stop", "fail", "terminate"),
     "restart": ("start", "revive", "recover"),
     "pause": ("freeze", "suspend"),
@@ -112,6 +112,12 @@ _EXAMPLES: Final = {
     "ask": "ask={'n1': [('write', 1), 'read']}",
 }
 
+_VALUE_NOTES: Final = {
+    "if_version": "It takes the version that get_versioned returns, not a value. ",
+    "lease": "It takes the result of `await db.lease(ttl_s)`. ",
+}
+"""The keywords whose value differs from that of the guesses which lead to them."""
+
 KeywordRemedies = Mapping[tuple[str, ...], str]
 """What to do instead of passing each of these keywords, for which ``{keyword}`` stands in the text."""
 
@@ -127,6 +133,9 @@ FS_RECIPES: Final[KeywordRemedies] = {
     ("put", "upload", "put_file", "upload_file"): "did you mean write? It stores a string as the content, so pass a "
     "local file as a Path: fs.write(path, pathlib.Path(file))",
     ("locate", "owner", "owners", "replicas", "where"): "to find a file's replicas, use cluster.locate_file(path)",
+}
+NODE_RECIPES: Final[KeywordRemedies] = {
+    ("alive", "is_alive", "running", "is_running"): "to test whether its process exists, use node.life.alive",
 }
 DB_RECIPES: Final[KeywordRemedies] = {
     ("locate", "owner", "owners", "replicas", "where", "leader"): "to find a key's replicas, use "
@@ -270,7 +279,8 @@ def argument_error(
     takes_any = any(one.kind is one.VAR_KEYWORD for one in parameters.values())
     unknown = [] if takes_any else [keyword for keyword in keywords if keyword not in known]
     if unknown and (meant := meant_keyword(unknown[0], known)):
-        return TypeError(f"{name}() has no argument {unknown[0]!r}; did you mean {meant!r}? {usage}")
+        value = "It takes seconds. " if meant.endswith("_s") else _VALUE_NOTES.get(meant, "")
+        return TypeError(f"{name}() has no argument {unknown[0]!r}; did you mean {meant!r}? {value}{usage}")
     positional = [one for one in parameters.values() if one.kind is one.POSITIONAL_OR_KEYWORD]
     required = [one.name for one in positional if one.default is one.empty]
     if args and not unknown and not keywords.keys() >= set(required[len(args) :]):

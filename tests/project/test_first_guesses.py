@@ -54,7 +54,6 @@ def follow(code, **names):
         ("cluster", "crash_sync", "{}('n1') or cluster.nodes['n1'].life == 'killed'"),
         ("cluster", "get_sync", "{}('c', 'k') == 7"),
         ("cluster.db", "incr_sync", "{}('c', 'k', 1) and cluster.db.get_sync('c', 'k') == 8"),
-        ("cluster.nodes['n1']", "is_alive", "{} == 'online'"),
         ("cluster.nodes['n1']", "crash_sync", "{}() or cluster.nodes['n1'].life == 'killed'"),
         ("cluster.nodes['n1']", "power_cut_sync", "{}('n1') or cluster.nodes['n1'].life == 'killed'"),
         ("cluster.faults", "drop", "{}_sync(0.5).kind == 'loss'"),
@@ -72,6 +71,14 @@ def test_the_advice_for_an_upload_stores_the_content_of_the_file(cluster, tmp_pa
     assert cluster.fs.read_sync("/a") == b"content"
     code = advice(AttributeError, "fs.replicas", r"use (.*)", fs=cluster.fs)
     assert "n1" in str(follow(code, cluster=cluster, path="/a"))
+
+
+def test_the_advice_for_is_alive_is_false_after_a_kill(cluster):
+    node = cluster.nodes["n1"]
+    code = advice(AttributeError, "node.is_alive", "use (.*)", node=node)
+    assert eval(code)
+    node.kill_sync()
+    assert not eval(code)
 
 
 def test_the_recipes_of_the_database_work(cluster):
