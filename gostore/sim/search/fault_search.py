@@ -231,7 +231,10 @@ class _Search:
             if schedule is None:
                 yield from self._random_runs(seed, faults, max_down)
             else:
-                yield self._trials.run(seed, schedule)
+                run = self._trials.run(seed, schedule)
+                if run.may_lack_await and not run.ends_search:
+                    self._trials.run_control(seed, [])
+                yield run
 
     def _random_runs(self, seed: int | str, faults: FaultKinds, max_down: MaxDown) -> Iterator[Trial]:
         """Perform and yield the runs of one seed, which the module's docstring numbers from 1 to 5."""

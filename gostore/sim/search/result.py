@@ -55,6 +55,8 @@ class Trial:
     cluster: Any
     has_begun: bool = False
     has_ended: bool = False
+    may_lack_await: bool = False
+    """Whether a run with faults has dropped a coroutine. Only a run without them shows if that is a mistake."""
     began_s: float = 0.0
     duration_s: float = 0.0
     file_changes: list[tuple[str, float, int]] = field(default_factory=list)

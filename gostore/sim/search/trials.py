@@ -103,14 +103,14 @@ class TrialRunner:
                 cluster.sim.scheduler.around = ProgramSources(cluster.sim.scheduler).installed
         refusals = RefusalLimit(trial, lambda: self.interrupts.has_occurred or self.is_time_over())
         cluster._sim_runner.on_refusal = refusals.count
-        follows_calm_run = self.latest is not None and not self.latest.schedule
+        awaits = self._noting_forgotten_awaits(trial, self.latest)
         self.latest = trial
         with quiet():
             try:
                 with (
                     self.interrupts.running(cluster.sim.scheduler),
                     suppress(RunEnded),  # a watcher has ended the run early, and holds the result
-                    self._noting_forgotten_awaits(trial, scans=self.tests_store and not follows_calm_run),
+                    awaits,
                 ):
                     cluster.start_sync()
                     self._perform(trial, watchers)
@@ -147,15 +147,19 @@ class TrialRunner:
             self._is_control = False
 
     @contextmanager
-    def _noting_forgotten_awaits(self, trial: Trial, *, scans: bool) -> Iterator[None]:
-        if trial.schedule or not self.has_test_code:  # A fault may keep a correct test from awaiting a coroutine.
+    def _noting_forgotten_awaits(self, trial: Trial, previous: Trial | None) -> Iterator[None]:
+        """Watch the runs without faults, and the first run, which has faults if the user has given a schedule."""
+        if (trial.schedule and previous is not None) or not self.has_test_code:
             yield
             return
         ignored = () if self.tests_store else trial.cluster.nodes
         awaits = ForgottenAwaits(trial.cluster, self._lines or LineFinder(()), ignored)
-        with awaits.watching(scans=scans):
+        with awaits.watching(scans=self.tests_store and (previous is None or bool(previous.schedule))):
             yield
-        self.forgotten_await = self.forgotten_await or awaits.problem
+        if trial.schedule:  # A fault may keep a correct test from awaiting a coroutine.
+            trial.may_lack_await = bool(awaits.problem)
+        else:
+            self.forgotten_await = self.forgotten_await or awaits.problem
 
     def _review(self, trial: Trial) -> None:
         """Let a subclass overrule the outcome of a finished run."""

@@ -196,6 +196,16 @@ def test_a_forgotten_await_makes_a_pass_inconclusive(search_any, check, line):
     assert line in reason
 
 
+def test_under_a_given_schedule_only_a_run_without_faults_shows_a_forgotten_await(search_any):
+    async def drops_after_a_fault(cluster):
+        call = idle(cluster)
+        if not any(event.data["fault"] == "kill" for event in cluster.events.of_kind("fault")):
+            await call
+
+    assert "never awaited" in search_any(idle, forgets_a_call, schedule=KILL).reason
+    assert search_any(idle, drops_after_a_fault, schedule=KILL)
+
+
 def test_a_forgotten_call_that_a_list_keeps_counts_only_in_its_own_search():
     kept = []
 
