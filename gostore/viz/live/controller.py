@@ -27,6 +27,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import math
+import sys
 import threading
 import time
 from collections import deque
@@ -41,6 +42,7 @@ from gostore.sim.clusters.base import SimulatedCluster
 from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.sim.protocol.rerun import Rerun
 from gostore.testbed.base import check_number
+from gostore.testbed.last_looks import look_together
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
@@ -136,6 +138,7 @@ class LiveViewController(StoreFollowing, Filming):
     _is_suspended = False
     _is_abandoned = False
     """Whether the view runs only while a page shows it."""
+    _has_output = False
     _has_last_look = False
     _last_live: Picture | None = None
 
@@ -302,6 +305,7 @@ class LiveViewController(StoreFollowing, Filming):
 
     def _note_output(self) -> None:
         self._is_abandoned = False
+        self._has_output = True
         self._cells.note_output()
 
     def _catch_up(self) -> None:
@@ -512,6 +516,9 @@ class LiveViewController(StoreFollowing, Filming):
     def close(self) -> None:
         """Stop the live view's threads, and release the cluster. Calling it again has no effect."""
         if hasattr(self, "_unsubscribe"):
+            # A widget is also closed when the interpreter ends, at which time a new thread would never start.
+            if self._has_output and not self._ended and not sys.is_finalizing():
+                look_together([self._follow_cell])
             self._director.close()
             self._end()
             self._ticks.stop()

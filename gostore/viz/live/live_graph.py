@@ -30,7 +30,6 @@ from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
 from gostore.testbed.index import cluster_index
-from gostore.testbed.last_looks import look_together
 from gostore.trace.rumour import Rumour
 from gostore.viz.cluster import recent_events
 from gostore.viz.cluster.graph_annotations import annotate_store_graph
@@ -129,8 +128,6 @@ class LiveGraphView(GraphView, LiveViewController):
         super().dock()
 
     def close(self) -> None:
-        if self._shown:
-            look_together([self._follow_cell])
         LiveViewController.close(self)
         super().close()
 

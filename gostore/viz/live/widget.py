@@ -25,7 +25,6 @@ from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
 from gostore.system.browser import IN_TAB
 from gostore.system.gc_tuning import fewer_collections
-from gostore.testbed.last_looks import look_together
 from gostore.viz.cluster.graph_annotations import annotate_store_graph
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.networkx_graph import graph_of
@@ -292,8 +291,6 @@ class ClusterView(RecordedView, LiveViewController):
     def close(self) -> None:
         """Stop updating the live view, and release its cluster, which keeps running. The last image stays."""
         was_open = hasattr(self, "_unsubscribe")
-        if self._shown:
-            look_together([self._follow_cell])
         LiveViewController.close(self)
         self._close_debugger()
         if was_open:
