@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import numbers
 import re
-import sys
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
@@ -75,9 +74,10 @@ class FloatScale:
 
 
 def _is_finite(value: Any) -> bool:
-    if isinstance(value, numbers.Rational):  # It may be too large for a float.
-        return not isinstance(value, bool) and abs(int(value)) < sys.float_info.max
-    return isinstance(value, numbers.Real) and math.isfinite(value)
+    try:
+        return type(value) is not bool and isinstance(value, numbers.Real) and math.isfinite(value)
+    except OverflowError:  # An integer may be too large for a float.
+        return False
 
 
 class ValueColors:
