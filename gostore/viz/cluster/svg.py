@@ -107,7 +107,7 @@ def replayed(picture: Picture, walkthrough: Mapping[str, Any]) -> Picture:
     if "table" not in step:
         return picture
     then = step["table"]["rows"]["files"]["summary"]
-    down, up = {"state": "down", "look": "gone"}, {"state": "online", "look": "ok"}
+    down, up = {"state": "down", "look": "gone"}, {"state": "", "look": "ok"}  # The history knows no more.
     nodes = [
         node | (down if then[node["id"]].get("word") == "down" else up) if node["id"] in then else node
         for node in picture["nodes"]

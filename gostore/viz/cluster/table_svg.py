@@ -27,7 +27,10 @@ Line = Mapping[str, Any]
 _DOT: Final = "m-5 0a5 5 0 0 0 10 0a5 5 0 0 0-10 0"
 _SQUARE: Final = "m-4-4h8v8h-8z"
 _SHAPES: Final = {"leader": "m0-7l4 13l-11-8h14l-11 8z", "down": "m-3-3l6 6m0-6l-6 6"}
-_SYMBOLS: Final = {"suspect": "?", "unknown": "?", "down": "\u00d7", "not yet": "no", "decided": "self"}
+_SYMBOLS: Final = {
+    "suspect": "!", "suspected": "!", "unknown": "?", "down": "\u00d7", "not yet": "no", "decided": "self",
+    "starting": "↑", "stopped": "off",
+}  # fmt: skip
 """Replace the words that are wider than their column."""
 _TROUBLES: Final = ("stale", "failed", "overwritten", "no effect", "refused", "abort", "down", "suspect", "not yet")
 _SHADE: Final = "#edf0f3"

@@ -13,6 +13,8 @@ from gostore.viz.palette import GONE, OKABE_ITO, VIRIDIS, colors, nth_color, sha
 
 VALUES_MAX: Final = 10_000
 """Further values are not remembered. They get their colour from a hash."""
+SPREAD_MIN: Final = 0.1
+"""A scale begins anew if its values fill less than this share of it, yet differ by this share of their size."""
 
 _Key = numbers.Real | float | str
 
@@ -45,7 +47,7 @@ _TAB_NAMES: Final = ("blue", "orange", "green", "red", "purple", "brown", "pink"
 
 
 class FloatScale:
-    """A continuous colour scale. It covers all numbers so far, so that a small change hardly changes a colour."""
+    """A continuous colour scale. It covers earlier numbers too, so that a small change hardly changes a colour."""
 
     def __init__(self, title: str) -> None:
         self.legend: list[list[str]] = []
@@ -61,6 +63,10 @@ class FloatScale:
         if all(isinstance(value, numbers.Integral) for value in found.values()):
             return {}
         measured = [float(value) for value in found.values()]
+        # After a spike, different values would look alike for good. Values that have converged should look alike.
+        spread = max(measured) - min(measured)
+        if self._bounds and max(map(abs, measured)) < spread / SPREAD_MIN < self._bounds[1] - self._bounds[0]:
+            self._bounds = []
         low, high = self._bounds = [min(self._bounds + measured), max(self._bounds + measured)]
         self._has_spread |= len(set(measured)) > 1
         if not self._has_spread:  # The drift of a single value would span the whole scale.

@@ -108,6 +108,8 @@ def _describe_keys(lines: list[Picture]) -> Iterator[str]:
             current = {text for look, text in values if look is None or (look, text) == ("none", "absent")}
             yield f"the key {line['key']}: {' or '.join(sorted(current)) or 'no replica answers'}"
             yield from sorted({f"stale replica: {text}" for look, text in values if look == "stale"})
+        elif line["kind"] == "heading" and line["note"] == "aborted":  # The values show only a commit.
+            yield "the last transaction aborted"
     if any(line.get("look") == "stale" for line in lines):
         yield "a read was stale"
 

@@ -6,6 +6,7 @@ import sys
 from contextlib import closing
 from xml.etree import ElementTree
 
+import networkx as nx
 import pytest
 from IPython.core.formatters import DisplayFormatter
 
@@ -66,7 +67,7 @@ def test_a_key_and_its_transactions(store):
     view.follow_transaction("ann", "bob")
     check(view, "the transaction on ann and bob: aborted", "refuse")
     view.follow("bob")
-    check(view, "the key bob: 70", "leader")
+    check(view, "the key bob: 70; the last transaction aborted", "leader")
     old = cluster.locate_sync("bob", container="bank")["leader"]
     db.get_sync("bank", "bob", via=old)
     cluster.faults.isolate_sync(old)
@@ -140,3 +141,10 @@ print(repr(gs.GraphView(nx.Graph([(1, 2, {"color": 0.5})])).still()))
 """
     output = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=120)
     assert output == "<Still of a graph: 2 vertices, 1 edge>\n"
+
+
+def test_a_colour_scale_recovers_from_a_spike_but_shows_convergence():
+    with closing(gs.GraphView(nx.empty_graph(2))) as view:
+        for loads, scale in [((5.0, 2000.0), "5 to 2000"), ((0.1, 0.9), "0.1 to 0.9"), ((0.5, 0.501), "0.1 to 0.9")]:
+            nx.set_node_attributes(view.graph, dict(enumerate(loads)), "color")
+            check(view, "a graph: 2 vertices, 0 edges", f"vertices: {scale}")
