@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import contextlib
-import re
 import shlex
 import weakref
 from bisect import bisect_right
@@ -335,8 +334,6 @@ def parse_request(text: str) -> tuple[str, tuple[Any, ...]]:
 
 
 def _value_of(word: str) -> Any:
-    if re.fullmatch(r"[-+]?\d{1,3}(,\d{3})+(\.\d*)?", word):
-        raise BadRequest(f"{word!r:.40} is ambiguous; write a number without commas, and a tuple in parentheses")
     try:
         return ast.literal_eval(word)
     except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError):

@@ -37,7 +37,7 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
         reports = replicas.reports
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
         silent |= {node: UNKNOWN for node in replicas.unknown if node in shard.copies}
-        members = _members_line(shard, groups, reports) | {"is_detail": has_log or not has_leader}
+        members: Line = _members_line(shard, groups, reports) | {"is_detail": has_log or not has_leader}
         trouble = {"note": members["note"], "is_troubled": True} if members["is_troubled"] else {}
         logs = AlignedLogs(reports, roles.get("leader", ""))
         news.append(logs.news(has_faults=has_faults))

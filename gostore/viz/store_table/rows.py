@@ -214,7 +214,7 @@ def database_row(
     """Return the shards, with those of the followed keys (``places``) or of the latest transaction marked."""
     shards = index.shards()
     lines = []
-    words = "A shard's records are your keys, files' headers and a few internal keys."
+    words = "" if places else "A shard's records are your keys, files' headers and a few internal keys."
     chosen = [place.shard for found in places.values() for place in found]
     absence = "no container found" if all(shard.health in AVAILABLE for shard in shards) else "shards do not answer"
     if is_stopped:

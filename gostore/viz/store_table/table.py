@@ -92,6 +92,7 @@ def live_table(
         if transaction and (transaction.id or transaction.outcome != "commit"):
             database["lines"].append(line := transaction_heading(transaction))
             database["words"], database["state"] = database["state"], f"{line['label']}: {line['note']}."
+            database["outcome"] = database["state"]
     wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]
     columns = _choose_columns(picture, wanted)
     rows["members"] = members_row(index, groups, _order_subjects(picture, columns), rumour, node)
@@ -116,6 +117,8 @@ def _story(row: Row, picture: Picture, *, is_calm: bool, is_latest: bool) -> dic
     cluster: dict[str, str] = picture["story"]
     if news and (is_calm or is_latest):
         context = cluster["more"] if picture["news"] in news else picture["news"]
+        outcome = row.get("outcome", "")
+        context = outcome if outcome and is_calm else f"{outcome} {context}".strip()
         return {"head": news, "more": row.get("cause") or context}
     if not is_calm:
         return cluster | {"more": news or cluster["more"]}

@@ -115,6 +115,7 @@ def test_a_conflict_is_an_entry_without_effect():
         advance(view)
         assert log_of(view, "n1")[-2:] == [("set x = 5", "applied"), ("set x = 3", "no effect")]
         assert lines(view, "heading")[-1]["note"] == "aborted"
+        assert view.picture["story"]["more"] == "Transaction on x: aborted."
 
 
 def test_each_transaction_of_a_batch_has_its_own_effect_even_beside_malformed_ones():
@@ -166,6 +167,7 @@ def test_a_deleted_key_stays_in_its_container():
         advance(view)
         assert [line["container"] for line in lines(view, "value")] == ["demo"]
         assert log_of(view, "n1")[-1] == ("delete x", "applied")
+        assert view.picture["story"] == {"head": "x is absent.", "more": "Three nodes, all healthy."}
 
 
 def test_the_headline_names_a_write_that_waits_for_paused_followers():
