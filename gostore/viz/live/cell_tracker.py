@@ -6,7 +6,7 @@ import builtins
 import gc
 import sys
 from collections.abc import Callable
-from types import CellType, FrameType, MethodType
+from types import CellType, FrameType, FunctionType, MethodType
 from typing import Any
 
 from gostore.core.notebook_markup import running_shell
@@ -19,14 +19,17 @@ def current_run() -> Any:
 
 
 def is_held(widget: Any, registry: object) -> bool:
-    """Return whether a variable, container or object of the notebook's program refers to a widget.
+    """Return whether a variable, container, object or closure of the notebook's program refers to a widget.
 
-    IPython's history of results does not count. Nor do callbacks, ipywidgets' own table and the ``registry``.
+    IPython's history of results does not count. Nor do bound methods, ipywidgets' own table and the ``registry``.
     """
     shell = running_shell()
     variables = shell.user_ns
     hidden = shell.user_ns_hidden
     if any(value is widget and hidden.get(name) is not widget for name, value in list(variables.items())):
+        return True
+    functions = [one for one in gc.get_referrers(shell.user_global_ns) if isinstance(one, FunctionType)]
+    if any(value is widget for function in functions for value in gc.get_referents(*function.__closure__ or ())):
         return True
     known = registry, variables, hidden, variables.get("_oh"), vars(shell.displayhook), vars(builtins)
     return not all(

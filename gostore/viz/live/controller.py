@@ -280,6 +280,19 @@ class LiveViewController(StoreFollowing, Filming):
         if self._protocol is not None:
             self._protocol.close()
 
+    def _is_held(self) -> bool:
+        """Return whether the program has this view. The views' threads, which refer to it too, rest meanwhile."""
+        pumps = [pump for view in (self, *self._siblings()) for pump in (view._ticks, view._snapshots)]
+        for pump in pumps:
+            pump.stop()
+        try:
+            return is_held(self, _running)
+        finally:
+            for view in (self, *self._siblings()):
+                if not view._ended:
+                    view._ticks.start()
+                    view._snapshots.start()
+
     def _suspend(self) -> None:
         self._ticks.stop()
         self._snapshots.stop()
@@ -825,11 +838,12 @@ class LiveViewController(StoreFollowing, Filming):
         self._on_visibility_change()
 
     def _on_cell(self) -> None:
-        if self._cells.has_replaced_outputs and not self._is_suspended and not is_held(self, _running):
+        if self._cells.has_replaced_outputs and not self._is_suspended and not self._is_held():
             self._suspend()
             self._visibility.clear()
-        if self._is_suspended:
+        if self._is_suspended and self.live:
             return
+        self._resume()  # The cluster of a suspended view has stopped, which ends the view.
         self._cell_s = self._cell_event_s = time.monotonic()
         with self._exclusive():  # the cell begins when the clock's current advance is over
             pass

@@ -19,7 +19,7 @@ from typing import Any, Final
 import traitlets
 
 from gostore.core.notebook_markup import running_shell, volatile
-from gostore.testbed.last_looks import look_together
+from gostore.testbed.last_looks import look_together, try_look
 from gostore.viz.cluster.page_svg import page_svg, page_with_sequel
 from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.film.frames import Frame, picture_content
@@ -140,6 +140,8 @@ def _after_cell(result: Any) -> None:
     run = getattr(result, "info", None)  # A cell that was cancelled has no result.
     views = list(_recording)
     behind = [view for view in views if view._shown and view is not getattr(result, "result", None)]
-    look_together(view._catch_up if view._is_shown_by(run) else view._follow_cell for view in behind)
+    look_together(view._follow_cell for view in behind if not view._is_shown_by(run))
     for view in views:
+        if view in behind and view._is_shown_by(run):
+            try_look(view._catch_up)  # however long it takes, because a moment cannot be corrected later
         view._end_cell(run)

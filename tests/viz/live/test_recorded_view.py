@@ -89,6 +89,7 @@ def cluster():
 @pytest.fixture
 def notebook(cluster, tmp_path, monkeypatch):
     monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])
+    monkeypatch.setattr(last_looks, "WAIT_S", 300)
     variables = {"cluster": cluster, "gs": gs, "nx": nx, "Counter": Counter}
     shell = InteractiveShell.instance(ipython_dir=str(tmp_path), user_ns=variables)
     yield Notebook(shell)
@@ -114,7 +115,9 @@ def test_a_fault_between_two_outputs_stays_in_the_film_of_the_second(notebook):
     assert ["n2 is down" in words(images(output)[-1]) for output in notebook.outputs] == [False, True]
 
 
-def test_the_last_display_of_a_cell_shows_the_end_of_the_cell(notebook):
+def test_the_last_display_of_a_cell_shows_the_end_of_the_cell(notebook, monkeypatch):
+    monkeypatch.setattr(last_looks, "WAIT_S", 0.0)
+    monkeypatch.setattr(simulated_moments, "TOKENS_MAX", 0)
     notebook.run(FOLLOW + "display(view)\n" + write(7002) + "display(view)\n" + write(7003))
     (first, _), (second, later) = map(parts, notebook.outputs)
     assert ("7002" in first, "7003" in second, later) == (False, True, "")
@@ -245,12 +248,25 @@ def test_a_replaced_view_rests_until_it_is_used(notebook, cluster, cell):
     notebook.run("own.stop_sync()")
 
 
-@pytest.mark.parametrize("holder", ["_", "[[_]]", "HBox([_])", "{'a': {'b': _}}", "SimpleNamespace(view=_)"])
+@pytest.mark.parametrize(
+    "holder",
+    ["_", "[[_]]", "HBox([_])", "{'a': {'b': _}}", "SimpleNamespace(view=_)", "(lambda view: lambda: view)(_)"],
+)
 def test_a_replaced_view_that_the_program_holds_goes_on(notebook, holder):
     notebook.run("from ipywidgets import HBox; from types import SimpleNamespace")
     notebook.run("cluster.view()", f"kept = {holder}", "cluster.view()", "cluster.faults.kill_sync('n2')")
     old = next(iter(notebook.shell.user_ns["Out"].values()))
     assert "n2 is down" in old.picture["story"]["head"]
+
+
+def test_a_suspended_view_ends_with_its_cluster(notebook):
+    before = view_threads()
+    notebook.run("cluster.view()", "cluster.view()", "cluster.stop_sync()")
+    for thread in view_threads() - before:
+        thread.join(60)
+    old = notebook.shell.user_ns["Out"][1]
+    assert old.picture["status"] == "stopped"
+    assert old._cells._end not in notebook.shell.events.callbacks["post_run_cell"]
 
 
 def test_a_view_goes_on_while_another_output_or_a_page_shows_it(notebook):

@@ -6,7 +6,7 @@ const CONNECTIONS = new Map();
 // Tell the kernel that the widget has loaded. Never await this in `initialize`, because it waits for that function.
 async function connect(proxy) {
   const model = proxy.widget_manager && proxy.set({}); // Backbone returns the model behind anywidget's proxy
-  if (!model) return;
+  if (!model) return proxy.send({ type: "loaded", is_late: false });
   const connection = { model, isOutdated: false };
   CONNECTIONS.set(proxy.get("place"), connection);
   try {
