@@ -52,6 +52,7 @@ class _Output:
     """What the output holds, or None if that is out of date."""
     is_sent_by_cell: bool = True
     changed_s: float = 0.0
+    is_folded: bool = False
 
 
 class RecordedView(PictureView, RecordSource):
@@ -99,10 +100,16 @@ class RecordedView(PictureView, RecordSource):
                 return
             if output.run is run:
                 output.earlier, output.later, output.bundle = output.earlier + output.later, [], None
-            else:
+            elif output.later:
                 output.later[-1] = replace(output.later[-1], ends_cell=True)
             output.is_sent_by_cell = True
             super()._keep()
+
+    def _fold_later(self) -> None:
+        """Fold the later film, which would give away what the stills below it show."""
+        with _writing:
+            if (output := self._output) is not None and not output.is_folded:
+                output.is_folded, output.bundle, output.is_sent_by_cell = True, None, False
 
     def _keep(self) -> None:
         with _writing:
@@ -114,22 +121,29 @@ class RecordedView(PictureView, RecordSource):
             self._keep()
 
     def stored_html(self) -> str:
-        return str(self._drawn_output([*self._past_frames(), self._shot().frame], [])["text/html"])
+        return str(self._drawn_output(_Output(None, [*self._past_frames(), self._shot().frame]))["text/html"])
 
     def _bundle(self) -> dict[str, Any]:
         output = self._output
         assert output is not None
-        output.bundle = output.bundle or self._drawn_output(output.earlier, output.later)
+        output.bundle = output.bundle or self._drawn_output(output)
         return output.bundle
 
-    def _drawn_output(self, earlier: list[Frame], later: list[Frame]) -> dict[str, Any]:
-        *before, moment = key_frames(earlier)
-        svg = page_with_sequel(moment, LATER, key_frames(later)) if later else page_svg(moment)
+    def _drawn_output(self, output: _Output) -> dict[str, Any]:
+        earlier, later = key_frames(output.earlier), key_frames(output.later)
+        moment = earlier[-1]
+        svg = page_with_sequel(moment, LATER, later) if later and not output.is_folded else page_svg(moment)
         html = image(svg, picture_alt_text(moment.picture))
-        if before:
-            html += f"<details><summary>{EARLIER}</summary>{image(page_svg(moment, before), EARLIER)}</details>"
+        if len(earlier) > 1:
+            html += _folded_film(EARLIER, earlier)
+        if later and output.is_folded:
+            html += _folded_film(LATER, later)
         html = live(self.place, html + self._footnote)
         return {"text/plain": self._first_text, "text/html": volatile(html), "image/svg+xml": volatile(svg)}
+
+
+def _folded_film(label: str, frames: list[Frame]) -> str:
+    return f"<details><summary>{label}</summary>{image(page_svg(frames[-1], frames[:-1]), label)}</details>"
 
 
 def _content(frame: Frame) -> list[Any]:

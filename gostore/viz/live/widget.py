@@ -201,6 +201,7 @@ class ClusterView(RecordedView, LiveViewController):
         it. A simulation does not advance. Real processes get up to two seconds to deliver a write or a rumour.
         """
         wait_for_messages(self)
+        self._fold_later()
         return take_still(self)
 
     def _show_debugger(self, debugger: Any) -> None:
@@ -402,6 +403,7 @@ class GraphView(RecordedView):
     def still(self) -> str:
         """Return a picture of the graph as it is now: an HTML string that a notebook displays."""
         self.refresh()
+        self._fold_later()
         return take_still(self, self.graph)
 
     def refresh(self) -> None:

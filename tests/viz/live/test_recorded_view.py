@@ -123,9 +123,10 @@ def test_the_last_display_of_a_cell_shows_the_end_of_the_cell(notebook, monkeypa
     assert ("7002" in first, "7003" in second, later) == (False, True, "")
 
 
-def test_a_still_neither_discards_nor_ends_the_film(notebook):
+def test_a_still_folds_the_film_and_neither_discards_nor_ends_it(notebook):
     notebook.run(FOLLOW + "view", write(7002), "view.still()", "view.follow('eve')")
-    _, later = parts(notebook.outputs[0])
+    assert parts(notebook.outputs[0])[1] == ""
+    later = words(images(notebook.outputs[0])[-1])
     assert "7002" in later
     assert "eve" in later
 
