@@ -62,6 +62,7 @@ await real.ask("n1", "pay")
 DISPLAYS = {
     "ClusterViews": "display(cluster, real)",
     "ClusterView": "view = cluster.view()\ndisplay(view, real.view())\nview.step(1)",
+    "Still": "view.still()",
     "FilmPlayer": "film = view.film()\ndisplay(film)\nfilm.caption('$1 or $2')",
     "Recording": "store.events.play()",
     "GraphView": "graph = gs.GraphView(nx.path_graph(3))\ndisplay(graph)\ngraph.graph = nx.path_graph(4)",
