@@ -199,8 +199,11 @@ class _Search:
             self._failure = self._shrink(failed)
         elif control := self._find_surviving_state(failed):
             self._failure = control
-        elif failed.schedule and self._trials.run_control(failed.seed, []).symptom == failed.symptom:
-            self._notes.append("Note: the run also fails when it is repeated without faults.")
+        else:
+            if failed.schedule and self._trials.run_control(failed.seed, []).symptom == failed.symptom:
+                self._notes.append("Note: the run also fails when it is repeated without faults.")
+            if failed.schedule or self._baseline:  # The test's variables must end as the failing run leaves them.
+                self._trials.run_control(failed.seed, failed.schedule)
 
     def _interrupted_result(self, last_passed: Trial | None, bounds: Mapping[str, Any]) -> FaultSearchResult:
         """Return the failure or the coverage so far. Within a test or a sweep, raise the interrupt again instead."""
