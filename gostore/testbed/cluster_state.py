@@ -21,6 +21,7 @@ from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.faults import Faults
 from gostore.testbed.event_subscriptions import FOLLOWED, Subscription
 from gostore.testbed.fault_log import FaultLog
+from gostore.testbed.real_clusters import REAL_CLUSTERS
 from gostore.testbed.unseen_failures import UnseenFailures
 from gostore.trace import Journal
 
@@ -69,6 +70,7 @@ class ClusterState(SyncTwins, ABC):
         self._barrier: EventBarrier | None = None  # only real nodes need one, as their events arrive late
         self._running = False
         self._stopped = False  # tells a cluster that was stopped from one that has not started yet
+        REAL_CLUSTERS.note(self)
         self._joins = 0  # the number of nodes that add_node has added
         self._generators: Counter[str] = Counter()  # the number of random generators made for each purpose
         self._statuses: dict[str, dict[str, Any]] = {}  # each node's latest status report

@@ -3,7 +3,7 @@
 These are marked by :func:`gostore.core.notebook_markup.volatile`: the pictures of widgets, which have random ids and
 are rewritten while later cells run, and those of real processes. A cell's other outputs are still compared, and so is
 a widget's plain text, such as a verdict or a grade. The addresses of objects and the paths in warnings are ignored too,
-as are the CPU times in a sweep's table.
+as are the CPU times in a sweep's table. :mod:`gostore.viz.real_outputs` has what varies only on a real cluster.
 
 pytest loads this file into every run, so it is installed as the top-level module ``gostore_nbval``, and imports nothing
 of GoStore. ``-p no:gostore_nbval`` disables it.
@@ -11,7 +11,11 @@ of GoStore. ``-p no:gostore_nbval`` disables it.
 
 from __future__ import annotations
 
+import ast
 import re
+import time
+from collections import defaultdict
+from functools import partial
 from typing import Any, Final
 
 
@@ -60,8 +64,16 @@ _REMINDERS: Final = (
     r"|Virtual time stands still while this program polls the simulation):.*\n"
 )
 
-_RELEASED_FAULTS: Final = r"<gostore\.[\w.]+Faults\b[^>]*>"
-"""The display of ``cluster.faults`` in the releases that did not list the active faults."""
+_RELEASED: Final = {
+    r"<gostore\.[\w.]+Faults\b": r"<gostore\.[\w.]+Faults\b[^>]*>|<faults: [^>]*>",
+    # Those releases chose other rows for a fault search's story. Its verdict, quoted lines and token identify the run.
+    "The run, in seconds from the start": (
+        r"(?m)^The run, in seconds (?:from|since) the start of the workload:\n(?:  .*\n?)+"
+        r"|(?:<details><summary>more rows</summary>)?<table><thead><tr style=\"\"><th [^>]*>time \(s\)</th>"
+        r"<th [^>]*>client</th><th [^>]*>line</th>(?s:.*?)</table>(?:</details>)?"
+    ),
+}
+"""For each text that only earlier releases show, what is ignored in a cell that was saved with it."""
 
 PATTERNS: Final = {
     r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,
@@ -73,10 +85,6 @@ PATTERNS: Final = {
     r"<ClusterView of [\d,]+ nodes?>": "LIVE VIEW",
     r'students join with gs\.join\("[^"]*"\)>': "CODE>",  # plain text cannot hold the marker
     r" at 0x[0-9A-Fa-f]+>": ">",  # a node's object, or a function in a specification
-    # Releases choose different rows for a fault search's story. Its verdict, quoted lines and token identify the run.
-    r"(?m)^The run, in seconds from the start of the workload:\n(?:  .*\n?)+": "",
-    r"(?s)(?:<details><summary>more rows</summary>)?<table><thead><tr style=\"\"><th [^>]*>time \(s\)</th>"
-    r"<th [^>]*>client</th><th [^>]*>line</th>.*?</table>(?:</details>)?": "",
     r"\bgostore\.sim\.(?:[a-z_]+\.)+": "gostore.sim.",  # The modules of the simulator differ between releases.
     # Advice that earlier releases lack:
     r"; calls of db and fs are recorded only by cluster\.load.*? or \S*?transactions(?:'|&#x27;)": "",
@@ -104,11 +112,57 @@ def pytest_itemcollected(item: Any) -> None:
     cell = getattr(item, "cell", None)
     if cell is None or not hasattr(item.parent, "sanitize_patterns"):
         return
-    if re.search(_RELEASED_FAULTS, str(cell.outputs)):
-        item.parent.sanitize_patterns[f"{_RELEASED_FAULTS}|<faults: [^>]*>"] = "FAULTS"
     for output in cell.outputs:
         if '<table class="gostore-result">' in output.get("data", {}).get("text/html", ""):
             del output["data"]["text/html"]  # The plain text has the whole value.
         if output.get("name") == "stderr":
             output["text"] = re.sub(_REMINDERS, "", output["text"])
     cell.outputs = [one for one in cell.outputs if "" not in (one.get("data", {}).get("text/html"), one.get("text"))]
+
+
+def pytest_runtest_call(item: Any) -> None:
+    """Give a cell whose outputs differ a second comparison, which allows for earlier releases and real clusters."""
+    if not hasattr(item, "cell") or not hasattr(item.parent, "sanitize_patterns"):
+        return
+    compare = partial(type(item).compare_outputs, item)
+    item.format_output_compare = lambda *_: None  # Its diff of two pictures, which may not count, can take minutes.
+    begun_s = time.time()
+
+    def compare_outputs(new: list[Any], saved: list[Any], **options: Any) -> bool:
+        if compare(new, saved, **options):
+            return True
+        ignored = [pattern for sign, pattern in _RELEASED.items() if re.search(sign, str(saved))]
+        before, after = (_texts(item, outputs, ignored) for outputs in (saved, new))
+        for kind in sorted({*before, *after}, reverse=True):  # Plain text makes a better report than HTML.
+            expected, actual = _comparable(item, before[kind], after[kind], begun_s)
+            if expected != actual:
+                item.comparison_traceback = []
+                type(item).format_output_compare(item, kind, expected, actual)
+                return False
+        return True
+
+    item.compare_outputs = compare_outputs
+
+
+def _texts(item: Any, outputs: list[Any], ignored: list[str]) -> defaultdict[str, str]:
+    """Return the sanitized text of a cell's outputs, by stream, media type or field of an error."""
+    texts: defaultdict[str, str] = defaultdict(str)
+    for output in outputs:
+        parts = {output["name"]: output["text"]} if "text" in output else output.get("data", output)
+        for kind in parts.keys() - item.parent.skip_compare:
+            text = item.sanitize(str(parts[kind]))
+            for pattern in ignored:
+                text = re.sub(pattern, "", text)
+            texts[kind] += f"{text}\n"
+    return texts
+
+
+def _comparable(item: Any, saved: str, new: str, begun_s: float) -> tuple[str, str]:
+    """Apply :mod:`gostore.viz.real_outputs` in the notebook's kernel, if that has loaded GoStore's clusters."""
+    module = "__import__('importlib').import_module('gostore.viz.real_outputs')"
+    call = f"{module}.comparable_outputs{(saved, new, begun_s)!r}"
+    expressions = {"texts": f"'gostore.testbed' in __import__('sys').modules and {call}"}
+    timeout_s = item.config.option.nbval_cell_timeout
+    reply = item.parent.kernel.kc.execute("", silent=True, user_expressions=expressions, reply=True, timeout=timeout_s)
+    answer = reply["content"].get("user_expressions", {}).get("texts", {})
+    return ast.literal_eval(answer.get("data", {}).get("text/plain", "None")) or (saved, new)

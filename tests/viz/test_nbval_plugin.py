@@ -5,8 +5,6 @@ import re
 import pandas as pd
 import pytest
 
-from gostore.sim.search.call_log import StoryRow
-from gostore.sim.search.call_story import StoryReport
 from gostore.viz.nbval_plugin import PATTERNS
 
 
@@ -14,13 +12,9 @@ def table(run):
     return pd.DataFrame({"nodes": [3, 5], "cpu_s": [0.12 * run, 0.31]})
 
 
-def story(run):
-    return StoryReport([StoryRow(0, "n1", f"call {number}") for number in range(10 * run)], 0, None)
-
-
 OUTPUTS = [
-    lambda run: story(run).html(),
-    lambda run: "\n".join(["", *story(run).text(), ""]),
+    lambda run: f" gostore.sim.{'search.' * run}result.Trial ",
+    lambda run: "; calls of db and fs are recorded only by cluster.load, for 'register' or 'transactions'" * run,
     lambda run: table(run).to_html(),
     lambda run: f"\n{table(run)}\n",
     lambda run: f"\n{table(run * 1234.5).to_string(index=False)}\n",

@@ -40,7 +40,7 @@ class StoryReport:
     def text(self) -> Iterator[str]:
         if not (table := list(self._table(TEXT_ROWS_MAX))):
             return
-        yield "The run, in seconds from the start of the workload:"
+        yield "The run, in seconds since the start of the workload:"
         widths = [max(len(cells[column]) for cells in table) for column in range(3)]
         for time, client, place, call, result, fault in table:
             start = f"  {time:>{widths[0]}}  {client:{widths[1]}}  {place:{widths[2]}}  "

@@ -1,0 +1,142 @@
+"""A saved notebook passes nbval whichever public member of a real cluster ends a cell, and a wrong value fails."""
+
+import ast
+import re
+import subprocess
+import sys
+
+import nbclient
+import nbformat
+import pytest
+
+from tests.viz import lecture_cells
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+MEMBERS = """{
+    f"{owner}.{name}": callable(getattr(globals()[owner], name))
+    for owner in ("cluster", "fs", "db", "cls", "faults", "node") if owner in globals()
+    for name in dir(globals()[owner]) if not name.startswith("_") and not name.endswith("_sync")
+}"""
+
+WRONG_IN_STORE = [
+    ('await fs.stat("/a.txt")', "'size': 11", "'size': 12"),
+    ('await fs.header("/a.txt")', "'etag': '5", "'etag': '4"),
+    ('await fs.list("/")', "'checksum': '6", "'checksum': '7"),
+    ('await db.get("bank", "alice")', "105", "106"),
+    ("await db.shards()", "'healthy'", "'lost'"),
+    ("await db.find_lease(lease.id)", "of 600", "of 60"),
+    ("await node.status()", "'replicas': 3", "'replicas': 2"),
+    ("await cluster.snapshot()", "'online'", "'offline'"),
+    ("await cluster.totals()", "'written_bytes': ", "'written_bytes': 1"),
+    ("await cluster.statistics()", "'corrupt': 0", "'corrupt': 1"),
+    ("cluster.pids()", "[", "[1, "),
+    ("cluster.follow_rumour()", "n2 learns", "n9 learns"),
+    ("faults", "isolate(node='n3')", "isolate(node='n2')"),
+]
+WRONG_IN_PROTOCOL = [
+    ("await cluster.totals()", "'sent': 1", "'sent': 2"),
+    ("cluster.deliveries", "hello", "bye"),
+    ('await cluster.load("n1", "send", clients=1, count=3)', "<td>sent", "<td>lost"),
+    ('{"pid": 5, "time_s": 0.25, "mtime": 3}', "0.25", "0.5"),
+]
+
+
+class Lecture:
+    """A notebook that is written and executed cell by cell. ``wrong`` has the cells that must fail."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.notebook = nbformat.v4.new_notebook()
+        self.client = nbclient.NotebookClient(self.notebook, allow_errors=True)
+        self.wrong = []
+
+    def run(self, source):
+        cell = nbformat.v4.new_code_cell(source)
+        if source.endswith("# refused"):
+            cell.metadata.tags = ["raises-exception"]
+        self.notebook.cells.append(cell)
+        return self.client.execute_cell(cell, len(self.notebook.cells) - 1)
+
+    def run_edited(self, source, *edits, is_wrong):
+        data = self.run(source).outputs[-1].data
+        for old, new in edits:
+            assert any(old in text for text in data.values()), data
+            data.update({kind: text.replace(old, new) for kind, text in data.items()})
+        if is_wrong:
+            self.wrong.append(len(self.notebook.cells) - 1)
+
+    def validate(self):
+        nbformat.write(self.notebook, self.folder / "lecture.ipynb")
+        command = [sys.executable, "-m", "pytest", "-vv", "--nbval", "--nbval-current-env", "lecture.ipynb"]
+        report = subprocess.run(command, check=False, cwd=self.folder, capture_output=True, text=True).stdout
+        (self.folder / "nbval.txt").write_text(report, encoding="utf-8")
+        failed = {int(number) for number in re.findall(r"(?m)^FAILED \S+::Cell (\d+)", report)}
+        unexpected = {number: self.notebook.cells[number].source for number in failed ^ set(self.wrong)}
+        assert not unexpected, f"{unexpected}; see {self.folder / 'nbval.txt'}"
+        assert f"{len(self.notebook.cells) - len(failed)} passed" in report
+
+
+@pytest.fixture
+def lecture(tmp_path):
+    return Lecture(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("setup", "cells", "wrong"),
+    [
+        pytest.param(lecture_cells.STORE_SETUP, lecture_cells.STORE, WRONG_IN_STORE, id="store"),
+        pytest.param(lecture_cells.PROTOCOL_SETUP, lecture_cells.PROTOCOL, WRONG_IN_PROTOCOL, id="protocol"),
+    ],
+)
+def test_each_member_may_end_a_cell_and_only_wrong_values_fail(lecture, setup, cells, wrong):
+    edits = {source: edit for source, *edit in wrong}
+    with lecture.client.setup_kernel(cwd=str(lecture.folder)):
+        lecture.run(setup)
+        members = ast.literal_eval(lecture.run(MEMBERS).outputs[0].data["text/plain"])
+        properties = "\n".join(name for name, is_method in members.items() if not is_method)
+        for source in cells.strip().replace("PROPERTIES", properties).splitlines():
+            lecture.run(source)
+            if source in edits:
+                lecture.run_edited(source, edits.pop(source), is_wrong=True)
+    lecture.validate()
+    assert not edits
+    calls = lecture_cells.STORE + cells
+    assert [name for name, is_method in members.items() if is_method and f"{name}(" not in calls] == []
+
+
+SEARCH = """
+async def count(cluster):
+    await cluster.db.create_container("site")
+    await cluster.db.set("site", "visits", 1)
+
+async def check(cluster):
+    assert await cluster.db.get("site", "visits") == 2
+
+result = gs.search_faults(1, count, check, db={"shards": 1})
+"""
+
+
+def test_real_versions_and_earlier_releases_are_excused_but_simulations_are_exact(lecture):
+    with lecture.client.setup_kernel(cwd=str(lecture.folder)):
+        lecture.run("import gostore as gs\nreal = await gs.launch(1)\nawait real.db.create_container('c')")
+        lecture.run('await real.db.set("c", "k", "a")').outputs[0].data["text/plain"] += "0"  # another version
+        lecture.run_edited('await real.db.get_versioned("c", "k")', (")", "0)"), is_wrong=False)
+        lecture.run_edited('await real.db.get_versioned("c", "k")', ("a", "b"), is_wrong=True)
+        advice = "; calls of db and fs are recorded only by cluster.load(..., record=True), "
+        advice += "for the model 'register' or 'transactions'"
+        lecture.run_edited('gs.check(real.history, "register")', (advice, ""), is_wrong=False)
+        lecture.run("await real.stop()")
+        lecture.run("cluster = await gs.simulate(1, seed=1)")
+        lecture.run_edited('await cluster.fs.write("/a", "a")', ("'mtime': ", "'mtime': 1"), is_wrong=True)
+        released = "<gostore.sim.faults.SimFaults at 0x7f00>"
+        lecture.run_edited("cluster.faults", ("<faults: none>", released), is_wrong=False)
+        lecture.run_edited("cluster.faults", ("none", "isolate(node='n1')"), is_wrong=True)
+        lecture.run(SEARCH)
+        other_row = ("create_container", "drop_container")
+        released_heading = ("seconds since the start", "seconds from the start")
+        lecture.run("result")
+        lecture.run_edited("result", other_row, is_wrong=True)
+        lecture.run_edited("result", other_row, released_heading, is_wrong=False)
+        lecture.run_edited("result", ("== 2", "== 3"), released_heading, is_wrong=True)
+    lecture.validate()
