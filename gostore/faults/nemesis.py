@@ -205,8 +205,8 @@ class Nemesis:
         groups = [arguments.pop("group")] if "group" in arguments else []
         with suppress(BadRequest):  # The node's state does not allow the fault; it may have crashed by itself.
             # The store does not survive the loss of a majority's disks, so such a step is skipped there.
-            can_spare = getattr(self._target, "can_spare", None)
-            if step.word != "lose_disk" or can_spare is None or can_spare(arguments["node"]):
+            can_spare = getattr(self._target, "can_spare", None) if step.word == "lose_disk" else None
+            if can_spare is None or can_spare(arguments["node"]):
                 self._active[index] = await self.inject(step.word, *groups, **arguments)
 
     async def _end(self, index: int, step: Step) -> None:
@@ -236,7 +236,8 @@ class Nemesis:
             return  # it has left the cluster
         if self._target.nodes[name].name in self._stay_down:
             return
-        if name in getattr(self._target, "finished_hosts", ()):
+        # Ask the class first, because a cluster takes a millisecond to word its hint for a missing attribute.
+        if hasattr(self._target.__class__, "finished_hosts") and name in getattr(self._target, "finished_hosts", ()):
             return  # its program has ended as intended, and must not run twice
         state = str(self._target.nodes[name].life)
         try:
