@@ -40,7 +40,7 @@ _GUESSES: Final = {
         "failures",
         "faults",
     ),
-    "channels": ("loss", "drop", "lossy"),
+    "channels": ("loss", "drop", "lossy", "duplicates", "reorder"),
     "always": ("invariant", "invariants", "property"),
     "ask": ("requests", "workload"),
     "latency": ("delay",),
@@ -78,6 +78,7 @@ _MEMBER_GUESSES: Final = {
     "drop_container": ("delete_container", "remove_container"),
     "move": ("mv", "rename"),
     "copy": ("cp",),
+    "transact": ("run_transaction",),
     "abort": ("rollback",),
     "master": ("leader", "primary"),
     "members": ("nodes",),
@@ -118,6 +119,12 @@ _VALUE_NOTES: Final = {
 }
 """The keywords whose value differs from that of the guesses which lead to them."""
 
+_ABSENT_KEYWORDS: Final = {
+    "encoding": "Files hold bytes: call .decode(encoding) on what you read, and .encode(encoding) on what you write. ",
+    **dict.fromkeys(("timeout", "timeout_s"), "On real processes, asyncio.wait_for(call, seconds) limits a call. "),
+}
+"""What to do instead of passing a keyword for which a coroutine has no counterpart."""
+
 KeywordRemedies = Mapping[tuple[str, ...], str]
 """What to do instead of passing each of these keywords, for which ``{keyword}`` stands in the text."""
 
@@ -133,6 +140,8 @@ FS_RECIPES: Final[KeywordRemedies] = {
     ("put", "upload", "put_file", "upload_file"): "did you mean write? It stores a string as the content, so pass a "
     "local file as a Path: fs.write(path, pathlib.Path(file))",
     ("locate", "owner", "owners", "replicas", "where"): "to find a file's replicas, use cluster.locate_file(path)",
+    ("glob", "walk", "find"): "on real processes, fs.to_fsspec() has glob, walk and find. Within one directory, use "
+    "fnmatch.filter([entry['name'] for entry in fs.list_sync(path)], pattern)",
 }
 NODE_RECIPES: Final[KeywordRemedies] = {
     ("alive", "is_alive", "running", "is_running"): "to test whether its process exists, use node.life.alive",
@@ -140,6 +149,8 @@ NODE_RECIPES: Final[KeywordRemedies] = {
 DB_RECIPES: Final[KeywordRemedies] = {
     ("locate", "owner", "owners", "replicas", "where", "leader"): "to find a key's replicas, use "
     "cluster.locate(key, container=container)",
+    ("get_many", "mget", "set_many", "mset", "batch"): "make one call for each key, concurrently with asyncio.gather, "
+    "or atomically in `async with db.transaction() as t`",
     ("cas", "compare_and_set", "compare_and_swap"): "read the version with get_versioned, and then use "
     "db.set(container, key, value, if_version=version)",
 }
@@ -287,7 +298,8 @@ def argument_error(
         # Python blames the last parameter, but any may have been left out.
         given = ", ".join(f"{one} = {value!r:.40}" for one, value in zip(required, args, strict=False))
         return TypeError(f"{name}({', '.join(required)}) needs {len(required)} arguments, but got only {given}")
-    return TypeError(f"{error}. {usage}")
+    remedy = _ABSENT_KEYWORDS.get(unknown[0], "") if unknown and inspect.iscoroutinefunction(function) else ""
+    return TypeError(f"{error}. {remedy}{usage}")
 
 
 def _accepts(function: Callable[..., Any], args: Sequence[Any], keywords: Mapping[str, Any]) -> bool:

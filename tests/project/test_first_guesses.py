@@ -1,5 +1,6 @@
 """A wrong first guess gets advice, and that advice works when it is run."""
 
+import fnmatch
 import pathlib
 import re
 import subprocess
@@ -16,8 +17,11 @@ SMALL = {"db": {"shards": 1}}
 
 
 class Constant:
+    def __init__(self, me, k=0):
+        self.k = k
+
     def on_request(self, request):
-        return 0
+        return self.k
 
 
 @pytest.fixture
@@ -28,7 +32,7 @@ def cluster():
         yield running
 
 
-def advice(kind, code, pattern, **names):
+def advice(kind, code, pattern, /, **names):
     """Return the part of the error of ``code`` that the group of ``pattern`` matches."""
     with pytest.raises(kind) as raised:
         eval(code, {"gs": gs, "Constant": Constant, **names})
@@ -79,6 +83,19 @@ def test_the_advice_for_is_alive_is_false_after_a_kill(cluster):
     assert eval(code)
     node.kill_sync()
     assert not eval(code)
+
+
+def test_the_advice_for_a_directory_and_for_a_pattern_works(cluster, tmp_path):
+    (tmp_path / "a.txt").write_text("content")
+    names = {"fs": cluster.fs, "source": tmp_path, "path": "/d", "pattern": "*.txt", "fnmatch": fnmatch}
+    follow(advice(gs.BadRequest, "fs.write_sync(path, source)", r"use (.*?\))", **names), **names)
+    assert eval(advice(AttributeError, "fs.glob", "use (.*)", **names), names) == ["a.txt"]
+
+
+def test_a_parameter_of_the_class_is_led_to_a_role():
+    code = advice(gs.ConfigError, "gs.simulate(Constant, 1, k=4)", r"(gs.role\(.*?\))")
+    with gs.simulate(eval(code.replace("...", "4")), 1) as cluster:
+        assert cluster.ask_sync("n1", "read") == 4
 
 
 def test_the_recipes_of_the_database_work(cluster):

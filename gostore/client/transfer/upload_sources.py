@@ -57,7 +57,8 @@ def open_source(content: Content) -> BinaryIO:
         try:
             return open(long_path(expand_home(content)), "rb")
         except OSError as error:
-            raise BadRequest(f"{os.fspath(content)!r} cannot be read: {error.strerror}") from None
+            remedy = "; for a directory, use fs.put_tree(source, path)" if os.path.isdir(expand_home(content)) else ""
+            raise BadRequest(f"{os.fspath(content)!r} cannot be read: {error.strerror}{remedy}") from None
     if not hasattr(content, "read"):
         raise BadRequest(f"content is {type(content).__name__}; expected bytes, text, a path or an open binary file")
     return content
