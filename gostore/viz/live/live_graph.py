@@ -71,6 +71,7 @@ class LiveGraphView(GraphView, LiveViewController):
     _shows_values = False
     _is_shown_as_seen = True
     _is_stretched = False
+    _has_undrawn_fault = False
     _moment: DisplayState | None = None
     _read_at: object = None
     """The progress of a simulation at the latest update."""
@@ -157,6 +158,7 @@ class LiveGraphView(GraphView, LiveViewController):
         )
 
     def _on_event(self, event: Event) -> None:
+        self._has_undrawn_fault |= event.kind in ("fault", "node_started")
         if event.kind == "chunk_copied":
             self._changes.copied.add(event.data["chunk"])
         else:
@@ -213,7 +215,8 @@ class LiveGraphView(GraphView, LiveViewController):
     def _draw_moment(self) -> None:
         passed_s = cast("Any", self._source).sim.now - self._snapshot["time_s"]
         is_due = self._poll_s <= POLL_S or passed_s >= self._poll_s  # A longer update_s asks for fewer calls.
-        if is_due and time.monotonic() >= self._rested_s - REST_OWED_S_MAX:
+        if (is_due or self._has_undrawn_fault) and time.monotonic() >= self._rested_s - REST_OWED_S_MAX:
+            self._has_undrawn_fault = False
             self._draw_snapshot(math.inf)
 
     def _show_now(self) -> None:

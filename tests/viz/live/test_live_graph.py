@@ -556,13 +556,13 @@ def test_a_graph_of_two_clusters_follows_the_second_too(cluster, show, start):
             assert f"b{path}" in view.graph
 
 
-def test_a_long_interval_holds_during_a_simulated_repair(cluster, show):
+def test_a_long_interval_draws_a_simulated_fault_but_not_its_repair(cluster, show):
     calls = []
     show(cluster, lambda cluster: calls.append(1) or cluster.graph("ring"), update_s=3600)
     calls.clear()
     cluster.faults.kill_sync("n2")
     cluster.wait_settled_sync()
-    assert calls == []
+    assert calls == [1]
 
 
 def test_a_dense_ring_names_its_nodes_only_in_the_legend(cluster, show):
