@@ -29,7 +29,12 @@ class Change(NamedTuple):
     """A part of the warning that the program must get."""
 
 
-CORRECTED: dict[str, Change] = {}
+CORRECTED: dict[str, Change] = {
+    "post3754/interface/place_of_a_warning": Change("['interface.py']", "a warning names the caller's line"),
+    "post3754/searches/calendar_clock": Change("'passed'", "datetime.now() reads the virtual clock"),
+    "post3754/store/half_of_many_writes": Change("(('IsADirectory', False), True)", "the call has had an effect"),
+    "post3754/store/handlers_of_an_outage": Change("'no effect'", "a definite timeout is also an Unavailable"),
+}
 """The programs whose stored result is wrong."""
 
 CONFLICTS: dict[str, Change] = {
