@@ -34,6 +34,7 @@ async def read_notebook():
     await run_cell("gs.launch(5", names)
     await run_cell("cluster.view(", names)
     cluster, view = names["cluster"], names["view"]
+    view.step(1)  # The reader watches the idle cluster.
     await run_cell("cluster.fs.write(", names)
     view.step(0.2)
     seen = SimpleNamespace(written=view.picture, still=view.svg())
