@@ -39,7 +39,7 @@ _PATTERNS: Final[dict[str, str | Callable[[re.Match[str]], str]]] = {
     r"('etag': '\d+-|<lease |[/\\]gostore-)[0-9a-f]{16,}": r"\1",
     r"(127\.0\.0\.1)(?::\d+|', \d+, \d+)": r"\1",
     r"'packets': \d+, 'bytes': \d+": "",
-    r"('bytes': \d+, 'delay_s': |, true after |<Journal: )[\d.,e-]+": r"\1",
+    r"('bytes': \d+, 'delay_s': |, true after |<Journal: |<Recording of [^:]*: )[\d.,e-]+": r"\1",
     r"(?:stamp=\d+, )?time_s=[\d.e-]+(?=, (?:event|cause)=)": "",
     r"(?<='voters': )\[[^][]*\]": _distinct(r"'[^']*'"),  # in the order in which they have joined
     # A rumour takes any path, but reaches the same nodes. A write takes any route, but needs the same majority.
