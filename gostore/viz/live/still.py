@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.notebook_markup import volatile
@@ -45,6 +45,8 @@ def take_still(view: Any, graph: nx.Graph | None = None) -> Still:
     frame = view._shot().frame
     svg = page_svg(frame, is_compact=True)
     text = _describe(frame) if graph is None else _describe_graph(graph, frame.picture)
+    if getattr(view, "_clock", None) is not None and not frame.walkthrough:
+        text = "; ".join([text, *_simulated_facts(frame.picture, graph)])
     still = Still(live(view.place, image(svg, text)))
     still._svg = svg
     still._text = text
@@ -83,13 +85,16 @@ def _describe(frame: Frame) -> str:
     """Return the subject and its outcome, without leaders, terms, times, or the nodes that a placement has chosen."""
     picture = frame.picture
     if frame.walkthrough:
-        return str(frame.walkthrough["outcome"])
+        return _describe_replay(frame.walkthrough)
     table = picture.get("table", {})
     lines = followed_lines(picture)
     if any(line["kind"] == "value" for line in lines):
         return "; ".join(_describe_keys(lines))
     if lines and lines[0]["label"] == table["selection"]:
-        return f"the {'file' if table['open'] == 'files' else 'key'} {table['selection']}: {_describe_data(lines)}"
+        text = f"the {'file' if table['open'] == 'files' else 'key'} {table['selection']}: {_describe_data(lines)}"
+        if walk := (picture["mark"] or {}).get("walk"):
+            text += f"; the walk on the ring meets {plural(len({node for _, node, _ in walk['stops']}), 'node')}"
+        return text
     for line in lines:
         if line["kind"] == "belief" and line["id"] == table["selection"]:
             beliefs = {"up" if belief == "suspect" else belief for belief in line["cells"].values()}
@@ -101,6 +106,29 @@ def _describe(frame: Frame) -> str:
     return "; ".join([f"{plural(len(picture['nodes']), 'node')}: {states}", *verdicts])
 
 
+def _describe_replay(replay: Mapping[str, Any]) -> str:
+    """Return the outcome, and the step at which two-phase commit has committed. The steps of an abort race."""
+    if replay.get("kind") == "transaction":
+        lines = replay["steps"][-1]["table"]["rows"]["database"]["lines"]
+        first = {outcome: line for line in reversed(lines) for outcome in line["cells"].values()}
+        if "locked" in first and "commit" in first:
+            _, phase, *_ = first["commit"]["label"].split()
+            return f"{replay['outcome']} at the step {phase}"
+    return str(replay["outcome"])
+
+
+def _simulated_facts(picture: Picture, graph: nx.Graph | None) -> Iterator[str]:
+    """Yield the facts that depend on timing, and therefore repeat only in a simulation."""
+    if graph is None:
+        for line in followed_lines(picture):
+            lost = {line["cells"][node] for node, look in line.get("looks", {}).items() if look == "overwritten"}
+            yield from (f"overwritten entry: {words}" for words in sorted(lost))
+    elif graph.graph.get("store_graph") == "replicas":
+        machines = {name for name, kind in graph.nodes(data="kind") if kind == "node"}
+        if count := sum(link.get("change") == "gone" and link["b"] in machines for link in picture["links"]):
+            yield f"{copies(count)} given up"
+
+
 def _describe_keys(lines: list[Picture]) -> Iterator[str]:
     for line in lines:
         if line["kind"] == "value":
@@ -110,6 +138,9 @@ def _describe_keys(lines: list[Picture]) -> Iterator[str]:
             yield from sorted({f"stale replica: {text}" for look, text in values if look == "stale"})
         elif line["kind"] == "heading" and line["note"] == "aborted":  # The values show only a commit.
             yield "the last transaction aborted"
+            latest = (one for one in lines if one["kind"] == "entry" and one["rank"] == 0)
+            if any("no effect" in entry["looks"].values() for entry in latest):
+                yield "a log entry had no effect"
     if any(line.get("look") == "stale" for line in lines):
         yield "a read was stale"
 

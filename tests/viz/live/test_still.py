@@ -55,7 +55,7 @@ def test_a_key_and_its_transactions(store):
         transfer.set("bank", "bob", 100)
         transfer.set("bank", "ann", 100)
     view.follow_transaction("ann", "bob")
-    check(view, "the transaction on ann and bob: committed", "Prepare", "locked")
+    check(view, "the transaction on ann and bob: committed at the step Decide", "Prepare", "locked")
 
     def overtaken_transfer():
         with db.transaction() as late:
@@ -67,13 +67,43 @@ def test_a_key_and_its_transactions(store):
     view.follow_transaction("ann", "bob")
     check(view, "the transaction on ann and bob: aborted", "refuse")
     view.follow("bob")
-    check(view, "the key bob: 70; the last transaction aborted", "leader")
+    check(view, "the key bob: 70; the last transaction aborted; a log entry had no effect", "leader")
     old = cluster.locate_sync("bob", container="bank")["leader"]
     db.get_sync("bank", "bob", via=old)
     cluster.faults.isolate_sync(old)
     db.set_sync("bank", "bob", "<b>")
     db.get_sync("bank", "bob", consistency="stale", via=old)
     check(view, "the key bob: '<b>'; stale replica: 70; a read was stale", "A stale read", "get → 70, stale")
+
+
+def test_a_conflict_within_a_shard_leaves_an_entry_without_effect(store):
+    cluster, view = store
+    view.follow("bob")
+    cluster.db.set_sync("bank", "bob", 1)
+
+    def overtaken_increment():
+        with cluster.db.transaction() as late:
+            late.set("bank", "bob", late.get_sync("bank", "bob") + 1)
+            cluster.db.set_sync("bank", "bob", 7)
+
+    with pytest.raises(Conflict):
+        overtaken_increment()
+    check(view, "the key bob: 7; the last transaction aborted; a log entry had no effect", "no effect")
+
+
+def test_only_a_simulation_counts_the_copies_given_up(store, request):
+    cluster, _ = store
+    for name in "abcd":
+        cluster.fs.write_sync(f"/{name}", name * 30_000)
+    cluster.wait_settled_sync()
+    with closing(cluster.view("replicas")) as view:
+        before = cluster.graph("replicas")
+        cluster.add_node_sync()
+        cluster.wait_settled_sync()
+        moved = before.edges - cluster.graph("replicas").edges
+        count = sum(bool(before.pred[item]) for item, _ in moved)  # The picture folds the shards without a file.
+        fact = f"; {count} copies given up" if request.node.callspec.id == "simulated" else ""
+        check(view, f"the graph 'replicas': 4 files, 4 healthy{fact}")
 
 
 def test_a_file_its_repair_and_the_rumour(store):
@@ -84,6 +114,9 @@ def test_a_file_its_repair_and_the_rumour(store):
     check(view, "the write of /a: acknowledged", "client", "Acknowledgement")
     view.follow("/a")
     check(view, "the file /a: readable, 3 copies", "chunk A")
+    view.show_file("/a")
+    check(view, "the file /a: readable, 3 copies; the walk on the ring meets 3 nodes")
+    view.follow("/a")
     holder = cluster.locate_file_sync("/a")["chunks"][0]["owners"][0]
     cluster.faults.kill_sync(holder)
     cluster.wait_settled_sync()
