@@ -142,7 +142,13 @@ class PictureOracle:
         if step["head"].startswith("Repair: 0 "):
             disks[record.event.node] = disks[record.event.node] - {record.event.data["chunk"]}
         rows = step["table"]["rows"]
-        assert step["table"]["columns"] == list(disks)
+        columns = list(disks)
+        if step["table"]["open"] == "database":  # A transaction omits the nodes that hold nothing in any step.
+            lines = [
+                line for one in self.view.walkthrough["steps"] for line in one["table"]["rows"]["database"]["lines"]
+            ]
+            columns = [name for name in disks if any(name in line["cells"] for line in lines)]
+        assert step["table"]["columns"] == columns
         for name, cell in rows["members"]["summary"].items():
             assert cell.get("word") != "down" or name not in record.epochs, (name, step)
             assert "count" not in cell or cell["count"] <= record.epochs[name], (name, step)
