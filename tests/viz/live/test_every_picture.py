@@ -98,7 +98,7 @@ def test_pictures_and_replays_are_true_under_random_faults(seed, policy):
 
 
 def test_pictures_and_replays_of_a_partition_are_true():
-    counts = audit(1, "raft", ["partition"])
+    counts = audit(1, "raft", ["partition", "kill"])  # The partition alone causes a repair only by chance.
     assert all(counts[kind] for kind in ("reads", "applied", "steps of transactions", "steps of repairs"))
 
 
