@@ -40,6 +40,7 @@ ABOUT: Final[Mapping[str, str]] = {
     "fs_surplus_removed": "Surplus chunk copies removed because other nodes hold them now.",
     "fs_chunks_removed": "Chunks removed.",
     "fs_collections": "Garbage collections of unreferenced chunks.",
+    "fs_held_collection_deferred": "1 while a garbage collection waits for the end of its pause, else 0.",
     "fs_held_chunks": "Chunks that this node stores now.",
     "fs_held_bytes": "Bytes of the chunks held now.",
     "fs_held_repair_active": "1 while this node finds or re-replicates missing chunk copies, else 0.",
