@@ -37,8 +37,8 @@ def test_a_random_instance_names_the_extra():
 
 
 @pytest.mark.parametrize("name", ["GHS", "BellmanFord", "Echo", "Cyclon"])
-def test_a_run_names_the_extra(name):
-    with pytest.raises(NotSupported, match=r"needs networkx.*pip install.*notebook"):
+def test_a_run_names_the_package(name):
+    with pytest.raises(NotSupported, match=r"needs networkx.*pip install.*networkx"):
         gs.run(getattr(gs.algorithms, name))
 
 

@@ -191,5 +191,5 @@ def test_what_nodes_tell(cluster: Testbed) -> None:
 def test_pictures_come_from_elsewhere(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
     assert sorted(cluster.graph().nodes) == ["n1", "n2", "n3", "n4"]
     monkeypatch.setitem(__import__("sys").modules, "gostore.viz.figures", None)
-    with pytest.raises(NotSupported, match=r"plot\(\) needs .*; run .* pip install '\.\[notebook\]'"):
+    with pytest.raises(NotSupported, match=r"plot\(\) needs .*; run.*pip install .*fonttools"):
         cluster.plot()

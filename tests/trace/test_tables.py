@@ -67,7 +67,7 @@ def test_what_does_not_exist_is_refused() -> None:
 
 def test_without_pandas_it_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pandas", None)
-    with pytest.raises(NotSupported, match=r"needs pandas; run .* pip install '\.\[notebook\]'"):
+    with pytest.raises(NotSupported, match=r"needs pandas; run.*pip install .pandas"):
         journal(VIEW).table()
 
 
