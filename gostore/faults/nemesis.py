@@ -236,7 +236,7 @@ class Nemesis:
             return  # it has left the cluster
         if self._target.nodes[name].name in self._stay_down:
             return
-        # Ask the class first, because a cluster takes a millisecond to word its hint for a missing attribute.
+        # Ask the class first, which is quicker than the hint with which a cluster answers a missing attribute.
         if hasattr(self._target.__class__, "finished_hosts") and name in getattr(self._target, "finished_hosts", ()):
             return  # its program has ended as intended, and must not run twice
         state = str(self._target.nodes[name].life)

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from types import CodeType
 from typing import Any, Final
 
+from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.capture.source_lookup import _FUTURES, _compiled, _remember_match, texts_of_file
 from gostore.usercode.capture.source_match import is_rewritten
 
@@ -53,3 +54,10 @@ def _mentions(code: CodeType) -> Iterator[tuple[object, int]]:
             # Python 3.13 merges two instructions for variables if they are on one line.
             values = step.argval if isinstance(step.argval, tuple) else [step.argval]
             yield from ((value, line) for value in values)
+
+
+@self_test("quote the line that has made a call")
+def _tells_edits_apart() -> bool:
+    samples = ("a + b", "a - b", "a + c", "a and b", "a or b")
+    codes = [compile(sample, "<sample>", "eval") for sample in samples]
+    return len({tuple(_mentions(code)) for code in codes}) == len(samples)
