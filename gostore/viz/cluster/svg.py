@@ -118,7 +118,8 @@ def replayed(picture: Picture, walkthrough: Mapping[str, Any]) -> Picture:
 def headline_of(picture: Picture, walkthrough: Mapping[str, Any] | None) -> tuple[str, str]:
     """Return the bold part of the headline, which is the author's caption if there is one, and the rest."""
     story = picture.get("story") or {"head": picture["title"], "more": " · ".join(picture["facts"])}
-    head, more = story["head"], story["more"]
+    head = story["head"]
+    more = story["more"]
     if walkthrough:
         step = _shown_step(walkthrough)
         is_step = "table" in step or walkthrough.get("hop", math.inf) < len(walkthrough["steps"])

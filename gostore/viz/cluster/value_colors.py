@@ -70,7 +70,8 @@ class FloatScale:
         low, high = self._bounds = [min(self._bounds + measured), max(self._bounds + measured)]
         self._has_spread |= len(set(measured)) > 1
         if not self._has_spread:  # The drift of a single value would span the whole scale.
-            low, high = min(low, 0), max(high, 1)
+            low = min(low, 0)
+            high = max(high, 1)
         digits = next((count for count in range(4, 17) if f"{low:.{count - 1}g}" != f"{high:.{count - 1}g}"), 17)
         self.legend = [[f"{self._title}: {low:.{digits}g} to {high:.{digits}g}", ",".join(VIRIDIS), "ramp"]]
         missing = {

@@ -68,7 +68,8 @@ class RecordedView(PictureView, RecordSource):
             previous = self._output
             frames = self._past_frames() if previous is None else [previous.earlier[-1], *previous.later]
             if previous is not None and previous.later:
-                previous.later, previous.bundle = [], None
+                previous.later = []
+                previous.bundle = None
                 self._keep()
             self._output = _Output(current_run(), key_frames([*frames, self._shot().frame]))
             super()._ipython_display_()
@@ -83,10 +84,13 @@ class RecordedView(PictureView, RecordSource):
         if self._output is None or self._shows_past or self.picture["status"] == "stopped":
             return
         with _writing:
-            output, frame = self._output, self._shot().frame
+            output = self._output
+            frame = self._shot().frame
             if _content(frame) != _content((output.later or output.earlier)[-1]):
                 output.later.append(frame)
-                output.bundle, output.is_sent_by_cell, output.changed_s = None, False, time.monotonic()
+                output.bundle = None
+                output.is_sent_by_cell = False
+                output.changed_s = time.monotonic()
             if len(output.later) > FRAMES_MAX:
                 output.later = key_frames(output.later, FRAMES_MAX // 2)
 
@@ -99,7 +103,9 @@ class RecordedView(PictureView, RecordSource):
             if output is None or output.is_sent_by_cell:
                 return
             if output.run is run:
-                output.earlier, output.later, output.bundle = output.earlier + output.later, [], None
+                output.earlier = output.earlier + output.later
+                output.later = []
+                output.bundle = None
             elif output.later:
                 output.later[-1] = replace(output.later[-1], ends_cell=True)
             output.is_sent_by_cell = True
@@ -109,7 +115,9 @@ class RecordedView(PictureView, RecordSource):
         """Fold the later film, which would give away what the stills below it show."""
         with _writing:
             if (output := self._output) is not None and not output.is_folded:
-                output.is_folded, output.bundle, output.is_sent_by_cell = True, None, False
+                output.is_folded = True
+                output.bundle = None
+                output.is_sent_by_cell = False
 
     def _keep(self) -> None:
         with _writing:
@@ -130,7 +138,8 @@ class RecordedView(PictureView, RecordSource):
         return output.bundle
 
     def _drawn_output(self, output: _Output) -> dict[str, Any]:
-        earlier, later = key_frames(output.earlier), key_frames(output.later)
+        earlier = key_frames(output.earlier)
+        later = key_frames(output.later)
         moment = earlier[-1]
         svg = page_with_sequel(moment, LATER, later) if later and not output.is_folded else page_svg(moment)
         html = image(svg, picture_alt_text(moment.picture))
