@@ -17,7 +17,7 @@ from gostore.explore.replay.counterexample import CounterexampleReplay, perform,
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search_config import Setup
 from gostore.system.lazy_views import load_view
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.error_reports import collecting, silenced
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class Trace:
     def replayed(self) -> CounterexampleReplay:
         """The steps, replayed in a simulated cluster. Raises :class:`BadRequest` for a search with ``start``."""
         self._require_token()
-        with quiet():
+        with silenced(), collecting():
             return perform(self.token, self.setup)
 
     @cached_property

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import heapq
-import logging
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
@@ -15,12 +14,10 @@ from gostore.check.history import History, Operation
 from gostore.core.events import Event
 from gostore.protocol.request_identity import RequestId, RequestIds
 from gostore.protocol.value_walk import ATOMS
+from gostore.usercode.runtime.error_reports import is_silenced
 
 PRINTED_MAX: Final = 200
 """Maximum number of the nodes' outputs that are shown under the cell. Later ones appear only in diagrams."""
-
-
-_log = logging.getLogger("gostore.protocol")
 
 
 class ClientRequest(NamedTuple):
@@ -99,10 +96,10 @@ def under_running_cell(write: Callable[[str], object], text: str) -> None:
 def show_note(note: Event, printed: int, origin_s: float = 0.0) -> int:
     """Print a node's output with its name and time, given how many were ``printed``. Return the new number.
 
-    Times are shown relative to ``origin_s``. Nothing is printed beyond :data:`PRINTED_MAX`, or while the protocols'
-    logger is disabled, which is how a grader silences its nodes.
+    Times are shown relative to ``origin_s``. Nothing is printed beyond :data:`PRINTED_MAX`, or while a grader
+    has silenced the nodes.
     """
-    if _log.disabled or printed >= PRINTED_MAX:
+    if is_silenced() or printed >= PRINTED_MAX:
         return printed
     # Escape the characters that standard output cannot encode, as in a redirected script on Windows.
     encoding = getattr(sys.stdout, "encoding", None) or "utf-8"

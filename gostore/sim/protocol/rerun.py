@@ -13,7 +13,6 @@ therefore first repeats the whole run, and refuses it unless it ends in the same
 from __future__ import annotations
 
 import contextlib
-import logging
 import math
 from bisect import bisect_left, bisect_right
 from collections import deque
@@ -30,6 +29,7 @@ from gostore.sim.protocol.control import ProtocolControl
 from gostore.sim.protocol.intervention_log import INTERVENTIONS_MAX, NODES_MAX, STEPS_MAX, Intervention
 from gostore.sim.protocol.invariant_log import InvariantOutcome
 from gostore.testbed.protocol_cluster import PRINTED_MAX
+from gostore.usercode.runtime.error_reports import silenced
 
 CALLBACKS_MAX: Final = 20 * STEPS_MAX
 _CLUSTER_METHODS: Final = ("add_node", "remove_node")
@@ -88,7 +88,7 @@ class Rerun(ProtocolControl):
     @contextlib.contextmanager
     def _repeating(self) -> Iterator[None]:
         logged = None if self._first_run is None else self._first_run.interventions.durations
-        with _unlogged_failures(), self.cluster.interventions.durations.repeating(logged):
+        with silenced(), self.cluster.interventions.durations.repeating(logged):
             yield
 
     def advance(self, seconds: float, until: Callable[[], bool] | None = None) -> None:
@@ -286,14 +286,3 @@ def _outcome(cluster: SimProtocolCluster, has_objects: bool) -> list[Any]:
     apps = cluster.running_instances() if has_objects else {}
     statistics = [counters.statistics() for counters in cluster.interventions.counters.values()]
     return [statistics, {name: fields_in(app, ()) for name, app in apps.items()}]
-
-
-@contextlib.contextmanager
-def _unlogged_failures() -> Iterator[None]:
-    logger = logging.getLogger("gostore.protocol")
-    was_disabled = logger.disabled
-    logger.disabled = True
-    try:
-        yield
-    finally:
-        logger.disabled = was_disabled

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from collections import Counter
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, cast
@@ -10,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 from gostore.sim.machines.net import NetConfig, Network
 from gostore.sim.protocol.direct_driver import expose_datagrams
 from gostore.sim.protocol.packets import PORT, Parts, SimProtocolMessage
+from gostore.usercode.runtime.error_reports import is_silenced
 
 if TYPE_CHECKING:
     from gostore.sim.machines.world import World
@@ -43,7 +43,7 @@ def network_statistics(net: Network, in_flight: int) -> dict[str, Any]:
 def full_buffer_warning(world: World, node: str) -> str:
     """Return the warning that a node's receive buffer has overflowed, or "" if the user needs none."""
     has_chosen_size = world.net.config.receive_buffer_bytes != NetConfig().receive_buffer_bytes
-    if has_chosen_size or logging.getLogger("gostore.protocol").disabled:  # a grader silences its nodes
+    if has_chosen_size or is_silenced():  # a grader silences its nodes
         return ""
     return (
         f"the receive buffer of {node} was full at {world.now:.3f} s, so messages are being dropped; "
