@@ -41,15 +41,16 @@ class LeaseSupport:
         self._asked: dict[str, tuple[int, float]] = {}
         """For each member that has confirmed its support, the incarnation that was asked, and when to ask again."""
 
-    async def require(self) -> None:
+    async def require(self, deadline_s: float) -> None:
         """Raise ``NotSupported`` for members that need an upgrade, or ``Unavailable`` for those that may."""
         view = self._view()
         now_s = asyncio.get_running_loop().time()
+        timeout_s = min(PROBE_TIMEOUT_S, deadline_s - now_s)  # A late refusal would become an indefinite timeout.
         probes = []
         for name in view.online:
             incarnation, until_s = self._asked.get(name, (0, 0.0))
             if incarnation != view.members[name].incarnation or until_s < now_s:
-                probes.append(self._probe(name, view.members[name].incarnation, now_s))
+                probes.append(self._probe(name, view.members[name].incarnation, now_s, timeout_s))
         await gather_tasks(self._endpoint.env, "db-lease-support", probes)
         view = self._view()
         members = {name: one.incarnation for name, one in view.members.items() if one.state is not NodeState.LEFT}
@@ -58,9 +59,9 @@ class LeaseSupport:
         if silent := [name for name in view.online if name not in self._asked]:
             raise Unavailable(f"{', '.join(silent)} did not confirm support for leases: try again")
 
-    async def _probe(self, name: str, incarnation: int, now_s: float) -> None:
+    async def _probe(self, name: str, incarnation: int, now_s: float, timeout_s: float) -> None:
         try:
-            await self._endpoint.call(name, "db", "supports_leases", timeout_s=PROBE_TIMEOUT_S)
+            await self._endpoint.call(name, "db", "supports_leases", timeout_s=timeout_s)
         except UnknownFunction:
             self._outdated[name] = incarnation
             self._asked.pop(name, None)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.client.coordination.leases import Lease
+from gostore.client.coordination.leases import Lease, call_leases
 from gostore.core.errors import BadRequest, LeaseExpired, NotSupported, Unavailable
 from gostore.core.keyvalue import RequestIds
 from gostore.core.lease_records import ATTACHED, LEASES
@@ -175,3 +175,13 @@ def test_invalid_arguments_are_refused(cluster: SimCluster) -> None:
         db.set_sync("c", "k", 1, lease="0" * 16)
     assert raised.value.definite
     assert db.scan_sync("c") == []
+
+
+@pytest.mark.parametrize("timeout_s", [0.8, 1.8, 2.9])
+def test_a_first_lease_in_a_partition_is_refused_before_its_deadline(timeout_s):
+    with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
+        cluster.faults.partition_sync(["n1"], ["n2"], ["n3"])
+        connection = cluster.db._connection()
+        with connection.requests.pending() as request, pytest.raises(Unavailable, match="did not confirm") as raised:
+            cluster.run(call_leases(connection, "lease_grant", "0" * 16, 10, request.to_wire(), timeout_s=timeout_s))
+        assert raised.value.definite
