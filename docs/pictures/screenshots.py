@@ -214,7 +214,7 @@ class ViewRecording:
     def write_files(self, seconds: float, *, after: str) -> None:
         """Write files until the view's summary contains the words ``after``, and then for ``seconds`` more."""
         deadline_s = time.monotonic() + 60
-        while after not in str(self.view.picture["story"]):
+        while after not in str([self.view.picture[part] for part in ("news", "story")]):
             assert time.monotonic() < deadline_s, f"the view still says: {self.view.picture['story']}"
             self._write_file()
         deadline_s = time.monotonic() + seconds
