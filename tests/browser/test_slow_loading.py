@@ -1,5 +1,8 @@
 """Widgets come alive on a page that loads them slowly, and say "Disconnected" only when they are."""
 
+import re
+
+import nbformat
 import pytest
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -107,6 +110,25 @@ def test_every_kind_shows_the_present_while_a_cell_blocks_and_after_a_reload(too
     wait_until_loaded()
     start(tools, page, 3)
     expect("gamma")
+
+
+@pytest.mark.processes
+def test_run_all_shows_the_kill_of_the_readme_and_saves_it(tools, lab, open_slowly, pytestconfig):
+    readme = (pytestconfig.rootpath / "README.md").read_text(encoding="utf-8")
+    launch, kill, *_ = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
+    block = "import os, time\nwhile not os.path.exists('seen'):\n    time.sleep(0.1)"
+    page = open_slowly([launch, kill, block])
+    page.script("jupyterapp.commands.execute('notebook:run-all-cells');")
+    tools.wait_for("the kill", lambda: page.find(".gs-story") and "n2 is down" in tools.text(page, ".gs-story"))
+    (lab.root / "seen").touch()
+    page.wait_idle()
+
+    def saved_picture():
+        page.command("docmanager:save")
+        return nbformat.read(lab.root / "slow.ipynb", 4).cells[0].outputs[0].data["image/svg+xml"]
+
+    tools.wait_for("the saved kill", lambda: "n2 is down" in saved_picture())
+    assert "all healthy" in saved_picture()
 
 
 def test_a_silent_kernel_is_not_disconnected_but_one_that_has_ended_is(tools, lab, open_slowly):
