@@ -8,6 +8,7 @@ between cells and while a cell awaits. Nodes never import this module.
 from __future__ import annotations
 
 import asyncio
+import atexit
 import logging
 import threading
 import time
@@ -19,6 +20,10 @@ from gostore.system.browser import IN_TAB
 log = logging.getLogger(__name__)
 
 STOP_TIMEOUT_S: Final = 5.0
+
+_exiting: Final = threading.Event()
+"""Set when Python exits. The kernel's sockets are closing then, so an update would print a traceback."""
+atexit.register(_exiting.set)
 
 
 class PeriodicThread:
@@ -79,6 +84,8 @@ class PeriodicThread:
                 self._wake.clear()
                 if self._stopped.is_set():
                     return
+            if _exiting.is_set():
+                return
             self._nudged = False
             self._call()
             self._stopped.wait(self._rest_s)

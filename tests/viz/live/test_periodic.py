@@ -1,6 +1,8 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 import threading
 
 import pytest
@@ -106,3 +108,27 @@ def test_without_threads_it_works_on_the_event_loop(caplog: pytest.LogCaptureFix
 
     assert asyncio.run(asyncio.wait_for(main(), WAIT_S)) >= 5
     assert "full of bees" in caplog.text
+
+
+NUDGE_AT_EXIT = """
+import atexit
+
+@atexit.register
+def nudge():
+    updates.nudge()
+    updates._thread.join()
+    print("ended")
+
+from gostore.viz.live.periodic import PeriodicThread
+
+def update():
+    print("updated")
+    updates.stop()
+
+updates = PeriodicThread(update, interval_s=3600, name="view")
+updates.start()
+"""
+
+
+def test_no_update_begins_while_python_exits():
+    assert subprocess.check_output([sys.executable, "-c", NUDGE_AT_EXIT], text=True, timeout=WAIT_S) == "ended\n"
