@@ -32,7 +32,7 @@ from gostore.check.plain_values import plain_history, plain_value
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import as_model
 from gostore.check.result import CheckResult, MultilineText
-from gostore.check.store_calls import prepare_store_calls, store_calls_in
+from gostore.check.store_calls import is_model_of_store_calls, prepare_store_calls
 from gostore.check.txn.checker import Serializability, check_serializable
 from gostore.check.txn.from_requests import as_transactions, has_steps
 from gostore.check.txn.isolation import check_isolation
@@ -61,7 +61,7 @@ def prepare_history(
     """
     if history.model in WORKLOAD_OPERATIONS and model is None:
         raise BadRequest(f"this is a history of Maelstrom's workload {history.model}; run gostore check on its file")
-    if model in (None, "register", TRANSACTIONS) and store_calls_in(history):
+    if is_model_of_store_calls(model, history):
         return prepare_store_calls(history, model, kinds or {}, infers_initial=initial is FROM_HISTORY)
     if history.model == REQUESTS and model is None:
         raise BadRequest(

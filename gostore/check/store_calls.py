@@ -18,6 +18,7 @@ from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.core.errors import BadRequest
 
 VERSIONS: Final = "versions"
+_WRITES: Final = ("write", "put")
 _APART: Final = "record files and transactions on separate clusters"
 
 
@@ -28,16 +29,23 @@ def store_calls_in(history: History) -> list[Operation]:
     return [call for call in history if isinstance(call.argument, dict) and VERSIONS in call.argument]
 
 
+def is_model_of_store_calls(model: object, history: History) -> bool:
+    """Return whether :func:`prepare_store_calls` converts this history for this model."""
+    if model == "key_value":  # A service may append, after which a value that nobody has written is not the first.
+        return 0 < len(store_calls_in(history)) == len(history)
+    return model in (None, "register", TRANSACTIONS) and bool(store_calls_in(history))
+
+
 def prepare_store_calls(
     history: History, model: str | None, kinds: Mapping[str, str | None], *, infers_initial: bool
 ) -> History:
-    """Convert the calls to the ``model`` register or transactions, by default to the first that describes them all."""
+    """Convert the calls to the ``model``: by default to registers or, if necessary, to transactions."""
     history = history.derive(REQUESTS, (call for call in history if kinds.get(call.kind, call.kind) is not None))
     has_transactions = any(call.kind == "transaction" for call in history)
     if model != TRANSACTIONS and not has_transactions:
-        registers = as_model(history, "register", kinds)
+        registers = as_model(history, model or "register", kinds)
         return _with_empty_start(registers) if infers_initial else registers
-    if model == "register":
+    if model not in (None, TRANSACTIONS):
         raise BadRequest('the load has made transactions or partial writes; use gs.check(history, "transactions")')
     for call in history:
         if call.argument.get(VERSIONS) is None:
@@ -57,11 +65,11 @@ def _with_empty_start(history: History) -> History:
     unexplained: dict[str, Any] = {}
     early: dict[str, Any] = {}
     for call, begins in history.moments():
-        if call.kind == "write" and begins and call.outcome is not Outcome.FAIL:
+        if call.kind in _WRITES and begins and call.outcome is not Outcome.FAIL:
             written.add((call.key, repr(call.argument)))
         if begins or not call.known:
             continue
-        if call.kind == "write":
+        if call.kind in _WRITES:
             acknowledged.setdefault(call.key, call.returned or 0)
         elif (call.key, repr(call.result)) not in written:
             unexplained.setdefault(call.key, call.result)
@@ -70,11 +78,11 @@ def _with_empty_start(history: History) -> History:
     initial = early | unexplained
 
     def renamed(call: Operation) -> Operation:
-        value = call.argument if call.kind == "write" else call.result
+        value = call.argument if call.kind in _WRITES else call.result
         if value == initial.get(call.key):
             value = None
         elif value is None:
             value = "<absent>"
-        return replace(call, argument=value) if call.kind == "write" else replace(call, result=value)
+        return replace(call, argument=value) if call.kind in _WRITES else replace(call, result=value)
 
     return history.derive(history.model, map(renamed, history))

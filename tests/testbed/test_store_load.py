@@ -90,6 +90,7 @@ def test_the_history_shows_stale_reads_of_older_data(cluster: Any, consistency: 
         cluster.db.set_sync("t", "k", before)
         cluster.load_sync(None, write_and_read, clients=1, count=3, record=True)
     assert gs.check(cluster.history, "register").outcome == outcome
+    assert gs.check(cluster.history, "key_value").outcome == outcome
     assert gs.check(cluster.history, "transactions", strict=True).outcome == outcome
     assert gs.check(History.load(cluster.history.dump())).outcome == outcome
 
