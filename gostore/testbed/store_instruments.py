@@ -143,7 +143,7 @@ class StoreInstruments(Cluster):
                 ``"write"`` registers. The request ``"transaction"`` runs them in the container ``load``.
             steps_max: The most steps of a transaction.
             record: Whether the load's reads and writes enter :attr:`history`, for ``gs.check``. Nothing else may write
-                its keys meanwhile.
+                its keys meanwhile. A check does not compare its reads with the writes of another load.
             insert: Whether a YCSB workload first inserts its records. Otherwise it uses those of an earlier load.
             keep_results: Whether the column ``result`` keeps the replies. It always keeps the errors' texts.
 
