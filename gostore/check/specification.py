@@ -30,6 +30,7 @@ from gostore.check.predicates import (
 from gostore.check.run_view import Scenario
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
+from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import from_numpy_scalar, is_exact_int
 from gostore.protocol import NodePrograms, prepare_nodes
 from gostore.protocol.assumptions import ASSUMED, assumptions_of
@@ -97,6 +98,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 
+@suggests_keywords
 @dataclass(frozen=True, slots=True)
 class Specification:
     """A scenario and the properties that must hold in it, which every engine accepts in place of a class.

@@ -63,6 +63,7 @@ _ALL_GUESSES: Final = _GUESSES | {
     "if_version": ("version", "expected"),
     "lease": ("ttl", "expire", "expires"),
     "size": ("length",),
+    "env": ("environ", "environment"),
 }
 """The same, and the guesses for the keywords of a cluster and its methods."""
 
@@ -260,7 +261,10 @@ def raise_missing_attribute(owner: object, name: str, hint: str) -> NoReturn:
 
 
 def suggests_keywords(function: F) -> F:
-    """Let a function answer arguments that do not fit it, such as ``colour``, with :func:`argument_error`."""
+    """Let a function or dataclass answer unsuitable arguments, such as ``colour``, with :func:`argument_error`."""
+    if "__dataclass_fields__" in vars(function):  # Its constructor is generated, and cannot have a decorator.
+        cast("Any", function).__init__ = suggests_keywords(vars(function)["__init__"])
+        return function
 
     @functools.wraps(function)
     def call(*args: Any, **keywords: Any) -> Any:

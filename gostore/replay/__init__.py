@@ -9,6 +9,7 @@ simulated cluster replays a run of real processes (``replay/replay_cluster.py``)
 
 from __future__ import annotations
 
+import inspect
 import os
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast, overload
@@ -19,6 +20,7 @@ from gostore.check.specification import Specification, specification_of
 from gostore.core import replay_token
 from gostore.core.errors import BadRequest
 from gostore.core.replay_token import TokenKind
+from gostore.core.usage_hints import meant_keyword
 from gostore.recordings.recording import SUFFIX, Recording, as_recording
 from gostore.system.lazy import callable_package
 
@@ -151,7 +153,11 @@ def replay(
             raise BadRequest("this token is from gs.search_faults on the store; pass only the arguments of that search")
         return _replay_search(cast(str, token), protocol, check, options)
     if options:
-        raise TypeError(f"replay() got an unexpected keyword argument {next(iter(options))!r}")
+        keyword = next(iter(options))
+        *known, _ = inspect.signature(replay).parameters
+        meant = meant_keyword(keyword, known)
+        remedy = f"did you mean {meant!r}?" if meant else f"its arguments are {', '.join(known)}"
+        raise TypeError(f"replay() got an unexpected keyword argument {keyword!r}; {remedy}")
     spec = specification_of(
         protocol, others=others, byzantine=byzantine,
         check=check, initial=initial, kinds=kinds, always=always, peek=peek,

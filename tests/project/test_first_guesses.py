@@ -116,10 +116,25 @@ def test_the_recipes_of_the_database_work(cluster):
         ("list(cluster.db.scan_sync('c', {}='k'))", "prefx"),
         ("cluster.db.get_sync('c', 'k', {}='n1')", "node"),
         ("gs.assumes({}='fifo')", "channel"),
+        ("gs.Host('app:main', {}=['-v'])", "args"),
+        ("gs.Host('app:main', {}=dict(ID='1'))", "environment"),
+        ("gs.Specification(Constant, {}=lambda nodes: None)", "invariant"),
+        ("gs.Specification(Constant).replace({}=1)", "crash"),
+        ("gs.GraphView(cluster.graph(), {}='a').close()", "titel"),
+        ("gs.ClusterView(cluster, {}=True).close()", "docked"),
     ],
 )
 def test_a_guessed_keyword_leads_to_one_that_is_accepted(cluster, call, guess):
     eval(call.format(advice(TypeError, call.format(guess), r"did you mean '(\w+)'", cluster=cluster)))
+
+
+def test_a_guessed_keyword_of_a_replay_leads_to_the_right_one():
+    def never(nodes):
+        return "wrong"
+
+    token = gs.explore(Constant, 1, ask={"n1": ["read"]}, always=never).token
+    meant = advice(TypeError, "gs.replay(token, Constant, invariant=None)", r"did you mean '(\w+)'", token=token)
+    assert gs.replay(token, Constant, **{meant: never}).outcome == "violated"
 
 
 def test_surplus_arguments_get_the_form_of_the_call(cluster):

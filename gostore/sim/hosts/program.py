@@ -15,6 +15,7 @@ from types import CodeType
 from typing import Any, Final
 
 from gostore.core.errors import ConfigError
+from gostore.core.usage_hints import suggests_keywords
 from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.module_origin import home_of, is_library
 
@@ -41,6 +42,7 @@ class Host:
         ConfigError: An argument is invalid, or the script does not exist.
     """
 
+    @suggests_keywords
     def __init__(
         self,
         target: str | os.PathLike[str] | Program,

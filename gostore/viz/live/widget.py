@@ -364,6 +364,7 @@ class GraphView(RecordedView):
     error: Exception | None = None
     """The exception that has prevented the latest update from a cluster, if any."""
 
+    @suggests_keywords
     def __init__(self, graph: nx.Graph, *, layout: GraphLayout = "auto", title: str = "", dock: bool = False) -> None:
         self._layout = layout
         self._colors = ValueColors()
