@@ -98,6 +98,14 @@ def test_a_parameter_of_the_class_is_led_to_a_role():
         assert cluster.ask_sync("n1", "read") == 4
 
 
+@pytest.mark.parametrize("path", ["/a", "/a.txt"])
+def test_a_dictionary_of_files_leads_to_its_items(cluster, path):
+    files = {path: b"content"}
+    argument = advice(ValueError, "fs.write_many_sync(files)", "pass (.*)", fs=cluster.fs, files=files)
+    cluster.fs.write_many_sync(eval(argument))
+    assert cluster.fs.read_sync(path) == b"content"
+
+
 def test_the_recipes_of_the_database_work(cluster):
     names = {"cluster": cluster, "db": cluster.db, "container": "c", "key": "k", "value": 8}
     assert follow(advice(AttributeError, "db.owner", "use (.*)", **names), **names)["owners"] == ["n1"]

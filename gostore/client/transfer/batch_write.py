@@ -107,6 +107,16 @@ def batch_small_files(items: Iterable[T], place: Callable[[T], tuple[str, int] |
         yield group
 
 
+def _checked_pair(file: Any) -> tuple[str, Content]:
+    """Return an item of the files of ``write_many``. Raises ``ValueError`` or ``TypeError`` unless it is a pair."""
+    try:
+        path, content = [file] if isinstance(file, str) else file  # A path of two letters would pass for a pair.
+    except (TypeError, ValueError) as error:
+        remedy = "for a dictionary, pass files.items()"
+        raise type(error)(f"write_many takes pairs (path, content), got {file!r:.60}; {remedy}") from None
+    return path, content
+
+
 def _is_immutable(content: Content) -> bool:
     return isinstance(content.obj if isinstance(content, memoryview) else content, bytes | str)
 
@@ -131,7 +141,8 @@ async def _batch_as_awaited(
 ) -> AsyncGenerator[list[tuple[str, Content]], None]:
     """Yield the batches of an asynchronous iterator."""
     pending: list[tuple[str, Content]] = []
-    async for path, content in files:
+    async for file in files:
+        path, content = _checked_pair(file)
         frozen = _frozen(path, content)
         batches = list(batch_small_files([*pending, (path, frozen)], directory_and_size))
         pending = batches.pop() if _is_immutable(frozen) else []
@@ -158,7 +169,8 @@ async def write_as_yielded(
     """
     check_in_flight(in_flight)
 
-    def split(pairs: Iterable[tuple[str, Content]]) -> Iterator[list[tuple[str, Content]]]:
+    def split(items: Iterable[tuple[str, Content]]) -> Iterator[list[tuple[str, Content]]]:
+        pairs = map(_checked_pair, items)
         frozen = ((path, _frozen(path, content) if is_lazy(files) else content) for path, content in pairs)
         return batch_small_files(frozen, directory_and_size)
 
