@@ -15,8 +15,9 @@ poll. A simulated store stands still meanwhile, and pauses for pictures while a 
 A simulated cluster has a clock (:mod:`gostore.viz.live.simulation_clock`), which its views share, and the first thread
 advances. The third attribute, ``walkthrough``, holds a write or a rumour that is being followed
 (:mod:`gostore.viz.live.following`). For a user's protocol, :mod:`gostore.viz.live.protocol_watch` adds the nodes'
-states to the picture. For the store, :mod:`gostore.viz.live.store_following` adds the table. A live graph
-(:mod:`gostore.viz.live.live_graph`) draws its own picture at the same moments.
+states to the picture. For the store, :mod:`gostore.viz.live.store_following` adds the table, and
+:mod:`gostore.viz.live.ring_marking` the marker of a key or file. A live graph (:mod:`gostore.viz.live.live_graph`)
+draws its own picture at the same moments.
 
 A view is *suspended* when its cell has run again, and neither a page nor the program has it. It then has no threads and
 no subscriptions. It is not closed, because ``Out`` still has it, and it resumes when it is used.
@@ -34,7 +35,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from gostore.core.errors import ConfigError, NotFound, NotSupported
+from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.view_arguments import Show
@@ -55,18 +56,17 @@ from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, w
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
 from gostore.viz.live.filming import Filming
 from gostore.viz.live.following import SAMPLE_PATH
-from gostore.viz.live.key_markers import Location, Mark, file_mark, key_mark, shown_mark
-from gostore.viz.live.lecture_demos import FAILS, DemoRunner
+from gostore.viz.live.key_markers import shown_mark
+from gostore.viz.live.lecture_demos import DemoRunner
 from gostore.viz.live.load_strip import load_strip
 from gostore.viz.live.periodic import pump_of_view
 from gostore.viz.live.protocol_watch import ProtocolWatch
+from gostore.viz.live.ring_marking import RingMarking
 from gostore.viz.live.run_navigator import RunNavigator
 from gostore.viz.live.service_watch import watch_of
 from gostore.viz.live.simulated_moments import RETRY_S, SimulatedMoments
 from gostore.viz.live.simulation_clock import AUTO, SimulationClock
 from gostore.viz.live.steering import OPEN_VIEWS
-from gostore.viz.live.store_following import StoreFollowing
-from gostore.viz.store_table.table import Selection
 
 if TYPE_CHECKING:
     from gostore.testbed.index.reader import ClusterIndex
@@ -112,7 +112,7 @@ _running: Final[list[LiveViewController]] = []
 """The views that have not ended, oldest first."""
 
 
-class LiveViewController(StoreFollowing, Filming):
+class LiveViewController(RingMarking, Filming):
     """Keeps the state of a live view up to date and handles messages from its front end.
 
     Subclasses supply the attributes ``picture`` (the view model), ``ring`` (the drawing data of the token ring) and
@@ -157,8 +157,6 @@ class LiveViewController(StoreFollowing, Filming):
         """Takes the place of the clock's lock for real processes. Acquire it before the other two."""
         self._sampler = Sampler()
         self._gauges = Gauges()
-        self._mark: dict[str, Any] | None = None
-        self._locator: Callable[[], dict[str, Any]] | None = None
         self._note = ""
         self._former_tokens: dict[str, float] = {}
         self._last_ring: dict[str, Any] = {"owners": [], "arcs": []}
@@ -407,49 +405,6 @@ class LiveViewController(StoreFollowing, Filming):
             return True
         return any(seen and max(reported_s, self._cell_s) > since_s for seen, reported_s in self._visibility.values())
 
-    def show_key(self, key: str, container: str | None = None) -> None:
-        """Mark an object's shard and its holders on the token ring or, without ``container``, a key's preference list.
-
-        Errors from the cluster propagate.
-
-        Args:
-            key: Any key. No object needs to have it.
-            container: The container of the object. Without one, the mark does not say where any data is.
-        """
-        options = {} if container is None else {"container": container}
-
-        def read(store: ClusterIndex, found: Location) -> Location:
-            if "shard" in found:  # It stays known while the catalogue of containers is down.
-                return {**found, **store.locate_shard(found["shard"])}
-            return store.locate(found.get("key", key), container)
-
-        self._track_location(key, lambda: self._source.locate_sync(key, **options), read, key_mark)
-
-    def show_file(self, path: str) -> None:
-        """Mark where a file is stored on the live view's token ring, and highlight its replicas.
-
-        Errors from the cluster propagate.
-
-        Args:
-            path: The file's path in the cluster.
-        """
-        self._track_location(
-            path, lambda: self._source.locate_file_sync(path), lambda store, _: store.locate_file(str(path)), file_mark
-        )
-        self._select(Selection(path, "files"))
-
-    def show_nothing(self) -> None:
-        """Stop following a file, key or node, remove its marker from the ring, and close a replay."""
-        if self._is_closed:
-            return
-        self._close_walkthrough()
-        self._unmark()
-        self._select(Selection())
-
-    def _unmark(self) -> None:
-        self._locator = None
-        self._set_mark(None)
-
     def play(self, speed: float | str | None = None) -> None:
         """Let a simulated cluster's time pass while the view is on screen and no cell runs.
 
@@ -676,12 +631,7 @@ class LiveViewController(StoreFollowing, Filming):
                 snapshot = self._snapshot
                 note = f"no answer: {str(error) or type(error).__name__}"
         self._asked_s = None
-        locate = self._locator
-        if locate is not None and (self._store or _data_placement(snapshot) != _data_placement(self._snapshot)):
-            with contextlib.suppress(*FAILS):
-                mark = locate()
-                with self._drawing:
-                    self._mark = mark if self._locator is locate else self._mark
+        self._update_mark(snapshot)
         with self._drawing:
             if watch is not self._protocol or self._ended:  # the snapshot is of a cluster that is no longer shown
                 return
@@ -949,54 +899,6 @@ class LiveViewController(StoreFollowing, Filming):
             case "close":
                 self._director.close()
 
-    def _locate(self, text: str) -> None:
-        try:
-            if not text:
-                self.show_nothing()
-            elif text.startswith("/"):
-                self.show_file(text)
-            else:
-                self.show_key(text)
-        except FAILS as error:
-            self._locator = None
-            self._set_mark({"name": text, "error": str(error)})
-
-    def _track_location(
-        self,
-        name: str,
-        ask: Callable[[], Location],
-        read: Callable[[ClusterIndex, Location], Location],
-        mark_of: Callable[[str, Location], Mark],
-    ) -> None:
-        """Keep a marker up to date. A store's index is ``read``, so that the marker agrees with the table."""
-        self._check_open()
-        store = self._store
-        found: Location = {}
-        if store is not None and isinstance(name, str):
-            with store.polling, contextlib.suppress(*FAILS):
-                store.poll()
-                found = read(store, found)
-        found = found or ask()  # The cluster has the precise error.
-
-        def locate() -> Mark:
-            if store is None:
-                return mark_of(name, ask())
-            if self._index is None:  # The view of a service does not poll by itself.
-                store.poll(SNAPSHOT_S)
-            try:
-                return mark_of(name, read(store, found))
-            except NotFound as error:
-                return {"name": name, "error": str(error)}
-
-        self._close_walkthrough()
-        self._locator = locate
-        self._set_mark(mark_of(name, found))
-
-    def _set_mark(self, mark: dict[str, Any] | None) -> None:
-        with self._drawing:
-            self._mark = mark
-        self._draw()
-
 
 def checked_interval_s(update_s: Any) -> float:
     """Return a view's ``update_s``. Raises :class:`ConfigError` unless a thread can wait for that long."""
@@ -1004,9 +906,3 @@ def checked_interval_s(update_s: Any) -> float:
     if update_s > threading.TIMEOUT_MAX:
         raise ConfigError(f"update_s = {update_s!r:.40}: expected at most {threading.TIMEOUT_MAX:,.0f} seconds")
     return float(update_s)
-
-
-def _data_placement(snapshot: Mapping[str, Any]) -> list[Any]:
-    """Return the parts of a cluster snapshot that change when data moves: token ring, repair status, chunk counts."""
-    nodes = [[node["name"], node.get("alive"), node.get("chunks")] for node in snapshot["nodes"]]
-    return [snapshot.get("arcs"), snapshot.get("repair"), snapshot.get("health"), nodes]
