@@ -98,7 +98,9 @@ def document(parts: Sequence[str], width: int, height: int, about: str, paper: s
 
 
 def _shown_step(walkthrough: Mapping[str, Any]) -> Any:
-    return walkthrough["steps"][: walkthrough.get("hop", len(walkthrough["steps"])) + 1][-1]
+    steps = walkthrough["steps"]
+    last = len(steps) - 1
+    return steps[min(walkthrough.get("hop", last), last)]
 
 
 def replayed(picture: Picture, walkthrough: Mapping[str, Any]) -> Picture:
@@ -107,24 +109,27 @@ def replayed(picture: Picture, walkthrough: Mapping[str, Any]) -> Picture:
     if "table" not in step:
         return picture
     then = step["table"]["rows"]["files"]["summary"]
-    down, up = {"state": "down", "look": "gone"}, {"state": "", "look": "ok"}  # The history knows no more.
-    nodes = [
-        node | (down if then[node["id"]].get("word") == "down" else up) if node["id"] in then else node
-        for node in picture["nodes"]
-    ]
+    # The history knows only whether a node was down.
+    down = {"state": "down", "look": "gone"}
+    up = {"state": "", "look": "ok"}
+    states = {name: down if cell.get("word") == "down" else up for name, cell in then.items()}
+    nodes = [node | states.get(node["id"], {}) for node in picture["nodes"]]
     return picture | {"table": step["table"], "nodes": nodes}
 
 
 def headline_of(picture: Picture, walkthrough: Mapping[str, Any] | None) -> tuple[str, str]:
     """Return the bold part of the headline, which is the author's caption if there is one, and the rest."""
-    story = picture.get("story") or {"head": picture["title"], "more": " · ".join(picture["facts"])}
-    head = story["head"]
-    more = story["more"]
     if walkthrough:
         step = _shown_step(walkthrough)
         is_step = "table" in step or walkthrough.get("hop", math.inf) < len(walkthrough["steps"])
         head = step.get("head", walkthrough["title"])
         more = step["caption"] if is_step else walkthrough["note"]
+    elif story := picture.get("story"):
+        head = story["head"]
+        more = story["more"]
+    else:
+        head = picture["title"]
+        more = " · ".join(picture["facts"])
     return (picture["caption"], head) if picture.get("caption") else (head, more)
 
 

@@ -62,7 +62,9 @@ class NodeColumns:
         self._nodes = {node["id"]: node for node in picture["nodes"]}
         self._roles = picture["consensus"]["roles"]
         widest = max((text_px(_label_of(line)) for line in lines if line["kind"] != "heading"), default=0)
-        self._label_px = max(64, min(widest + 12, LABEL_PX, sheet.width - PITCH_PX_MIN * len(nodes), 0.4 * sheet.width))
+        spare_px = sheet.width - PITCH_PX_MIN * len(nodes)
+        room_px = min(LABEL_PX, spare_px, 0.4 * sheet.width)
+        self._label_px = max(64, min(widest + 12, room_px))
         self._pitch = (sheet.width - self._label_px) / max(len(nodes), 1)
         self._xs = {node: self._label_px + self._pitch * (number + 0.5) for number, node in enumerate(nodes)}
         self._legend: dict[str, str] = {}
@@ -144,18 +146,17 @@ class NodeColumns:
         if line["kind"] == "belief" or text in _SYMBOLS:
             text = self._fitted(text)
         is_large = line["kind"] == "value" and look != "none" and text_px(text, 15, 600) <= cell.width
-        cell.write(
-            text, _color_of(look), 15 if is_large else 11, 600 if is_large or look == "leader" else 400, "middle"
-        )
+        size = 15 if is_large else 11
+        weight = 600 if is_large or look == "leader" else 400
+        cell.write(text, _color_of(look), size, weight, "middle")
         if line["kind"] == "entry" and look != "applied":
             notes.append(look)
         cell.write(", ".join(filter(None, notes)), _color_of(look, MUTED), anchor="middle")
         if line["kind"] == "entry":
             dashes = "" if look in ("committed", "no effect") else ' stroke-dasharray="3 2"'
             outline = f'fill="none" stroke="{_color_of(look, MUTED)}"{dashes}'
-            cell.parts.insert(
-                0, _box(cell.left, 2, cell.width, cell.y, f'fill="{_SHADE}"' if look == "applied" else outline)
-            )
+            style = f'fill="{_SHADE}"' if look == "applied" else outline
+            cell.parts.insert(0, _box(cell.left, 2, cell.width, cell.y, style))
             cell.y += 1
         return cell
 

@@ -10,12 +10,10 @@ import traitlets
 from gostore.core.notebook_markup import volatile
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.page_svg import page_svg
-from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.film.captions import Position
 from gostore.viz.film.frames import Frame
 from gostore.viz.film.playback import Shot
 from gostore.viz.saving import save
-from gostore.viz.static_image import live_image
 from gostore.viz.widget_base import FallbackWidget
 
 
@@ -46,13 +44,6 @@ class PictureView(FallbackWidget):
             OSError: The file cannot be written.
         """
         return save(self.svg(), path)
-
-    def still(self) -> str:
-        return live_image(self.place, self._moving(), picture_alt_text(self.picture))
-
-    def _moving(self) -> str:
-        """Return the SVG that a notebook shows without a kernel. Subclasses may animate it."""
-        return self.svg()
 
     def _bundle(self) -> dict[str, Any]:
         # A notebook shows the HTML. An export to PDF cannot, and takes the SVG.

@@ -19,6 +19,7 @@ from gostore.protocol.class_loading import Program
 from gostore.protocol.layer_views import Hide
 from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.sim.protocol.rerun import can_rerun, discard
+from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.film.captions import PAUSE_S, Caption, Position, check_seconds, figure_names
 from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.focus import describe_missing_figure
@@ -29,7 +30,7 @@ from gostore.viz.live.counterexample_films import StepNotes, film_counterexample
 from gostore.viz.live.journal_film import film_of_journal
 from gostore.viz.protocol_state.encodings import Encodings
 from gostore.viz.spacetime.run import Run
-from gostore.viz.static_image import can_be_replaced
+from gostore.viz.static_image import can_be_replaced, live_image
 
 
 class FilmPlayer(PictureView, FinishedResult):
@@ -165,8 +166,9 @@ class FilmPlayer(PictureView, FinishedResult):
     def _shot(self) -> Shot:
         return self._shots[-1]
 
-    def _moving(self) -> str:
-        return stored_animation([shot.frame for shot in self._shots])
+    def still(self) -> str:
+        animation = stored_animation([shot.frame for shot in self._shots])
+        return live_image(self.place, animation, picture_alt_text(self.picture))
 
 
 class Recording(FilmPlayer):

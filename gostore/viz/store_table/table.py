@@ -90,8 +90,10 @@ def live_table(
         if requests is not None:
             RequestLines(requests, selection.replicas, picture, activity.started_ms).add_to(database)
         if transaction and (transaction.id or transaction.outcome != "commit"):
-            database["lines"].append(line := transaction_heading(transaction))
-            database["words"], database["state"] = database["state"], f"{line['label']}: {line['note']}."
+            line = transaction_heading(transaction)
+            database["lines"].append(line)
+            database["words"] = database["state"]
+            database["state"] = f"{line['label']}: {line['note']}."
             database["outcome"] = database["state"]
     wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]
     columns = _choose_columns(picture, wanted)
