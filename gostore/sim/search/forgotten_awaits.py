@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import gc
 import inspect
-import sys
 import threading
 import warnings
 from collections import deque
@@ -19,7 +18,7 @@ from types import CellType, CoroutineType
 from typing import Any, Final
 
 from gostore.sim.machines.determinism_guard import current_scheduler
-from gostore.sim.search.user_lines import LineFinder
+from gostore.sim.search.user_lines import LineFinder, tracking_origins
 from gostore.usercode.module_origin import is_library_file
 
 _WARNING_HOOK: Final = "_warn_unawaited_coroutine"
@@ -75,13 +74,8 @@ class ForgottenAwaits:
 
     @contextmanager
     def _tracking_origins(self) -> Iterator[None]:
-        depth = sys.get_coroutine_origin_tracking_depth()
-        sys.set_coroutine_origin_tracking_depth(max(depth, 1))
-        try:
-            with self._around():
-                yield
-        finally:
-            sys.set_coroutine_origin_tracking_depth(depth)
+        with tracking_origins(), self._around():
+            yield
 
     def _excuse(self, task: asyncio.Task[Any]) -> None:
         coroutine: Any = task.get_coro()

@@ -24,7 +24,7 @@ from gostore.sim.machines.errors import NoFaultWarning
 from gostore.sim.search.call_faults import CallFaults, is_call_fault
 from gostore.sim.search.call_log import ORIGIN_DEPTH, CallLog, OutputTap
 from gostore.sim.search.program_sources import ProgramSources
-from gostore.sim.search.user_lines import LineFinder
+from gostore.sim.search.user_lines import LineFinder, tracking_origins
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
 
 if TYPE_CHECKING:
@@ -129,14 +129,9 @@ class ObservedProgram:
     @contextmanager
     def _running(self) -> Iterator[None]:
         """Surround each stretch in which the simulation advances."""
-        depth = sys.get_coroutine_origin_tracking_depth()
-        sys.set_coroutine_origin_tracking_depth(max(depth, 1))
         tap = OutputTap(self.log, is_shown=self.shows_output)
-        try:
-            with self._sources.installed(), tap:
-                yield
-        finally:
-            sys.set_coroutine_origin_tracking_depth(depth)
+        with tracking_origins(), self._sources.installed(), tap:
+            yield
 
 
 def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Coroutine[Any, Any, None]:

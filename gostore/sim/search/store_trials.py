@@ -142,9 +142,8 @@ class StoreTrialRunner(TrialRunner):
         # A token does not say which Python has made it, and that decides how the calls in comprehensions are numbered.
         self._counts_as_other_python = True
         other = self.run_control(seed, schedule)
-        self._counts_as_other_python = other.ends_search or len(other.program.faults.begun) > len(
-            trial.program.faults.begun
-        )
+        has_more_faults = len(other.program.faults.begun) > len(trial.program.faults.begun)
+        self._counts_as_other_python = other.ends_search or has_more_faults
         return other if self._counts_as_other_python else trial
 
     def _watch(self, trial: Trial) -> list[FaultyRun]:

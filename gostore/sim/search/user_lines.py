@@ -8,8 +8,8 @@ import inspect
 import linecache
 import sys
 import traceback
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 from functools import cache
 from itertools import takewhile
 from pathlib import Path
@@ -41,6 +41,17 @@ class Line(NamedTuple):
 
 def is_user_frame(frame: FrameType) -> bool:
     return not is_standard(frame.f_globals.get("__name__"))
+
+
+@contextmanager
+def tracking_origins() -> Iterator[None]:
+    """Let each coroutine that is created within a block remember the line that has created it."""
+    depth = sys.get_coroutine_origin_tracking_depth()
+    sys.set_coroutine_origin_tracking_depth(max(depth, 1))
+    try:
+        yield
+    finally:
+        sys.set_coroutine_origin_tracking_depth(depth)
 
 
 class LineFinder:
