@@ -130,6 +130,7 @@ def test_the_recipes_of_the_database_work(cluster):
         ("gs.Specification(Constant).replace({}=1)", "crash"),
         ("gs.GraphView(cluster.graph(), {}='a').close()", "titel"),
         ("gs.ClusterView(cluster, {}=True).close()", "docked"),
+        ("cluster.space_time({}=0)", "since"),
     ],
 )
 def test_a_guessed_keyword_leads_to_one_that_is_accepted(cluster, call, guess):

@@ -23,6 +23,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.events import CATEGORIES, Event
 from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
+from gostore.core.usage_hints import suggests_keywords
 from gostore.protocol.layer_messages import layers_in_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
 from gostore.system.gc_tuning import collection_paused
@@ -236,6 +237,7 @@ class SpaceTime:
 
 
 @collection_paused()
+@suggests_keywords
 def space_time(
     source: Journal | Causality | Iterable[Event],
     event: Event | Sequence[Event] | None = None,
