@@ -57,6 +57,7 @@ async def read_notebook():
     seen.members = view.picture["table"]
     await run_cell("cluster.stop()", names)
     view.close()
+    await run_cell("gs.simulate(12", names)
     await run_cell("view.follow_rumour(", names)
     seen.rumour, seen.walkthrough = names["rumour"], names["view"].walkthrough
     await run_cell("twelve.stop()", names)
