@@ -13,7 +13,7 @@ from tests.browser.controls import set_window
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-OPENS_VIEW = re.compile(r"(?s)\.view\((?!.*\.still\()")
+OPENS_VIEW = re.compile(r"(?s)\.view\((?!.*\.still\()|dock=True")
 """A view that a cell opens only for a still is never displayed."""
 ROOT = Path(__file__).parents[2]
 PATHS = {path.name: path for path in (*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/*.ipynb"))}
