@@ -112,6 +112,35 @@ def test_every_kind_shows_the_present_while_a_cell_blocks_and_after_a_reload(too
     expect("gamma")
 
 
+LATE_LOOK = """
+const [setTimer, makeUrl] = [setTimeout, URL.createObjectURL];
+const restored = Promise.withResolvers();
+URL.createObjectURL = (blob) => (restored.resolve(), makeUrl(blob));
+window.setTimeout = (action, ...rest) =>
+  new Error().stack.includes("get_model")
+    ? restored.promise.then(() => setTimer(action, 2000))
+    : setTimer(action, ...rest);
+new MutationObserver(() => {
+  window.wasNotFound ||= document.body?.textContent.includes("model not found");
+}).observe(document, { childList: true, subtree: true });
+"""
+"""Lets the models arrive just after an output has looked for them for the last time, as on a busy page."""
+
+
+def test_a_box_comes_alive_although_ipywidgets_has_given_up_on_it(tools, chromium, open_slowly):
+    view = "gs.GraphView(networkx.path_graph(['boxed']))"
+    page = open_slowly(["import gostore as gs, networkx; from ipywidgets import HBox, VBox", f"VBox([HBox([{view}])])"])
+    start(tools, page, 0)
+    start(tools, page, 1)
+    tools.wait_for("the graph", lambda: "boxed" in page.script(TEXT, 0))
+    page.command("docmanager:save")
+    chromium.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": LATE_LOOK})
+    page.driver.refresh()
+    tools.wait_for("the error", lambda: page.script("return window.wasNotFound"))
+    tools.wait_for("the graph again", lambda: "boxed" in page.script(TEXT, 0))
+    assert len(page.find(".gs-view")) == 1
+
+
 @pytest.mark.processes
 def test_run_all_shows_the_kill_of_the_readme_and_saves_it(tools, lab, open_slowly, pytestconfig):
     readme = (pytestconfig.rootpath / "README.md").read_text(encoding="utf-8")

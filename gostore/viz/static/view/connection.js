@@ -2,6 +2,8 @@
 
 /** The connection of each widget by its `place`: the ipywidgets `model`, and whether its state `isOutdated`. */
 const CONNECTIONS = new Map();
+const WIDGET_OUTPUT = "application/vnd.jupyter.widget-view+json";
+const MODEL_POLL_MS = 100; // the interval at which ipywidgets looks for an output's model
 
 // Tell the kernel that the widget has loaded. Never await this in `initialize`, because it waits for that function.
 async function connect(proxy) {
@@ -9,6 +11,7 @@ async function connect(proxy) {
   if (!model) return proxy.send({ type: "loaded", is_late: false });
   const connection = { model, isOutdated: false };
   CONNECTIONS.set(proxy.get("place"), connection);
+  afterRestoring(model.widget_manager, () => redrawBoxesOf(model));
   try {
     await model._handle_comm_msg?.({ content: { data: {} } });
   } catch {
@@ -32,6 +35,32 @@ function revive(connection) {
     connection.isOutdated = false;
     return handle({ content: { data: { method: "update", state: { ...content.state, ...newer } } } });
   });
+}
+
+// Call a function once JupyterLab has restored its widgets, and each output has had its last look for them.
+function afterRestoring(manager, action) {
+  const schedule = () => {
+    manager.restored.disconnect(schedule);
+    setTimeout(action, MODEL_POLL_MS);
+  };
+  if (manager.restoredStatus) schedule();
+  else manager.restored?.connect(schedule);
+}
+
+// After a reload, ipywidgets looks for an output's model for 2 s. If the models arrive just after its last look, an
+// HBox says "model not found" for good. Our own outputs do not depend on that search.
+async function redrawBoxesOf(model) {
+  const manager = model.widget_manager;
+  const holdsModel = (widget) => widget === model || widget?.get?.("children")?.some?.(holdsModel);
+  for (const cell of Array.from(manager.context?.model.cells ?? [])) {
+    for (let index = 0; index < (cell?.outputs?.length ?? 0); index++) {
+      const output = cell.outputs.get(index);
+      const id = output.data[WIDGET_OUTPUT]?.model_id;
+      if (!id || !output.trusted || !manager.has_model?.(id)) continue;
+      const box = await manager.get_model(id);
+      if (holdsModel(box) && !Object.keys(box.views ?? {}).length) output.setData({});
+    }
+  }
 }
 
 function isOutdated(proxy) {
