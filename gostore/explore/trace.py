@@ -17,7 +17,8 @@ from gostore.explore.replay.counterexample import CounterexampleReplay, perform,
 from gostore.explore.replay.to_schedule import schedule_of
 from gostore.explore.search_config import Setup
 from gostore.system.lazy_views import load_view
-from gostore.usercode.runtime.error_reports import collecting, silenced
+from gostore.usercode.runtime.error_reports import collecting
+from gostore.usercode.runtime.silencing import silenced
 
 
 @dataclass(frozen=True)

@@ -26,7 +26,7 @@ from gostore.lab.known_bugs import SOLUTIONS, solutions_of
 from gostore.lab.labs import Lab
 from gostore.lab.submissions import extract_class_source
 from gostore.system.files.output_files import write_output
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 from gostore.usercode.syntax_trees import parse, structure_of
 
 FILE: Final = "mutants.json"

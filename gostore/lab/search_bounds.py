@@ -24,7 +24,7 @@ from gostore.lab.grading.grader import run_check
 from gostore.lab.labs import Lab
 from gostore.lab.results import GradedCheck
 from gostore.lab.submissions import Submission, extract_class_source
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 STATES_MAX: Final = 200_000
 """The ``max_states`` of the trial searches, unless four times the lab's own limit is more."""

@@ -14,7 +14,7 @@ from gostore.check.history import History, Operation
 from gostore.core.events import Event
 from gostore.protocol.request_identity import RequestId, RequestIds
 from gostore.protocol.value_walk import ATOMS
-from gostore.usercode.runtime.error_reports import is_silenced
+from gostore.usercode.runtime.silencing import is_silenced
 
 PRINTED_MAX: Final = 200
 """Maximum number of the nodes' outputs that are shown under the cell. Later ones appear only in diagrams."""

@@ -18,7 +18,7 @@ from gostore.lab.labs import Lab
 from gostore.lab.lms.submitter_identity import seed_of
 from gostore.lab.proof import mistakes_of, solutions_of
 from gostore.lab.submissions import extract_class_source
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 MISTAKES = 10
 

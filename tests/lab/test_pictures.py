@@ -16,7 +16,7 @@ from gostore.lab.labs import Lab, find_labs, labs_folder
 from gostore.lab.proof import Mistake, mistakes_of
 from gostore.lab.ui.notebook_interface import OpenLab, shown_cluster
 from gostore.trace import Causality
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 from gostore.viz.spacetime.model import SpaceTime
 from gostore.viz.spacetime.violation import events_of
 from tests.support import seeds

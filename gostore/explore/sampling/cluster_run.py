@@ -39,7 +39,7 @@ from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.sim.protocol.specified_run import SpecifiedRun
 from gostore.sim.protocol.steering import SentMessage, SteeredNetwork, SteeredNodes, TimerSetting
 from gostore.sim.protocol.watched_run import CLOCK_FIELDS, unchecked_fields
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 CALLBACKS_MAX: Final = 150
 """The length of a run, in messages, timers and requests."""

@@ -33,7 +33,7 @@ from gostore.lab.labs import NO_SOLUTIONS, SCHEDULES, Lab, load_module
 from gostore.lab.submissions import Submission, extract_class_source
 from gostore.trace import Journal
 from gostore.usercode.capture.from_text import Cell, source_in_text
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 FILE: Final = "break_it"
 POINTS: Final = 2

@@ -37,7 +37,7 @@ from gostore.sim.machines.errors import SEED_AND_TIME, LimitError
 from gostore.system.browser import IN_TAB
 from gostore.system.browser_stubs import OnlyOnAComputer
 from gostore.system.gc_tuning import freeze_existing_objects
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 if TYPE_CHECKING:
     from gostore.lab.grading.parallel import Run

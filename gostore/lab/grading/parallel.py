@@ -23,7 +23,7 @@ from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import free_processors
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 if TYPE_CHECKING:
     from gostore.lab.grading.check_state import CheckStateSnapshot

@@ -25,7 +25,7 @@ from gostore.lab.submissions import file_named
 from gostore.lab.ui.saved_notebook import compare_with_saved, running_notebook
 from gostore.system.progress_line import StatusLine, is_notebook
 from gostore.usercode.module_bundle import read
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 if TYPE_CHECKING:
     from gostore.check.result import MultilineText

@@ -29,7 +29,7 @@ from gostore.sim.protocol.control import ProtocolControl
 from gostore.sim.protocol.intervention_log import INTERVENTIONS_MAX, NODES_MAX, STEPS_MAX, Intervention
 from gostore.sim.protocol.invariant_log import InvariantOutcome
 from gostore.testbed.protocol_cluster import PRINTED_MAX
-from gostore.usercode.runtime.error_reports import silenced
+from gostore.usercode.runtime.silencing import silenced
 
 CALLBACKS_MAX: Final = 20 * STEPS_MAX
 _CLUSTER_METHODS: Final = ("add_node", "remove_node")

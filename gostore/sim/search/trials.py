@@ -36,7 +36,8 @@ from gostore.sim.search.result import Trial
 from gostore.sim.search.stopping import RefusalLimit, SearchInterrupts
 from gostore.sim.search.user_lines import LineFinder
 from gostore.testbed.base import Cluster
-from gostore.usercode.runtime.error_reports import assertion_types, describe_user_error, quiet
+from gostore.usercode.runtime.error_reports import assertion_types, describe_user_error
+from gostore.usercode.runtime.silencing import quiet
 
 NO_EXCEPTION: Final = "no unhandled exception"
 _ASSERTIONS: Final = "the assertions of the test"

@@ -12,7 +12,7 @@ from gostore.lab.grading.grader import run_check
 from gostore.lab.known_bugs import Mistake
 from gostore.lab.labs import load_module
 from gostore.lab.submissions import extract_class_source
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 
 LABS = Path(__file__).parents[3] / "labs"
 

@@ -20,7 +20,7 @@ from gostore.lab.labs import load_module
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui.failure_diagram import draw_failure
 from gostore.lab.ui.notebook_interface import _keep_states
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 from tests.lab.attacks.rule_bugs import BUGS, LABS, planted
 
 

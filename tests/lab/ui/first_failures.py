@@ -23,7 +23,7 @@ from gostore.protocol.node import Note
 from gostore.recordings import recorder
 from gostore.testbed.protocol_cluster import ProtocolCluster
 from gostore.testbed.state_history import _NodeReplay
-from gostore.usercode.runtime.error_reports import quiet
+from gostore.usercode.runtime.silencing import quiet
 from tests.lab.attacks.rule_bugs import BUGS, LABS
 
 

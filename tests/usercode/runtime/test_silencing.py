@@ -6,7 +6,7 @@ from contextlib import ExitStack
 import pytest
 
 import gostore as gs
-from gostore.usercode.runtime.error_reports import quiet, silenced
+from gostore.usercode.runtime.silencing import quiet, silenced
 
 
 class Failing:
