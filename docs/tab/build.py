@@ -91,6 +91,9 @@ def write_packages(tools: Path, wheels: Iterable[Path], target: Path) -> None:
         for file in wheels:
             with zipfile.ZipFile(file) as wheel:
                 wheel.extractall(folder, [n for n in wheel.namelist() if not UNUSED.search(n)])
+        for file in folder.glob("*.dist-info/METADATA"):  # Only a package index shows the text after the headers.
+            headers, _, _ = file.read_bytes().partition(b"\n\n")
+            file.write_bytes(headers + b"\n")
         write_gostore(folder)
         shutil.copy(HERE / "course_store.py", folder)
         run = ["node", HERE / "run.mjs", tools, folder, "", HERE / "compile.py"]
