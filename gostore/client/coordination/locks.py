@@ -11,6 +11,7 @@ import asyncio
 import math
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 from urllib.parse import quote
 
@@ -126,8 +127,7 @@ class _Contender(ObservedHandle):
                     limit.reschedule(loop.time() + TRY_S + TRY_GRANTS * (loop.time() - began_s))
                 if lost is not None:
                     await lost._close(is_urgent=True)  # It may still be at the head of the queue.
-                await self._create_container()
-                token: int = await self._db.transact(lambda t: self._join(t, value), attempts_max=JOIN_ATTEMPTS_MAX)
+                token = await self._enqueue(value)
                 await self._wait_turn(token, began_s + timeout_s)
                 await lease.keep_alive()  # The holder starts with a full time to live.
                 return token
@@ -143,10 +143,21 @@ class _Contender(ObservedHandle):
     async def _create_container(self) -> None:
         await self._db.create_container(CONTAINER, separator="/")
 
+    async def _enqueue(self, value: Value) -> int:
+        """Join the queue, and return the token. Only a cluster's first contender has to create the container."""
+        join = partial(self._join, value=value)
+        with suppress(NotFound):  # If it is the lease that is missing, the second transaction says so.
+            return await self._db.transact(join, attempts_max=JOIN_ATTEMPTS_MAX)
+        await self._create_container()
+        return await self._db.transact(join, attempts_max=JOIN_ATTEMPTS_MAX)
+
     async def _join(self, t: TransactionHandle, value: Value) -> int:
-        # Within the transaction, this read would make it span two shards. A concurrent restore may come second anyway.
-        floor = await self._db.get(CONTAINER, _FLOOR, default=0)
-        token: int = max(floor, await t.get(CONTAINER, self._counter, default=0)) + 1
+        # Within the transaction, the floor would make it span two shards. A concurrent restore may come second anyway.
+        floor, count = await asyncio.gather(
+            self._db.get(CONTAINER, _FLOOR, default=0),
+            t.get(CONTAINER, self._counter, default=0),
+        )
+        token: int = max(floor, count) + 1
         t.set(CONTAINER, self._counter, token)
         t.set(CONTAINER, self._key(token), value, lease=self.lease)
         return token

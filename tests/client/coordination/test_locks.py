@@ -195,3 +195,17 @@ def test_a_restore_repeats_no_token_and_keeps_the_holder(
         for target in (db, other.db):
             assert target.lock("a").acquire_sync() > known.token
             assert target.lock("b").acquire_sync() > unknown.token
+
+
+def test_only_the_first_contender_creates_the_container(cluster: SimCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    created, create = [], type(cluster.db).create_container
+
+    async def record(db, name, **options):
+        created.append(name)
+        await create(db, name, **options)
+
+    monkeypatch.setattr(type(cluster.db), "create_container", record)
+    for name in ("a", "a", "b"):
+        with cluster.db.lock(name):
+            pass
+    assert len(created) == 1
