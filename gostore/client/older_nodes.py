@@ -4,20 +4,23 @@ Up to ``0.3.0.post3561``, some mutations have no request id, so repeating them i
 the client tests each node with a *trial read* before it sends one of these mutations. If the node rejects the id, it
 gets the mutation without one. That attempt waits until the deadline, and is repeated only after a definite error.
 
-The other functions replace remote functions that an earlier release lacks.
+The rest of this module replaces remote functions that an earlier release lacks.
 """
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing, suppress
+import math
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import aclosing, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.retries import Numbering, Request
 from gostore.client.transfer.bounded_tasks import map_as_completed
 from gostore.comm import Reply
+from gostore.comm.call_constants import BACKOFF_S
 from gostore.comm.call_table import Declaration, Kind
 from gostore.comm.flow_control import UNANSWERED
 from gostore.core import errors, retry_hints
@@ -25,6 +28,7 @@ from gostore.core import errors, retry_hints
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
     from gostore.client.file_operations import FileOperations
+    from gostore.client.watching.hub import OwnAnswer
 
 Attempt = Callable[["Connection", Request, float, float], Awaitable[Reply]]
 
@@ -33,6 +37,15 @@ UNKNOWN_ARGUMENT: Final = "arguments were given"
 
 ONE_BY_ONE: Final = 16
 """The number of concurrent requests when each directory must be listed with a separate request."""
+
+OWN_LONG_POLLS_MAX: Final = 256
+"""The most long polls of single watches at nodes without shared polls. Further watches ask at intervals."""
+
+OUTDATED_S: Final = 10.0
+"""The time after which a node without shared polls is offered one again, as it may have been upgraded."""
+
+UNREPORTED_VERSION: Final = "<=0.2.0"
+"""The release of a node that lacks ``admin.version``."""
 
 
 def note_release(connection: Connection, status: Mapping[str, Any]) -> None:
@@ -96,17 +109,69 @@ def _drop_id(connection: Connection, request: Request, numbering: Numbering) -> 
     request.declaration = Declaration(kind, is_long=numbering.tree_s > 0)
 
 
-async def list_singly(fs: FileOperations, paths: Sequence[str]) -> dict[str, list[dict[str, Any]] | None]:
-    """Replace ``fs.list_together``: return the entries of each directory, or None if it is gone."""
+class NodesWithoutSharedPolls:
+    """The nodes that lack ``db.shared_changes``, at which each watch of a client therefore polls on its own."""
 
-    async def list_one(path: str) -> tuple[str, list[dict[str, Any]] | None]:
+    def __init__(self) -> None:
+        self._until_s: dict[str | None, float] = {}
+        self._long_polls = 0
+
+    def add(self, node: str) -> None:
+        self._until_s[node] = asyncio.get_running_loop().time() + OUTDATED_S
+
+    def __contains__(self, node: str | None) -> bool:
+        return asyncio.get_running_loop().time() < self._until_s.get(node, -math.inf)
+
+    async def poll(self, long_poll: Callable[[], Awaitable[OwnAnswer]]) -> OwnAnswer | None:
+        """Return the answer to a long poll. If too many are open, pause and return None; the watch then just asks."""
+        if self._long_polls >= OWN_LONG_POLLS_MAX:
+            await asyncio.sleep(BACKOFF_S[1])
+            return None
+        self._long_polls += 1
         try:
-            return path, await fs.list(path)
+            return await long_poll()
+        finally:
+            self._long_polls -= 1
+
+
+@contextmanager
+def explain_missing_leases() -> Iterator[None]:
+    """Raise ``NotSupported`` with the remedy if a node lacks the functions for leases."""
+    try:
+        yield
+    except errors.UnknownFunction:
+        raise errors.NotSupported(
+            "a node runs a release without leases: finish the rolling upgrade (`gostore status` shows the versions)"
+        ) from None
+
+
+async def list_singly(fs: FileOperations, places: Sequence[Sequence[str]]) -> dict[str, Any]:
+    """Return what ``fs.list_together`` would, from one request for each directory. A missing one has None."""
+    from gostore.client.tree.listing import ListedEntry, places_below  # That module imports this one.
+
+    async def list_one(path: str) -> tuple[str, list[ListedEntry] | None]:
+        try:
+            return path, [ListedEntry.from_header(header) for header in await fs.list(path)]
         except (errors.NotFound, errors.NotADirectory):
             return path, None
 
+    paths = [path for path, *_ in places]
     async with aclosing(map_as_completed(paths, list_one, ONE_BY_ONE)) as listed:
-        return {path: entries async for path, entries in listed}
+        folders = [folder async for folder in listed]
+    left = [place for path, entries in folders for place in places_below(path, entries or ())]
+    return {"folders": folders, "left": left}
+
+
+async def ask_listing_doubt(fs: FileOperations) -> str:
+    """Return the result of ``fs.doubt``. If the node lacks that function, warn that nothing was checked."""
+    try:
+        return str(await fs._ask("doubt"))
+    except errors.UnknownFunction:
+        logging.getLogger("gostore.sync").warning(
+            "a node of an earlier release cannot tell whether its listing is complete; "
+            "under the policy quorum, sync with deletion only while all nodes run"
+        )
+        return ""
 
 
 async def find_lost_elsewhere(connection: Connection, *args: Any) -> list[Any]:

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Generator
 from typing import Any, Self
 
+from gostore.client import older_nodes
 from gostore.client.bootstrap import open_connection
 from gostore.client.cluster_location import Target
 from gostore.client.connection import Connection
@@ -18,9 +19,6 @@ from gostore.core.errors import Unavailable, UnknownFunction
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 
 STATUS_TIMEOUT_S = 2.0
-
-UNREPORTED_VERSION = "<=0.2.0"
-"""The version shown for the releases whose nodes cannot report theirs."""
 
 
 class AdminHandle(SyncTwins):
@@ -61,7 +59,7 @@ class AdminHandle(SyncTwins):
         try:
             return str((await self._connection().call_node(node, "admin", "version", timeout_s=STATUS_TIMEOUT_S)).value)
         except UnknownFunction:
-            return UNREPORTED_VERSION
+            return older_nodes.UNREPORTED_VERSION
 
     version_sync = sync_twin(version)
 

@@ -7,9 +7,10 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from typing import Any, Final, Self
 
+from gostore.client import older_nodes
 from gostore.client.connection import Connection
 from gostore.client.operations import ObservedHandle, observed
-from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired, NotSupported, UnknownFunction
+from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired
 from gostore.core.lease_records import check_lease_id, check_ttl
 from gostore.core.sync_wrappers import Runner, sync_twin
 
@@ -22,12 +23,8 @@ URGENT_REVOKE_S: Final = 1.0
 
 async def call_leases(connection: Connection, function: str, *args: Any, **options: Any) -> Any:
     """Call one of the db service's functions for leases, with retries. Raises ``NotSupported`` at an old node."""
-    try:
+    with older_nodes.explain_missing_leases():
         return (await connection.call("db", function, *args, **options)).value
-    except UnknownFunction:
-        raise NotSupported(
-            "a node runs a release without leases: finish the rolling upgrade (`gostore status` shows the versions)"
-        ) from None
 
 
 async def grant_lease(connection: Connection, lease: str, ttl_s: float) -> None:

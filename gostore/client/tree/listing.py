@@ -113,7 +113,7 @@ async def list_tree(fs: FileOperations, path: str) -> dict[str, list[ListedEntry
                     elif folder == top:  # Raises the exact error, unless the directory was just created.
                         top_entries = [ListedEntry.from_header(entry) for entry in await fs.list(top)]
                         listings[top] = {entry.name: entry for entry in top_entries}
-                        left += _below(top, top_entries)
+                        left += places_below(top, top_entries)
                 for cursor in left:
                     leader = connection.leader(CONTAINER, f"{cursor[1]}/") if cursor[1] else None
                     waiting.setdefault(leader, []).append(cursor)
@@ -131,8 +131,8 @@ async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> 
             raise
         # Without a majority of the nodes, a tree's listing ends like that of one directory.
         raise expired_call(error.message, Unavailable) from None
-    except UnknownFunction:  # The node runs an earlier release.
-        return await _list_alone(fs, [path for path, *_ in places])
+    except UnknownFunction:
+        answer = await older_nodes.list_singly(fs, places)
     folders = [
         (folder, None if entries is None else [ListedEntry(*entry[:FIELDS]) for entry in entries])
         for folder, entries in answer["folders"]
@@ -140,12 +140,6 @@ async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> 
     return folders, answer["left"]
 
 
-async def _list_alone(fs: FileOperations, paths: list[str]) -> Answer:
-    """List directories with one request each, as a fallback for nodes that cannot list in batches."""
-    listed = await older_nodes.list_singly(fs, paths)
-    folders = [(path, None if one is None else [*map(ListedEntry.from_header, one)]) for path, one in listed.items()]
-    return folders, [cursor for path, entries in folders for cursor in _below(path, entries or ())]
-
-
-def _below(path: str, entries: Iterable[ListedEntry]) -> list[Place]:
+def places_below(path: str, entries: Iterable[ListedEntry]) -> list[Place]:
+    """Return the subdirectories among the entries of the directory ``path``, which are still to be listed."""
     return [[f"{path.rstrip('/')}/{entry.name}", "", ""] for entry in entries if entry.kind == "dir"]

@@ -18,6 +18,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.client import older_nodes
 from gostore.client.transfer.batch_read import Known, read_each
 from gostore.client.transfer.batch_write import SMALL_SIZE_BYTES
 from gostore.client.transfer.bounded_tasks import check_in_flight
@@ -45,7 +46,7 @@ from gostore.client.tree.name_collisions import (
 from gostore.client.tree.partial_failure import MultiStepCall
 from gostore.client.tree.saved_attributes import FILE_NAME, OPTION
 from gostore.core import file_name_encoding
-from gostore.core.errors import BadRequest, GoStoreError, NotFound, Unavailable, UnknownFunction
+from gostore.core.errors import BadRequest, GoStoreError, NotFound, Unavailable
 from gostore.system.files.local_metadata import has_permissions, latest_change_s, read_link
 from gostore.system.files.local_paths import extended_path
 
@@ -99,9 +100,8 @@ async def _complete_tree_of(fs: FileOperations, path: str) -> dict[str, ListedEn
     """Like :func:`tree_of`, but raise ``Unavailable`` if the replication policy may have hidden entries."""
 
     async def check() -> None:
-        with suppress(UnknownFunction):  # The node runs an earlier release.
-            if doubt := await fs._ask("doubt"):
-                raise Unavailable(f"nothing was copied or deleted: {doubt}, or sync without deleting")
+        if doubt := await older_nodes.ask_listing_doubt(fs):
+            raise Unavailable(f"nothing was copied or deleted: {doubt}, or sync without deleting")
 
     await check()
     tree = await tree_of(fs, path)

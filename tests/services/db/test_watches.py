@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from gostore.client import older_nodes
 from gostore.client.retries import IF_GONE
 from gostore.client.watch import Watch
 from gostore.client.watching import feeds, hub
@@ -631,7 +632,7 @@ def test_watches_share_one_poll_and_each_gets_its_own_changes(
 
     if is_outdated:
         monkeypatch.setattr(shared_polls.SharedPolls, "changes", unknown)
-    monkeypatch.setattr(hub, "OWN_LONG_POLLS_MAX", 3)
+    monkeypatch.setattr(older_nodes, "OWN_LONG_POLLS_MAX", 3)
     names = ["a", "ab", "abc", "b"]
     with small(nodes=1, shards=2) as cluster:
         db = cluster.db
