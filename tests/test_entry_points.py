@@ -28,7 +28,7 @@ class Careless:
     def on_start(self):
         match self.slip:
             case "me":
-                self.me.deliver(self.me.id)
+                self.me.deliver(self.me.identity)
             case "state":
                 self.count += 1
             case "send":

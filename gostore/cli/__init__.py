@@ -19,6 +19,7 @@ from gostore.cli.explore import explore
 from gostore.cli.find_bugs import find_bugs
 from gostore.cli.fs import fs
 from gostore.cli.glossary import glossary
+from gostore.cli.guessed_commands import refuse_guessed_command
 from gostore.cli.lab import lab
 from gostore.cli.materials import materials
 from gostore.cli.repeated_options import refuse_repeated_options
@@ -62,6 +63,7 @@ class _Program(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if not ctx.resilient_parsing:  # shell completion never fails
+            refuse_guessed_command(ctx, self, args)
             refuse_repeated_options(ctx, args)
         return super().parse_args(ctx, args)
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from gostore.client.file_operations import FileOperations
-from gostore.core.usage_hints import FS_RECIPES, MemberHints
+from gostore.core.member_guesses import FS_RECIPES
+from gostore.core.usage_hints import MemberHints
 
 if TYPE_CHECKING:
     from gostore.client.fsspec import GoStoreFileSystem

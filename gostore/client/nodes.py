@@ -7,8 +7,9 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from gostore.core.errors import BadRequest
+from gostore.core.member_guesses import NODE_RECIPES
 from gostore.core.sync_wrappers import Runner, SyncTwins, note_poll, sync_twin
-from gostore.core.usage_hints import NODE_RECIPES, MemberHints, guessed_member, suggests_keywords
+from gostore.core.usage_hints import MemberHints, guessed_member, suggests_keywords
 
 if TYPE_CHECKING:
     from gostore.protocol.topology import Topology

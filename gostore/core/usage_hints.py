@@ -10,6 +10,8 @@ from difflib import get_close_matches
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, ParamSpec, Self, TypeVar, cast
 
+from gostore.core.member_guesses import MEMBER_GUESSES, Recipes, recipe_for
+
 P = ParamSpec("P")
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
@@ -67,50 +69,9 @@ _ALL_GUESSES: Final = _GUESSES | {
 }
 """The same, and the guesses for the keywords of a cluster and its methods."""
 
-_MEMBER_GUESSES: Final = {
-    "set": ("put", "insert", "write", "update"),
-    "add": ("increment", "incr"),
-    "write": ("put", "set", "create"),
-    "read": ("cat", "open"),
-    "get": ("read", "download"),
-    "list": ("ls", "listdir"),
-    "scan": ("list", "items", "range"),
-    "delete": ("rm", "remove", "unlink", "rmdir", "rmtree"),
-    "drop_container": ("delete_container", "remove_container"),
-    "move": ("mv", "rename"),
-    "copy": ("cp",),
-    "transact": ("run_transaction",),
-    "abort": ("rollback",),
-    "master": ("leader", "primary"),
-    "members": ("nodes",),
-    "ask": ("request", "send"),
-    "stop": ("close", "shutdown"),
-    "close": ("stop", "disconnect"),
-    "sleep": ("wait", "advance", "tick", "run_for"),
-    "time_s": ("now", "time", "clock"),
-    "statistics": ("stats", "metrics"),
-    "snapshot": ("status", "health"),
-    "totals": ("messages", "message_count", "traffic"),
-    "locate": ("owner", "owners", "replicas", "where"),
-    "add_node": ("join", "add", "grow"),
-    "remove_node": ("leave", "remove", "decommission"),
-    "path": ("directory", "dir", "data_dir", "folder"),
-    "rest_url": ("url", "address", "port"),
-    "kill": ("crash", "stop", "fail", "terminate"),
-    "restart": ("start", "revive", "recover"),
-    "pause": ("freeze", "suspend"),
-    "resume": ("unpause", "unfreeze"),
-    "heal": ("clear", "reset", "reconnect", "unpartition"),
-    "isolate": ("disconnect",),
-    "partition": ("split", "cut"),
-    "delay": ("latency", "slow"),
-    "loss": ("drop", "lose"),
-}
-"""The words that users guess for each member of a cluster, or of one of its handles."""
-
 _EXAMPLES: Final = {
     "nodes": "nodes=5, or nodes=nx.cycle_graph(5)",
-    "channels": "channels='lossy'",
+    "channels": "channels='lossy' loses, duplicates and reorders messages, and channels='fifo' does none of these",
     "ask": "ask={'n1': [('write', 1), 'read']}",
 }
 
@@ -122,9 +83,15 @@ _VALUE_NOTES: Final = {
 
 _ABSENT_KEYWORDS: Final = {
     "encoding": "Files hold bytes: call .decode(encoding) on what you read, and .encode(encoding) on what you write. ",
+    "append": "To add to a file, use fs.append(path, content). ",
+    "text": "Files hold bytes: call .decode() on what you read. ",
+    "parents": "Missing parents are always created. ",
+    "replicas": "The whole cluster has one number of replicas, as in gs.launch(5, ring={'replicas': 2}). ",
+    "recursive": "For a whole tree, fs has put_tree and get_tree, and fs.to_fsspec().find(path) lists its files. ",
+    **dict.fromkeys(("retries", "retry", "attempts"), "db.transact(function) repeats a transaction after a conflict. "),
     **dict.fromkeys(("timeout", "timeout_s"), "On real processes, asyncio.wait_for(call, seconds) limits a call. "),
 }
-"""What to do instead of passing a keyword for which a coroutine has no counterpart."""
+"""What to do instead of passing a keyword for which a call of a cluster has no counterpart."""
 
 KeywordRemedies = Mapping[tuple[str, ...], str]
 """What to do instead of passing each of these keywords, for which ``{keyword}`` stands in the text."""
@@ -137,40 +104,16 @@ _COMMON_REMEDIES: Final[KeywordRemedies] = {
 }
 
 
-FS_RECIPES: Final[KeywordRemedies] = {
-    ("put", "upload", "put_file", "upload_file"): "did you mean write? It stores a string as the content, so pass a "
-    "local file as a Path: fs.write(path, pathlib.Path(file))",
-    ("locate", "owner", "owners", "replicas", "where"): "to find a file's replicas, use cluster.locate_file(path)",
-    ("glob", "walk", "find"): "on real processes, fs.to_fsspec() has glob, walk and find. Within one directory, use "
-    "fnmatch.filter([entry['name'] for entry in fs.list_sync(path)], pattern)",
-}
-NODE_RECIPES: Final[KeywordRemedies] = {
-    ("alive", "is_alive", "running", "is_running"): "to test whether its process exists, use node.life.alive",
-}
-DB_RECIPES: Final[KeywordRemedies] = {
-    ("locate", "owner", "owners", "replicas", "where", "leader"): "to find a key's replicas, use "
-    "cluster.locate(key, container=container)",
-    ("get_many", "mget", "set_many", "mset", "batch"): "make one call for each key, concurrently with asyncio.gather, "
-    "or atomically in `async with db.transaction() as t`",
-    ("cas", "compare_and_set", "compare_and_swap"): "read the version with get_versioned, and then use "
-    "db.set(container, key, value, if_version=version)",
-}
-
-
 class MemberHints:
     """The base of a class that answers a missing attribute, such as ``db.put``, with those that it has."""
 
     __slots__ = ()
 
-    _recipes: ClassVar[KeywordRemedies] = {}
-    """What to write instead of each guessed member, where the name of another member would not be enough."""
+    _recipes: ClassVar[Recipes] = {}
 
     def _member_hint(self, name: str) -> str:
         """Return the advice for the missing public member ``name``."""
-        for guesses, recipe in self._recipes.items():
-            if name.removesuffix("_sync") in guesses:
-                return recipe
-        return member_hint(name, dir(self))
+        return recipe_for(name, self._recipes) or member_hint(name, dir(self))
 
     if not TYPE_CHECKING:  # A type checker should still report the mistake.
 
@@ -224,7 +167,7 @@ def first_argument_hint(value: object) -> str:
 def guessed_member(name: str, members: Collection[str]) -> str:
     """Return the member for which ``name`` is a usual guess, or "". A guess with ``_sync`` gets the blocking form."""
     word = name.removesuffix("_sync")
-    for member, guesses in _MEMBER_GUESSES.items():
+    for member, guesses in MEMBER_GUESSES.items():
         if word in guesses and member in members:
             return _in_form_of(name, member, members)
     return ""
@@ -286,8 +229,9 @@ def argument_error(
     if _accepts(function, args, keywords):
         return error
     parameters = dict(inspect.signature(function).parameters)
-    if parameters.pop("self", None):
-        args = args[1:]
+    owner = None
+    if parameters.pop("self", None) and args:
+        owner, *args = args
     name = function.__qualname__.removesuffix(".__init__").rpartition(".")[2]
     usage = f"The call is {name}({', '.join(map(_usage_of, parameters.values()))})"
     known = [one.name for one in parameters.values() if one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY)]
@@ -302,7 +246,8 @@ def argument_error(
         # Python blames the last parameter, but any may have been left out.
         given = ", ".join(f"{one} = {value!r:.40}" for one, value in zip(required, args, strict=False))
         return TypeError(f"{name}({', '.join(required)}) needs {len(required)} arguments, but got only {given}")
-    remedy = _ABSENT_KEYWORDS.get(unknown[0], "") if unknown and inspect.iscoroutinefunction(function) else ""
+    is_for_cluster = inspect.iscoroutinefunction(function) or isinstance(owner, MemberHints)
+    remedy = _ABSENT_KEYWORDS.get(unknown[0], "") if unknown and is_for_cluster else ""
     return TypeError(f"{error}. {remedy}{usage}")
 
 

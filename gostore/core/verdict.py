@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, Unpack
 
 from gostore.core.assertion_report import with_assertion_report
 from gostore.core.errors import BadRequest
+from gostore.core.member_guesses import VERDICT_RECIPES
 from gostore.core.tab_completion import hidden_members
 from gostore.core.usage_hints import FinishedResult, suggests_save
 
@@ -112,6 +113,8 @@ class Verdict(FinishedResult):
     """
 
     __slots__ = ()
+
+    _recipes = VERDICT_RECIPES
 
     if TYPE_CHECKING:
 

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeVar, overload
 
 from gostore.core.env_interfaces import Rng
+from gostore.core.member_guesses import ME_RECIPES, REQUEST_RECIPES
 from gostore.protocol.actions import (
     ACTIONS_MAX,
     CancelTimer,
@@ -75,6 +76,7 @@ class Me(Handle):
     __slots__ = ("_core",)
 
     _address = LayerAddress()
+    _recipes_for_reports = ME_RECIPES
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -874,6 +876,8 @@ class Request:
     """
 
     __slots__ = ("_core", "_pooled", "_sent", "answered", "args", "id", "kind", "number")
+
+    _recipes_for_reports = REQUEST_RECIPES
 
     def __init__(self, core: Core, number: int, kind: str, args: tuple[Any, ...]) -> None:
         self.kind: str = kind

@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from gostore.compat import old_attribute
+from gostore.core.member_guesses import PACKAGE_RECIPES, recipe_for
 from gostore.system.extras import how_to_install
 from gostore.system.help_text import help_text
 
@@ -60,11 +61,18 @@ def _hint(name: str, homes: Mapping[str, str]) -> str:
     public = sorted(known for known in homes if not known.startswith("_"))
     if "GoStoreError" in homes and name[:1].isupper() and name in vars(importlib.import_module(homes["GoStoreError"])):
         return f"write: from {homes['GoStoreError']} import {name}"
-    if near := [known for known in public if _is_misspelling(name, known)]:
+    if "launch" in homes and (recipe := recipe_for(name, PACKAGE_RECIPES)):
+        return recipe
+    if near := [known for known in public if _is_misspelling(name, known) or name == _initials(known)]:
         return f"did you mean {' or '.join(near)}?"
     has_library = "algorithms" in homes and name[:1].isupper()
     library = f"if that is an algorithm of the library, write gs.algorithms.{name}; " if has_library else ""
     return f"{library}it has {', '.join(public)}"
+
+
+def _initials(name: str) -> str:
+    """Return the abbreviation of a class's name, such as BFS for BreadthFirstSearch."""
+    return "".join(filter(str.isupper, name))
 
 
 def _is_misspelling(name: str, known: str) -> bool:

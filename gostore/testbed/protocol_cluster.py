@@ -28,6 +28,7 @@ from gostore.core.errors import (
     Unavailable,
 )
 from gostore.core.events import Event
+from gostore.core.member_guesses import PROTOCOL_RECIPES
 from gostore.core.sync_wrappers import Runner, note_poll, sync_twin
 from gostore.core.tab_completion import hidden_members
 from gostore.core.usage_hints import suggests_keywords
@@ -121,6 +122,8 @@ class ProtocolCluster(GraphCluster):
 
     ``history``: all requests with their replies, ready for ``gs.check``.
     """
+
+    _recipes = PROTOCOL_RECIPES
 
     classes: ClassTable
     """The user's own classes of typed values, in which replies and deliveries arrive."""

@@ -22,7 +22,7 @@ from gostore.core.errors import BadRequest, NotSupported, Timeout
 from gostore.core.events import CATEGORIES, KINDS, Event, ReasonListener
 from gostore.core.plural import plural
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
-from gostore.core.usage_hints import suggests_keywords
+from gostore.core.usage_hints import MemberHints, suggests_keywords
 from gostore.system.files.local_paths import expand_home
 from gostore.system.gc_tuning import collection_paused
 from gostore.system.lazy_views import load_view
@@ -82,7 +82,7 @@ class _OfflineRunner:
         raise NotSupported("a journal that was read from a file gets no new events: query it instead of waiting")
 
 
-class Journal(SyncTwins):
+class Journal(SyncTwins, MemberHints):
     """Collects, stores and queries the events of a cluster. It is available as ``cluster.events``.
 
     ``runner`` runs the methods that wait, and batches of events arrive on its event loop. The oldest events are dropped

@@ -1,6 +1,9 @@
 """A wrong first guess gets advice, and that advice works when it is run."""
 
 import fnmatch
+import importlib
+import inspect
+import json
 import pathlib
 import re
 import subprocess
@@ -11,7 +14,8 @@ import pytest
 from click.testing import CliRunner
 
 import gostore as gs
-from gostore.cli import main
+from gostore.cli import guessed_commands, main
+from gostore.core import member_guesses
 
 SMALL = {"db": {"shards": 1}}
 
@@ -61,11 +65,125 @@ def follow(code, **names):
         ("cluster.nodes['n1']", "crash_sync", "{}() or cluster.nodes['n1'].life == 'killed'"),
         ("cluster.nodes['n1']", "power_cut_sync", "{}('n1') or cluster.nodes['n1'].life == 'killed'"),
         ("cluster.faults", "drop", "{}_sync(0.5).kind == 'loss'"),
+        ("cluster", "step_sync", "{}(5) or cluster.time_s > 5"),
+        ("cluster", "run_until_sync", "{}(lambda cluster: cluster.time_s > 5)"),
+        ("cluster.db", "contains_sync", "{}('c', 'k')"),
+        ("cluster.db", "values_sync", "{}('c') == [('k', 7)]"),
+        ("cluster.db", "create_sync", "{}('d') or 'd' in cluster.db.containers_sync()"),
+        ("cluster.fs", "info_sync", "{}('/')['directory']"),
+        ("cluster.cls", "status_sync", "{}()['n1'] == 'online'"),
+        ("cluster.events", "to_pandas", "len({}()) == len(cluster.events)"),
+        ("cluster.events", "filter", "{}(nodes=['n1'])"),
+        ("gs.algorithms", "BFS", "{} is gs.algorithms.BreadthFirstSearch"),
     ],
 )
 def test_a_guessed_member_leads_to_one_that_does_the_job(cluster, owner, guess, use):
     meant = advice(AttributeError, f"{owner}.{guess}", r"did you mean ([\w.]+)", cluster=cluster)
     assert eval(use.format(meant if meant.startswith("cluster.") else f"{owner}.{meant}"))
+
+
+@pytest.mark.parametrize(
+    ("guess", "holds"),
+    [
+        ("db.update", "db.get_sync('c', 'user') == {'name': 'Al', 'age': 4}"),
+        ("fs.read_text", "result == 'text'"),
+        ("fs.isdir", "result is False"),
+        ("fs.write_sync(path, content, append=True)", "fs.read_sync(path) == b'text!'"),
+        ("node.db", "result == {'name': 'Al', 'age': 3}"),
+        ("node.fs", "result == b'text'"),
+        ("node.members", "result['members'] == {'n1': 'online'}"),
+        ("cluster.messages", "type(result) is int"),
+        ("cluster.size", "result == 1"),
+        ("cluster.ring", "len(result) > 0"),
+    ],
+)
+def test_a_recipe_does_what_the_guess_was_meant_to_do(cluster, guess, holds):
+    cluster.db.set_sync("c", "user", {"name": "Al", "age": 3})
+    cluster.fs.write_sync("/a", "text")
+    names = {"cluster": cluster, "db": cluster.db, "fs": cluster.fs, "node": cluster.nodes["n1"]}
+    names |= {"container": "c", "key": "user", "value": 4, "field": "age", "path": "/a", "content": "!"}
+    code = advice((AttributeError, TypeError), guess, r"(?:use|call:) (.*?)(?:\. [A-Z]|$)", **names)
+    exec(f"async def advised(): return {code}", names)
+    result = cluster.run(names["advised"]())
+    names["result"] = cluster.run(result) if inspect.iscoroutine(result) else result
+    assert eval(holds, names)
+
+
+def test_the_advice_for_a_verdict_and_for_channels_works():
+    def never_twice(nodes):
+        return "twice" if nodes["n2"].count > 1 else None
+
+    class Once:
+        count = 0
+
+        def on_start(self):
+            if self.me.name == "n1":
+                self.me.send("n2", "hello")
+
+        def on_message(self, sender, message):
+            self.count += 1
+
+    result = gs.explore(Once, 2, always=never_twice)
+    assert eval(advice(AttributeError, "result.ok", r"use (.*?),", result=result)) is False
+    channels = advice(TypeError, "gs.explore(Constant, duplicates=False)", r"channels='(\w+)' does none")
+    assert gs.explore(Once, 2, always=never_twice, channels=channels)
+
+
+def test_a_list_of_groups_and_a_dictionary_as_content_get_their_remedies():
+    with gs.simulate(Constant, 2) as cluster:
+        names = {"faults": cluster.faults, "groups": [["n1"], ["n2"]]}
+        follow("faults." + advice(gs.BadRequest, "faults.partition_sync(groups)", r"use (.*?\))", **names), **names)
+        assert "[['n1'], ['n2']]" in repr(cluster.faults)
+        store = advice(AttributeError, "cluster.fs", "use (.*)", cluster=cluster)
+    with eval(store.replace(")", ", **SMALL)")) as cluster:
+        code = advice(gs.BadRequest, "fs.write_sync('/a', [1])", r"pass (.*?\))", fs=cluster.fs)
+        cluster.fs.write_sync("/a", eval(code, {"json": json, "content": [1]}))
+        assert cluster.fs.read_sync("/a") == b"[1]"
+
+
+def answer_of_node(statement, folder):
+    """Return the reply or the failure of a node that runs ``statement``, which may assign to ``result``."""
+    body = ["result, name, value, text, message, seconds = 'done', 'a', 1, 'a', 'a', 1", statement]
+    body += ["if not request.answered: return repr(result)"]
+    lines = ["class Guesser:", "  def on_timer(self, name): pass", "  def on_message(self, sender, message): pass"]
+    lines += ["  def on_request(self, request):", *(f"    {line}" for line in body)]
+    name = f"guesser_{len(list(folder.iterdir()))}"
+    (folder / f"{name}.py").write_text("\n".join(lines) + "\n")
+    importlib.invalidate_caches()
+    with gs.simulate(importlib.import_module(name).Guesser, 2) as cluster:
+        try:
+            return cluster.ask_sync("n1", "read", 5)
+        except gs.GoStoreError as error:
+            return str(error)
+        finally:
+            del sys.modules[name]
+
+
+@pytest.mark.parametrize(
+    "guess",
+    [f"self.me.{words[0]}" for words in member_guesses.ME_RECIPES]
+    + [f"request.{words[0]}" for words in member_guesses.REQUEST_RECIPES],
+)
+def test_the_advice_for_a_guess_inside_a_node_runs(guess, tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend(tmp_path)
+    code = re.search(r"has no attribute .*?, use (.*)", answer_of_node(guess, tmp_path))[1]
+    assert answer_of_node(code, tmp_path) in ("'done'", 1)
+
+
+@pytest.mark.parametrize("guess", ["start", "run", "put", "fs upload", "db put", "db create", "db keys"])
+def test_a_guessed_command_leads_to_one_that_exists(guess):
+    refusal = CliRunner().invoke(main, guess.split())
+    assert refusal.exit_code == 2
+    advised = re.findall(r"`gostore (.*?)`", refusal.output)
+    assert advised
+    for command in advised:
+        assert CliRunner().invoke(main, [*command.split(), "--help"]).exit_code == 0
+
+
+def test_no_guessed_command_hides_a_real_one():
+    for guesses in guessed_commands._ADVICE:
+        for first, *rest in map(str.split, guesses):
+            assert rest[0] not in main.commands[first].commands if rest else first not in main.commands
 
 
 def test_the_advice_for_an_upload_stores_the_content_of_the_file(cluster, tmp_path):

@@ -60,7 +60,9 @@ def open_source(content: Content) -> BinaryIO:
             remedy = "; for a directory, use fs.put_tree(source, path)" if os.path.isdir(expand_home(content)) else ""
             raise BadRequest(f"{os.fspath(content)!r} cannot be read: {error.strerror}{remedy}") from None
     if not hasattr(content, "read"):
-        raise BadRequest(f"content is {type(content).__name__}; expected bytes, text, a path or an open binary file")
+        remedy = "; for JSON, pass json.dumps(content)" if isinstance(content, dict | list) else ""
+        expected = "expected bytes, text, a path or an open binary file"
+        raise BadRequest(f"content is {type(content).__name__}; {expected}{remedy}")
     return content
 
 

@@ -13,6 +13,7 @@ from pathlib import PurePath
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
+from gostore.core.member_guesses import recipe_for
 from gostore.core.policy_slots import PolicySource
 from gostore.core.usage_hints import member_hint
 from gostore.usercode.module_origin import is_own
@@ -128,7 +129,7 @@ def describe_user_error(error: BaseException, source: str = "") -> str:
 
 
 def _me_hint(error: AttributeError) -> str:
-    """Return the remedy for a missing attribute of a node's object or of its ``me``, as in ``self.send``."""
+    """Return the remedy for a missing attribute of a node's object, its ``me`` or a request, as in ``self.send``."""
     if error.name is None or error.obj is None:
         return ""
     if isinstance(error.obj, str) and error.name in ("send", "call"):
@@ -139,9 +140,10 @@ def _me_hint(error: AttributeError) -> str:
         if near := get_close_matches(error.name, dir(error.obj), 1, cutoff=0.8):
             return f"; did you mean {near[0]}?"
         return "; assign it first, in on_start or __init__. An override of these must call that of super()"
-    owners = (frame.f_locals.get("self") for frame, _ in traceback.walk_tb(error.__traceback__))
-    is_me = any(_me_of(owner) is error.obj for owner in owners)
-    return f"; {member_hint(error.name, dir(error.obj))}" if is_me else ""
+    recipes = getattr(type(error.obj), "_recipes_for_reports", None)
+    if recipes is None:
+        return ""
+    return f"; {recipe_for(error.name, recipes) or member_hint(error.name, dir(error.obj))}"
 
 
 def _me_of(owner: object) -> object:

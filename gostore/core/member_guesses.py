@@ -1,0 +1,149 @@
+"""The members that users guess on the objects of the API, and what they need instead.
+
+These tables only choose the advice in an error; :mod:`gostore.core.usage_hints` composes it. No guess is ever accepted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+Recipes = Mapping[tuple[str, ...], str]
+"""What to write instead of each guessed member, where the name of another member would not be enough."""
+
+MEMBER_GUESSES: Final = {
+    "set": ("put", "insert", "write"),
+    "add": ("increment", "incr"),
+    "write": ("put", "set", "create", "touch", "write_text", "write_bytes"),
+    "read": ("cat", "open"),
+    "get": ("read", "download"),
+    "list": ("ls", "listdir"),
+    "stat": ("info", "metadata", "checksum"),
+    "versions": ("history",),
+    "exists": ("has", "contains", "has_key"),
+    "scan": ("list", "items", "values", "range", "get_all", "count"),
+    "create_container": ("create", "container", "create_table", "create_bucket"),
+    "transaction": ("begin",),
+    "backup": ("dump", "export"),
+    "delete": ("rm", "remove", "unlink", "rmdir", "rmtree"),
+    "drop_container": ("delete_container", "remove_container"),
+    "move": ("mv", "rename"),
+    "copy": ("cp",),
+    "transact": ("run_transaction",),
+    "abort": ("rollback",),
+    "master": ("leader", "primary"),
+    "members": ("nodes", "status", "alive", "is_alive", "online"),
+    "ask": ("request", "send"),
+    "stop": ("close", "shutdown"),
+    "close": ("stop", "disconnect"),
+    "sleep": ("wait", "advance", "tick", "step", "run_for"),
+    "eventually": ("run_until", "wait_for"),
+    "view": ("show", "draw", "visualize", "dashboard"),
+    "events": ("trace", "log", "logs"),
+    "load": ("bench", "benchmark"),
+    "table": ("to_pandas", "to_dataframe", "dataframe", "df"),
+    "select": ("filter", "query", "where"),
+    "time_s": ("now", "time", "clock"),
+    "statistics": ("stats", "metrics"),
+    "snapshot": ("status", "health"),
+    "totals": ("traffic",),
+    "locate": ("owner", "owners", "replicas", "where"),
+    "add_node": ("join", "add", "grow", "scale"),
+    "remove_node": ("leave", "remove", "decommission"),
+    "path": ("directory", "dir", "data_dir", "folder"),
+    "rest_url": ("url", "address", "port"),
+    "remove": ("leave", "decommission"),
+    "kill": ("crash", "stop", "fail", "terminate"),
+    "restart": ("start", "revive", "recover"),
+    "pause": ("freeze", "suspend"),
+    "resume": ("unpause", "unfreeze"),
+    "heal": ("clear", "reset", "reconnect", "unpartition"),
+    "isolate": ("disconnect",),
+    "partition": ("split", "cut"),
+    "delay": ("latency", "slow"),
+    "loss": ("drop", "lose"),
+    "skew": ("drift", "clock_drift"),
+}
+"""The words that users guess for each member of a cluster, or of one of its handles."""
+
+FS_RECIPES: Final[Recipes] = {
+    ("put", "upload", "put_file", "upload_file"): "did you mean write? It stores a string as the content, so pass a "
+    "local file as a Path: fs.write(path, pathlib.Path(file))",
+    ("locate", "owner", "owners", "replicas", "where"): "to find a file's replicas, use cluster.locate_file(path)",
+    ("read_text", "get_text"): "did you mean read? It returns bytes, so use (await fs.read(path)).decode()",
+    ("isdir", "is_dir", "isfile", "is_file"): "to tell a directory from a file, use (await fs.stat(path))['directory']",
+    (
+        "glob",
+        "tree",
+        "walk",
+        "find",
+    ): "on real processes, fs.to_fsspec() has glob, walk and find. Within one "
+    "directory, use fnmatch.filter([entry['name'] for entry in fs.list_sync(path)], pattern)",
+}
+NODE_RECIPES: Final[Recipes] = {
+    ("alive", "is_alive", "running", "is_running"): "to test whether its process exists, use node.life.alive",
+    ("db", "get", "set"): "to ask one node, name it in the call: cluster.db.get(container, key, via=node.name)",
+    ("fs", "read", "write"): "to ask one node, name it in the call: cluster.fs.read(path, via=node.name)",
+    ("files", "keys", "chunks", "shards"): "the store's replicas are listed by cluster.graph('replicas'), and those "
+    "of one key by cluster.locate(key, container=container)",
+    ("cls", "members"): "for the members as this node sees them, use cluster.cls.beliefs(node.name)",
+}
+CLUSTER_RECIPES: Final[Recipes] = {
+    ("messages", "message_count", "sent"): "to count the messages, use (await cluster.totals())['sent']",
+    ("size", "n", "num_nodes"): "to count the nodes, use len(cluster.nodes)",
+}
+STORE_RECIPES: Final[Recipes] = {
+    **CLUSTER_RECIPES,
+    ("ring", "gossip"): "cluster.view('ring') draws the ring, and 'gossip' the gossip. For the networkx graph, use "
+    "cluster.graph('ring')",
+}
+PROTOCOL_RECIPES: Final[Recipes] = {
+    **CLUSTER_RECIPES,
+    ("state", "states", "leader", "wait_leader"): "on real processes, cluster.graph().nodes has the nodes' variables. "
+    "For their objects in a simulation, use cluster.instances()",
+    ("check", "verify"): "to check the requests, name their model, and use gs.check(cluster.history, 'register')",
+    ("db", "fs", "cls"): "this cluster runs your class instead of the store; for the store, use gs.simulate(3)",
+}
+PACKAGE_RECIPES: Final[Recipes] = {
+    ("Cluster", "start", "create_cluster", "up"): "for real processes, use gs.launch(3), and else gs.simulate(3)",
+    ("model_check", "verify"): "the model checker is gs.explore",
+}
+ME_RECIPES: Final[Recipes] = {
+    ("broadcast", "send_all", "multicast"): "to reach all other nodes, use "
+    "for peer in self.me.peers: self.me.send(peer, message)",
+    ("n", "size", "count", "num_nodes"): "to count the nodes, use len(self.me.nodes())",
+    ("id", "node_id", "node", "pid", "address"): "for the node's name, use self.me.name",
+    ("neighbors", "neighbours", "others"): "for the nodes that it can reach, use self.me.peers",
+    ("time", "time_s", "clock"): "for the time in seconds, use self.me.now()",
+    ("rng", "randint", "choice"): "for random numbers that a seed repeats, use self.me.random",
+    ("schedule", "after", "call_later", "set_timeout"): "to have on_timer called, use self.me.timer(name, seconds)",
+    ("cancel_timer", "stop_timer", "clear_timer"): "to stop a timer, use self.me.cancel(name)",
+    ("decide", "output", "emit", "elect"): "to report a final result, use self.me.deliver(value)",
+    ("disk", "store", "persist"): "for state that survives a crash, use self.me.storage[name] = value",
+    ("log", "print"): "to add a line to the view and the diagrams, use self.me.explain(text)",
+}
+REQUEST_RECIPES: Final[Recipes] = {
+    ("type", "op", "operation", "method", "command", "name"): "for the request's name, use request.kind",
+    ("value", "key", "payload", "body", "data", "params"): "for the tuple of its arguments, use request.args",
+    ("respond", "answer", "ok"): "to answer it, use request.reply(value)",
+}
+VERDICT_RECIPES: Final[Recipes] = {
+    ("ok", "passed", "success", "holds", "valid", "failed"): "to test whether the property holds, use bool(result), "
+    "or compare result.outcome with 'holds', 'violated' or 'inconclusive'",
+}
+DB_RECIPES: Final[Recipes] = {
+    ("locate", "owner", "owners", "replicas", "where", "leader"): "to find a key's replicas, use "
+    "cluster.locate(key, container=container)",
+    ("update", "patch", "merge"): "set replaces the whole value, so to change one field, use "
+    "db.set(container, key, value, field)",
+    ("get_many", "mget", "set_many", "mset", "batch"): "make one call for each key, concurrently with asyncio.gather, "
+    "or atomically in `async with db.transaction() as t`",
+    ("cas", "compare_and_set", "compare_and_swap"): "read the version with get_versioned, and then use "
+    "db.set(container, key, value, if_version=version)",
+}
+
+
+def recipe_for(name: str, recipes: Recipes) -> str:
+    """Return what to write instead of the guessed member ``name``, or "" if ``recipes`` lacks it."""
+    word = name.removesuffix("_sync")
+    return next((recipe for guesses, recipe in recipes.items() if word in guesses), "")
