@@ -66,14 +66,21 @@ _REMINDERS: Final = (
 
 _RELEASED: Final = {
     r"<gostore\.[\w.]+Faults\b": r"<gostore\.[\w.]+Faults\b[^>]*>|<faults: [^>]*>",
-    # Those releases chose other rows for a fault search's story. Its verdict, quoted lines and token identify the run.
+    # Those releases chose other rows for a fault search's story, and its token contains a timing of the store.
+    # The verdict and the quoted lines identify the run.
     "The run, in seconds from the start": (
         r"(?m)^The run, in seconds (?:from|since) the start of the workload:\n(?:  .*\n?)+"
         r"|(?:<details><summary>more rows</summary>)?<table><thead><tr style=\"\"><th [^>]*>time \(s\)</th>"
         r"<th [^>]*>client</th><th [^>]*>line</th>(?s:.*?)</table>(?:</details>)?"
+        r"|\bgf1\.[\w-]+"
     ),
+    # The class of these errors and the wrong name are compared, but not the advice.
+    "object has no attribute": r"(?<=');.*",
+    "got an unexpected keyword": r"[\w.]+\(\) (?:got an unexpected keyword|has no)|(?<=')(?:\.|; did you mean) .*",
+    "does not have this option": r"(?<=does not have this option);.*",
+    "does not say which problem it solves": r"(?<=which problem it solves).*",
 }
-"""For each text that only earlier releases show, what is ignored in a cell that was saved with it."""
+"""For each text whose form or advice differs in earlier releases, what is ignored in a cell that was saved with it."""
 
 PATTERNS: Final = {
     r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,

@@ -140,4 +140,7 @@ def test_real_versions_and_earlier_releases_are_excused_but_simulations_are_exac
         lecture.run_edited("result", other_row, is_wrong=True)
         lecture.run_edited("result", other_row, released_heading, is_wrong=False)
         lecture.run_edited("result", ("== 2", "== 3"), released_heading, is_wrong=True)
+        other_token = ("gf1.", "gf1.A")
+        lecture.run_edited("result", other_token, is_wrong=True)
+        lecture.run_edited("result", other_token, released_heading, is_wrong=False)
     lecture.validate()

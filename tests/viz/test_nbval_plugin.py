@@ -5,7 +5,8 @@ import re
 import pandas as pd
 import pytest
 
-from gostore.viz.nbval_plugin import PATTERNS
+import gostore as gs
+from gostore.viz.nbval_plugin import _RELEASED, PATTERNS
 
 
 def table(run):
@@ -51,3 +52,30 @@ def test_only_the_varying_part_is_masked(output):
 
 def test_each_sanitizer_has_a_sample():
     assert all(any(re.search(pattern, output(1)) for output in OUTPUTS) for pattern in PATTERNS)
+
+
+class Plain:
+    def on_request(self, request):
+        return 1
+
+
+@pytest.mark.parametrize(
+    ("call", "released", "name"),
+    [
+        ("cluster.nothing", "'SimCluster' object has no attribute 'nothing'", "nothing"),
+        ("cluster.db.set_sync('c', 'k', 1, ttl=3)", "DbHandle.set() got an unexpected keyword argument 'ttl'", "ttl"),
+        ("gs.GraphView(None, colour=1)", "GraphView.__init__() got an unexpected keyword argument 'colour'", "colour"),
+        (
+            "gs.simulate(Plain, 3, fanout=2)",
+            "fanout: a cluster with protocol=... runs only that class and does not have this option",
+            "fanout",
+        ),
+        ("gs.run(Plain)", "Plain does not say which problem it solves. Put a line above the class", "Plain"),
+    ],
+)
+def test_a_saved_error_may_lack_advice_but_must_name_the_same_mistake(call, released, name):
+    with gs.simulate(1, db={"shards": 1}) as cluster, pytest.raises(Exception, match=name) as raised:
+        eval(call, {"gs": gs, "cluster": cluster, "Plain": Plain})
+    [ignored] = [pattern for sign, pattern in _RELEASED.items() if re.search(sign, released)]
+    assert re.sub(ignored, "", str(raised.value)) == re.sub(ignored, "", released)
+    assert re.sub(ignored, "", str(raised.value)) != re.sub(ignored, "", released.replace(name, "other"))
