@@ -19,6 +19,10 @@ SITUATIONS = {
     "all_down": "All nodes have just crashed, and the client knows it, as that of gs.launch does.",
     "all_silent": "All nodes have just crashed, and the client does not know it, like that of gs.connect.",
 }
+QUICK_OUTAGES = {
+    "primary_backup": ["leader_down", "cut_off", "followers_down"],
+    "quorum": ["leader_down", "cut_off", "followers_down", "split"],
+}
 STATE = {
     "c": "container", "c.far": {"x": 1}, "c.k": "new", "c.late": "new", "c.n": 20,
     "/f": b"new", "/f:older": 1, "/late": b"new", "/t": "directory", "/t/big": BIG,
@@ -27,14 +31,23 @@ STATE = {
 
 
 def calls_of(policy, situation):
-    """Return the names of the calls that have a row. A row of an outage costs ten times as much as another."""
-    if situation == "healthy":
-        return list(CALLS)
-    if policy == "own_log" or (policy != "raft" and situation.startswith("all_")):
-        return []
-    kinds = CALLS if situation == "lagging" else KINDS if policy == "raft" else BASIC_KINDS
+    """Return the names of the calls that have a row, for the quick and for the slow tier of the tests.
+
+    A row of an outage costs ten times as much as another, so most of those under other policies than Raft are slow.
+    """
+    kinds = CALLS if situation in ("healthy", "lagging") else KINDS
     needs_via = situation in ("lagging", "cut_off")
-    return [name for name, call in CALLS.items() if name in kinds and ("**via" in call or not needs_via)]
+    names = [name for name, call in CALLS.items() if name in kinds and ("**via" in call or not needs_via)]
+    quick = [name for name in names if _is_quick(policy, situation, name)]
+    return {"quick": quick, "slow": [name for name in names if name not in quick]}
+
+
+def _is_quick(policy, situation, name):
+    if policy == "raft" or situation == "healthy":
+        return True
+    if policy == "own_log":
+        return False
+    return situation == "lagging" or (name in BASIC_KINDS and situation in QUICK_OUTAGES[policy])
 
 
 def simulate(policy, situation, seed):

@@ -12,6 +12,7 @@ import os
 import re
 import subprocess
 import sys
+from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,11 +21,18 @@ import pytest
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
 from gostore.testbed.membership import ClsHandle
+from tests.behaviour.calls import CALLS
 from tests.behaviour.situations import POLICIES, SITUATIONS, calls_of
 
 ROOT = Path(__file__).parents[2]
 TABLE = Path(__file__).parent / "table"
-PARTS = [(policy, situation) for policy in POLICIES for situation in SITUATIONS if calls_of(policy, situation)]
+PARTS = list(product(POLICIES, SITUATIONS))
+CASES = [
+    pytest.param(*part, tier, marks=[pytest.mark.slow] if tier == "slow" else [])
+    for part in PARTS
+    for tier, names in calls_of(*part).items()
+    if names
+]
 
 RELATIVE_TOLERANCE = dict.fromkeys(POLICIES, 0.3) | {"own_log": 0.55}
 """Shares of the larger figure. The seed chooses the leaders of Multi-Paxos, which may add a hop to each request."""
@@ -78,10 +86,9 @@ def measure(policy, situation, names):
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="each row needs a fork")
-@pytest.mark.slow_for("primary_backup-split", "primary_backup-majority_down", "quorum-majority_down")
-@pytest.mark.parametrize(("policy", "situation"), PARTS)
-def test_the_store_behaves_as_the_table_says(policy, situation, request):
-    names = calls_of(policy, situation)
+@pytest.mark.parametrize(("policy", "situation", "tier"), CASES)
+def test_the_store_behaves_as_the_table_says(policy, situation, tier, request):
+    names = calls_of(policy, situation)[tier]
     selected = [name for name in names if re.search(os.environ.get("CALLS", ""), name)]
     if not selected:
         pytest.skip("CALLS selects none of these rows")
@@ -92,7 +99,7 @@ def test_the_store_behaves_as_the_table_says(policy, situation, request):
     }
     if request.config.getoption("--rewrite"):
         rows = stored | changed
-        lines = [f"# {SITUATIONS[situation]}", *(str(rows[name]) for name in names if name in rows)]
+        lines = [f"# {SITUATIONS[situation]}", *(str(rows[name]) for name in CALLS if name in rows)]
         (TABLE / f"{policy}-{situation}.txt").write_text("\n".join(lines) + "\n")
     elif changed:
         difference = "".join(f"\n- {stored.get(name)}\n+ {row}" for name, row in changed.items())
