@@ -11,7 +11,8 @@ _ADVICE: Final[dict[tuple[str, ...], str]] = {
     ("stop", "down", "shutdown"): "To stop a cluster, press Ctrl-C in the terminal of `gostore up`.",
     ("members", "nodes", "ps", "info"): "To list a cluster's nodes, use `gostore status`.",
     ("kill", "crash", "partition"): "Faults are injected from Python: `gs.connect(path)` has `faults`.",
-    ("run", "algorithms"): "To run an algorithm once, call `gs.run(gs.algorithms.GHS, 8)` in Python. "
+    ("algorithms",): "To list the library's algorithms, call `dir(gs.algorithms)` in Python.",
+    ("run",): "To run an algorithm once, call `gs.run(gs.algorithms.GHS, 8)` in Python. "
     "To search it for bugs, use `gostore find-bugs gostore.algorithms:GHS`.",
     ("simulate",): "To simulate the store, use `gostore sim`.",
     ("fs write", "fs upload"): "To store a local file, use `gostore fs put`.",

@@ -161,6 +161,9 @@ class NodeHandle(SyncTwins, MemberHints):
     def logs(self, lines: int = 20) -> str:
         """Return the last ``lines`` lines of the node's log.
 
+        A node logs little besides its failures, so the log is often empty. What the node has done is in
+        ``cluster.events.table(nodes=[node.name])``.
+
         Args:
             lines: The largest number of lines to return.
         """

@@ -21,7 +21,7 @@ MEMBER_GUESSES: Final = {
     "stat": ("info", "metadata", "checksum"),
     "versions": ("history",),
     "exists": ("has", "contains", "has_key"),
-    "scan": ("list", "items", "values", "range", "get_all", "count"),
+    "scan": ("list", "items", "values", "range", "get_all"),
     "create_container": ("create", "container", "create_table", "create_bucket"),
     "transaction": ("begin",),
     "backup": ("dump", "export"),
@@ -62,13 +62,13 @@ MEMBER_GUESSES: Final = {
     "partition": ("split", "cut"),
     "delay": ("latency", "slow"),
     "loss": ("drop", "lose"),
-    "skew": ("drift", "clock_drift"),
+    "skew": ("drift", "clock_drift", "clock_skew"),
 }
 """The words that users guess for each member of a cluster, or of one of its handles."""
 
 FS_RECIPES: Final[Recipes] = {
-    ("put", "upload", "put_file", "upload_file"): "did you mean write? It stores a string as the content, so pass a "
-    "local file as a Path: fs.write(path, pathlib.Path(file))",
+    ("put", "upload", "put_file", "upload_file"): "did you mean write, or put_tree for a directory? write stores a "
+    "string as the content, so pass a local file as a Path: fs.write(path, pathlib.Path(file))",
     ("locate", "owner", "owners", "replicas", "where"): "to find a file's replicas, use cluster.locate_file(path)",
     ("read_text", "get_text"): "did you mean read? It returns bytes, so use (await fs.read(path)).decode()",
     ("isdir", "is_dir", "isfile", "is_file"): "to tell a directory from a file, use (await fs.stat(path))['directory']",
@@ -86,7 +86,11 @@ NODE_RECIPES: Final[Recipes] = {
     ("fs", "read", "write"): "to ask one node, name it in the call: cluster.fs.read(path, via=node.name)",
     ("files", "keys", "chunks", "shards"): "the store's replicas are listed by cluster.graph('replicas'), and those "
     "of one key by cluster.locate(key, container=container)",
-    ("cls", "members"): "for the members as this node sees them, use cluster.cls.beliefs(node.name)",
+    ("cls", "members"): "for the 'members' and the 'suspects' as this node sees them, use "
+    "cluster.cls.beliefs(node.name)",
+}
+CLS_RECIPES: Final[Recipes] = {
+    ("wait", "wait_for", "wait_until"): "to wait for a member, use cluster.wait_state(name, 'offline')",
 }
 CLUSTER_RECIPES: Final[Recipes] = {
     ("messages", "message_count", "sent"): "to count the messages, use (await cluster.totals())['sent']",
@@ -136,6 +140,7 @@ DB_RECIPES: Final[Recipes] = {
     "cluster.locate(key, container=container)",
     ("update", "patch", "merge"): "set replaces the whole value, so to change one field, use "
     "db.set(container, key, value, field)",
+    ("count", "size", "len"): "to count the keys, use len(await db.scan(container))",
     ("get_many", "mget", "set_many", "mset", "batch"): "make one call for each key, concurrently with asyncio.gather, "
     "or atomically in `async with db.transaction() as t`",
     ("cas", "compare_and_set", "compare_and_swap"): "read the version with get_versioned, and then use "

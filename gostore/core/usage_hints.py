@@ -89,7 +89,10 @@ _ABSENT_KEYWORDS: Final = {
     "replicas": "The whole cluster has one number of replicas, as in gs.launch(5, ring={'replicas': 2}). ",
     "recursive": "For a whole tree, fs has put_tree and get_tree, and fs.to_fsspec().find(path) lists its files. ",
     **dict.fromkeys(("retries", "retry", "attempts"), "db.transact(function) repeats a transaction after a conflict. "),
-    **dict.fromkeys(("timeout", "timeout_s"), "On real processes, asyncio.wait_for(call, seconds) limits a call. "),
+    **dict.fromkeys(
+        ("timeout", "timeout_s"),
+        "asyncio.wait_for(call, seconds) limits a call; in a simulation, pass that to cluster.run. ",
+    ),
 }
 """What to do instead of passing a keyword for which a call of a cluster has no counterpart."""
 

@@ -250,7 +250,8 @@ def refuse_store_options(**options: Any) -> None:
             raise ConfigError(f"{name}: inject faults into the running cluster, as with cluster.faults.kill('n1')")
         if value:
             meant = meant_keyword(name, ("nodes", "latency", "channels"))
-            hint = f"; did you mean {meant}?" if meant else f"; for a parameter, use gs.role(TheClass, {name}=...)"
+            keywords = f"**{name}" if name in ("params", "parameters", "kwargs") else f"{name}=..."
+            hint = f"; did you mean {meant}?" if meant else f"; for a parameter, use gs.role(TheClass, {keywords})"
             raise ConfigError(
                 f"{name}: a cluster with protocol=... runs only that class and does not have this option{hint}"
             )

@@ -12,6 +12,7 @@ from gostore.client.status.membership_reports import newest_reporter
 from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import BadRequest, TooLarge, Unavailable
 from gostore.core.events import Event
+from gostore.core.member_guesses import CLS_RECIPES
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
 from gostore.core.usage_hints import MemberHints
 from gostore.core.user_arguments import from_numpy_scalar, is_number
@@ -40,6 +41,8 @@ class ClsHandle(SyncTwins, MemberHints):
     Each node has its own copy of the membership *view*, which may lag. :meth:`beliefs` reads one node's copy. The other
     methods read the newest view that any node reports, and raise :class:`Unavailable` if no node answers.
     """
+
+    _recipes = CLS_RECIPES
 
     def __init__(self, cluster: Testbed) -> None:
         self._cluster = cluster

@@ -1,5 +1,6 @@
 """A wrong first guess gets advice, and that advice works when it is run."""
 
+import asyncio
 import fnmatch
 import importlib
 import inspect
@@ -93,6 +94,7 @@ def test_a_guessed_member_leads_to_one_that_does_the_job(cluster, owner, guess, 
         ("node.fs", "result == b'text'"),
         ("node.members", "result['members'] == {'n1': 'online'}"),
         ("cluster.messages", "type(result) is int"),
+        ("db.count", "result == 2"),
         ("cluster.size", "result == 1"),
         ("cluster.ring", "len(result) > 0"),
     ],
@@ -107,6 +109,24 @@ def test_a_recipe_does_what_the_guess_was_meant_to_do(cluster, guess, holds):
     result = cluster.run(names["advised"]())
     names["result"] = cluster.run(result) if inspect.iscoroutine(result) else result
     assert eval(holds, names)
+
+
+def test_the_advice_for_waiting_works_in_a_simulation():
+    with gs.simulate(3, **SMALL) as cluster:
+        cluster.db.create_container_sync("c")
+        cluster.faults.kill_sync("n3")
+        follow(advice(AttributeError, "cls.wait_for", "use (.*)", cls=cluster.cls), cluster=cluster, name="n3")
+        assert cluster.cls.members_sync()["n3"] == "offline"
+        cluster.faults.kill_sync("n2")
+        code = advice(TypeError, "db.get_sync('c', 'k', timeout=2)", r"(asyncio.*?\)) .* cluster.run", db=cluster.db)
+        with pytest.raises(TimeoutError):
+            cluster.run(eval(code, {"asyncio": asyncio, "call": cluster.db.get("c", "k"), "seconds": 2}))
+
+
+def test_a_dictionary_of_parameters_is_led_to_a_role():
+    code = advice(gs.ConfigError, "gs.simulate(Constant, 1, params={'k': 4})", r"(gs.role\(.*?\))")
+    with gs.simulate(eval(code, {"gs": gs, "TheClass": Constant, "params": {"k": 4}}), 1) as cluster:
+        assert cluster.ask_sync("n1", "read") == 4
 
 
 def test_the_advice_for_a_verdict_and_for_channels_works():
