@@ -18,6 +18,7 @@ from urllib.parse import quote
 from gostore.client.coordination import dropped_holders
 from gostore.client.coordination.leases import Lease
 from gostore.client.operations import ObservedHandle, observed
+from gostore.client.transfer.bounded_tasks import cancel_and_wait
 from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
 from gostore.core.keyvalue import Value
 from gostore.core.lease_records import LOCKS, check_ttl
@@ -153,10 +154,15 @@ class _Contender(ObservedHandle):
 
     async def _join(self, t: TransactionHandle, value: Value) -> int:
         # Within the transaction, the floor would make it span two shards. A concurrent restore may come second anyway.
-        floor, count = await asyncio.gather(
-            self._db.get(CONTAINER, _FLOOR, default=0),
-            t.get(CONTAINER, self._counter, default=0),
-        )
+        reads = [
+            asyncio.ensure_future(self._db.get(CONTAINER, _FLOOR, default=0)),
+            asyncio.ensure_future(t.get(CONTAINER, self._counter, default=0)),
+        ]
+        try:
+            floor, count = await asyncio.gather(*reads)
+        except GoStoreError:
+            await cancel_and_wait(reads)
+            raise
         token: int = max(floor, count) + 1
         t.set(CONTAINER, self._counter, token)
         t.set(CONTAINER, self._key(token), value, lease=self.lease)

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
+from gostore.client.objects import TransactionHandle
 from gostore.core.errors import BadRequest, Fenced, LeaseExpired, Timeout
 from gostore.services.db import lease_keeper
 from gostore.sim import SimCluster
@@ -209,3 +210,20 @@ def test_only_the_first_contender_creates_the_container(cluster: SimCluster, mon
         with cluster.db.lock(name):
             pass
     assert len(created) == 1
+
+
+def test_no_read_outlives_a_failed_acquisition(cluster: SimCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    reading = []
+
+    async def hang(*args, **options):
+        reading.append(asyncio.current_task())
+        await asyncio.Event().wait()
+
+    async def refuse(*args, **options):
+        raise gs.Unavailable("planted")
+
+    monkeypatch.setattr(type(cluster.db), "get", hang)
+    monkeypatch.setattr(TransactionHandle, "get", refuse)
+    with pytest.raises(gs.Unavailable, match="planted"):
+        cluster.db.lock("a").acquire_sync()
+    assert [task.cancelled() for task in reading] == [True]
