@@ -35,6 +35,8 @@ def find_line(code: CodeType, scope: Mapping[str, Any], number: int) -> tuple[in
                 continue
             pairs = [(old, new) for (_, old), (_, new) in zip(live, written, strict=True)]
             shifts = {new - old for old, new in pairs}
+            if not pairs and candidate == code:  # A function such as `assert False` mentions nothing.
+                shifts = {0}
             numbers = [number + min(shifts)] if len(shifts) == 1 else [new for old, new in pairs if old == number]
             if numbers:
                 _remember_match(code.co_filename, text)

@@ -2,6 +2,7 @@
 
 import asyncio
 import importlib
+import linecache
 import re
 import subprocess
 import sys
@@ -10,6 +11,7 @@ from contextlib import suppress
 import pytest
 
 import gostore as gs
+from gostore.usercode.capture.line_lookup import find_line
 from tests.support.store_searches import fault, search
 
 # late writes
@@ -210,3 +212,12 @@ def test_an_installed_package_is_not_quoted_but_keeps_its_address(load):
     (row,) = search(work, schedule=[fault("slow", "retry", "db.get")]).story
     assert row.fault
     assert [line.function for line in row.lines] == ["work"]
+
+
+def test_a_function_that_mentions_no_name_is_quoted():
+    code = compile("def check():\n    assert False\n", "<a check>", "exec").co_consts[0]
+    linecache.cache["<a check>"] = (0, None, ["def check():\n", "    assert False\n"], "<a check>")
+    try:
+        assert find_line(code, {}, 2) == (2, "assert False")
+    finally:
+        del linecache.cache["<a check>"]
