@@ -74,13 +74,14 @@ _RELEASED: Final = {
         r"<th [^>]*>client</th><th [^>]*>line</th>(?s:.*?)</table>(?:</details>)?"
         r"|\bgf1\.[\w-]+"
     ),
-    # The class of these errors and the wrong name are compared, but not the advice.
-    "object has no attribute": r"(?<=');.*",
-    "got an unexpected keyword": r"[\w.]+\(\) (?:got an unexpected keyword|has no)|(?<=')(?:\.|; did you mean) .*",
-    "does not have this option": r"(?<=does not have this option);.*",
-    "does not say which problem it solves": r"(?<=which problem it solves).*",
 }
-"""For each text whose form or advice differs in earlier releases, what is ignored in a cell that was saved with it."""
+"""For each text that only earlier releases show, what is ignored in a cell that was saved with it."""
+
+_ADVICE: Final = {
+    r"^(.*? (?:object has no attribute '\w+'|does not have this option|which problem it solves))[;.].*": r"\1",
+    r"^(?:[\w.]+\.)?(\w+\(\)) (?:got an unexpected keyword|has no) (argument '\w+').*": r"\1 \2",
+}
+"""Reduces the message of a cell's error to the mistake that it names, because the advice differs between releases."""
 
 PATTERNS: Final = {
     r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,
@@ -160,8 +161,16 @@ def _texts(item: Any, outputs: list[Any], ignored: list[str]) -> defaultdict[str
             text = item.sanitize(str(parts[kind]))
             for pattern in ignored:
                 text = re.sub(pattern, "", text)
+            if kind == "evalue":
+                text = _without_advice(text)
             texts[kind] += f"{text}\n"
     return texts
+
+
+def _without_advice(message: str) -> str:
+    for pattern, mistake in _ADVICE.items():
+        message = re.sub(pattern, mistake, message)
+    return message
 
 
 def _comparable(item: Any, saved: str, new: str, begun_s: float) -> tuple[str, str]:

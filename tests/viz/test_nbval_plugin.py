@@ -6,7 +6,7 @@ import pandas as pd
 import pytest
 
 import gostore as gs
-from gostore.viz.nbval_plugin import _RELEASED, PATTERNS
+from gostore.viz.nbval_plugin import PATTERNS, _without_advice
 
 
 def table(run):
@@ -76,6 +76,6 @@ class Plain:
 def test_a_saved_error_may_lack_advice_but_must_name_the_same_mistake(call, released, name):
     with gs.simulate(1, db={"shards": 1}) as cluster, pytest.raises(Exception, match=name) as raised:
         eval(call, {"gs": gs, "cluster": cluster, "Plain": Plain})
-    [ignored] = [pattern for sign, pattern in _RELEASED.items() if re.search(sign, released)]
-    assert re.sub(ignored, "", str(raised.value)) == re.sub(ignored, "", released)
-    assert re.sub(ignored, "", str(raised.value)) != re.sub(ignored, "", released.replace(name, "other"))
+    assert _without_advice(str(raised.value)) == _without_advice(released)
+    assert _without_advice(str(raised.value)) != _without_advice(released.replace(name, "other"))
+    assert _without_advice(f"{released}\ngot 5") != _without_advice(f"{released}\ngot 6")
