@@ -14,6 +14,7 @@ _ADVICE: Final[dict[tuple[str, ...], str]] = {
     ("algorithms",): "To list the library's algorithms, call `dir(gs.algorithms)` in Python.",
     ("run",): "To run an algorithm once, call `gs.run(gs.algorithms.GHS, 8)` in Python. "
     "To search it for bugs, use `gostore find-bugs gostore.algorithms:GHS`.",
+    ("list", "ls"): "To list files, use `gostore fs ls`; for keys, `gostore db ls`; and for labs, `gostore lab list`.",
     ("simulate",): "To simulate the store, use `gostore sim`.",
     ("fs write", "fs upload"): "To store a local file, use `gostore fs put`.",
     ("fs read", "fs download"): "To print a file, use `gostore fs cat`, and to copy it, `gostore fs get`.",

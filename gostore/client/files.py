@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from gostore.client.file_operations import FileOperations
-from gostore.core.member_guesses import FS_RECIPES
+from gostore.core.member_guesses import FS_KEYWORD_RECIPES, FS_RECIPES
 from gostore.core.usage_hints import MemberHints
 
 if TYPE_CHECKING:
@@ -28,6 +28,7 @@ class FsHandle(FileOperations, MemberHints):
     """
 
     _recipes = FS_RECIPES
+    _keyword_recipes = FS_KEYWORD_RECIPES
 
     def to_fsspec(self) -> GoStoreFileSystem:
         """Return this file system as an fsspec file system, for libraries such as pandas, pyarrow, zarr and dask.

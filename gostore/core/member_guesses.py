@@ -1,4 +1,4 @@
-"""The members that users guess on the objects of the API, and what they need instead.
+"""The members and keywords that users guess on the objects of the API, and what they need instead.
 
 These tables only choose the advice in an error; :mod:`gostore.core.usage_hints` composes it. No guess is ever accepted.
 """
@@ -14,7 +14,7 @@ Recipes = Mapping[tuple[str, ...], str]
 MEMBER_GUESSES: Final = {
     "set": ("put", "insert", "write"),
     "add": ("increment", "incr"),
-    "write": ("put", "set", "create", "touch", "write_text", "write_bytes"),
+    "write": ("put", "set", "create", "write_text", "write_bytes"),
     "read": ("cat", "open"),
     "get": ("read", "download"),
     "list": ("ls", "listdir"),
@@ -22,7 +22,7 @@ MEMBER_GUESSES: Final = {
     "versions": ("history",),
     "exists": ("has", "contains", "has_key"),
     "scan": ("list", "items", "values", "range", "get_all"),
-    "create_container": ("create", "container", "create_table", "create_bucket"),
+    "create_container": ("create", "create_table", "create_bucket"),
     "transaction": ("begin",),
     "backup": ("dump", "export"),
     "delete": ("rm", "remove", "unlink", "rmdir", "rmtree"),
@@ -72,21 +72,30 @@ FS_RECIPES: Final[Recipes] = {
     ("locate", "owner", "owners", "replicas", "where"): "to find a file's replicas, use cluster.locate_file(path)",
     ("read_text", "get_text"): "did you mean read? It returns bytes, so use (await fs.read(path)).decode()",
     ("isdir", "is_dir", "isfile", "is_file"): "to tell a directory from a file, use (await fs.stat(path))['directory']",
-    (
-        "glob",
-        "tree",
-        "walk",
-        "find",
-    ): "on real processes, fs.to_fsspec() has glob, walk and find. Within one "
+    ("glob", "tree", "walk", "find"): "on real processes, fs.to_fsspec() has glob, walk and find. In one "
     "directory, use fnmatch.filter([entry['name'] for entry in fs.list_sync(path)], pattern)",
+}
+FS_KEYWORD_RECIPES: Final[Recipes] = {
+    ("encoding", "text"): "Files hold bytes: call .decode(encoding) on what you read, and .encode(encoding) on what "
+    "you write",
+    ("append",): "To add to a file, use fs.append(path, content)",
+    ("parents",): "Missing parents are always created",
+    ("replicas",): "The whole cluster has one number of replicas, as in gs.launch(5, ring={'replicas': 2})",
+    ("recursive",): "For a whole tree, fs has put_tree and get_tree, and fs.to_fsspec().find(path) lists its files",
+}
+DB_KEYWORD_RECIPES: Final[Recipes] = {
+    ("retries", "retry", "attempts"): "The client repeats a call after a failure by itself, and db.transact(function) "
+    "repeats a transaction after a conflict",
 }
 NODE_RECIPES: Final[Recipes] = {
     ("alive", "is_alive", "running", "is_running"): "to test whether its process exists, use node.life.alive",
-    ("db", "get", "set"): "to ask one node, name it in the call: cluster.db.get(container, key, via=node.name)",
-    ("fs", "read", "write"): "to ask one node, name it in the call: cluster.fs.read(path, via=node.name)",
-    ("files", "keys", "chunks", "shards"): "the store's replicas are listed by cluster.graph('replicas'), and those "
+}
+STORE_NODE_RECIPES: Final[Recipes] = {
+    ("db", "get", "set"): "To read or write at one node, use cluster.db.get(container, key, via=node.name)",
+    ("fs", "read", "write"): "To read or write at one node, use cluster.fs.read(path, via=node.name)",
+    ("files", "keys", "chunks", "shards"): "The store's replicas are listed by cluster.graph('replicas'), and those "
     "of one key by cluster.locate(key, container=container)",
-    ("cls", "members"): "for the 'members' and the 'suspects' as this node sees them, use "
+    ("cls", "members"): "For the 'members' and the 'suspects' as this node sees them, use "
     "cluster.cls.beliefs(node.name)",
 }
 CLS_RECIPES: Final[Recipes] = {
@@ -132,13 +141,13 @@ REQUEST_RECIPES: Final[Recipes] = {
     ("respond", "answer", "ok"): "to answer it, use request.reply(value)",
 }
 VERDICT_RECIPES: Final[Recipes] = {
-    ("ok", "passed", "success", "holds", "valid", "failed"): "to test whether the property holds, use bool(result), "
+    ("ok", "passed", "success", "holds", "valid"): "to test whether the property holds, use bool(result), "
     "or compare result.outcome with 'holds', 'violated' or 'inconclusive'",
 }
 DB_RECIPES: Final[Recipes] = {
     ("locate", "owner", "owners", "replicas", "where", "leader"): "to find a key's replicas, use "
     "cluster.locate(key, container=container)",
-    ("update", "patch", "merge"): "set replaces the whole value, so to change one field, use "
+    ("update", "patch", "merge"): "to change one field and keep the others, name it after the value: use "
     "db.set(container, key, value, field)",
     ("count", "size", "len"): "to count the keys, use len(await db.scan(container))",
     ("get_many", "mget", "set_many", "mset", "batch"): "make one call for each key, concurrently with asyncio.gather, "

@@ -62,6 +62,8 @@ _ALL_GUESSES: Final = _GUESSES | {
     "source": ("src", "sender"),
     "target": ("dst", "to", "receiver", "node"),
     "via": ("node",),
+    "retry": ("retries", "attempts"),
+    "attempts_max": ("retries", "retry"),
     "if_version": ("version", "expected"),
     "lease": ("ttl", "expire", "expires"),
     "size": ("length",),
@@ -81,20 +83,7 @@ _VALUE_NOTES: Final = {
 }
 """The keywords whose value differs from that of the guesses which lead to them."""
 
-_ABSENT_KEYWORDS: Final = {
-    "encoding": "Files hold bytes: call .decode(encoding) on what you read, and .encode(encoding) on what you write. ",
-    "append": "To add to a file, use fs.append(path, content). ",
-    "text": "Files hold bytes: call .decode() on what you read. ",
-    "parents": "Missing parents are always created. ",
-    "replicas": "The whole cluster has one number of replicas, as in gs.launch(5, ring={'replicas': 2}). ",
-    "recursive": "For a whole tree, fs has put_tree and get_tree, and fs.to_fsspec().find(path) lists its files. ",
-    **dict.fromkeys(("retries", "retry", "attempts"), "db.transact(function) repeats a transaction after a conflict. "),
-    **dict.fromkeys(
-        ("timeout", "timeout_s"),
-        "asyncio.wait_for(call, seconds) limits a call; in a simulation, pass that to cluster.run. ",
-    ),
-}
-"""What to do instead of passing a keyword for which a call of a cluster has no counterpart."""
+_TIMEOUT_REMEDY: Final = "asyncio.wait_for(call, seconds) limits a call; in a simulation, pass that to cluster.run"
 
 KeywordRemedies = Mapping[tuple[str, ...], str]
 """What to do instead of passing each of these keywords, for which ``{keyword}`` stands in the text."""
@@ -113,6 +102,7 @@ class MemberHints:
     __slots__ = ()
 
     _recipes: ClassVar[Recipes] = {}
+    _keyword_recipes: ClassVar[Recipes] = {}
 
     def _member_hint(self, name: str) -> str:
         """Return the advice for the missing public member ``name``."""
@@ -249,9 +239,15 @@ def argument_error(
         # Python blames the last parameter, but any may have been left out.
         given = ", ".join(f"{one} = {value!r:.40}" for one, value in zip(required, args, strict=False))
         return TypeError(f"{name}({', '.join(required)}) needs {len(required)} arguments, but got only {given}")
-    is_for_cluster = inspect.iscoroutinefunction(function) or isinstance(owner, MemberHints)
-    remedy = _ABSENT_KEYWORDS.get(unknown[0], "") if unknown and is_for_cluster else ""
-    return TypeError(f"{error}. {remedy}{usage}")
+    remedy = _absent_keyword_remedy(unknown[0], function, owner) if unknown else ""
+    return TypeError(f"{error}. {remedy}. {usage}" if remedy else f"{error}. {usage}")
+
+
+def _absent_keyword_remedy(keyword: str, function: Callable[..., Any], owner: object) -> str:
+    """Return what to do instead of passing a keyword for which a method of ``owner`` has no counterpart, or ""."""
+    if keyword in ("timeout", "timeout_s") and inspect.iscoroutinefunction(function):
+        return _TIMEOUT_REMEDY
+    return recipe_for(keyword, owner._keyword_recipes) if isinstance(owner, MemberHints) else ""
 
 
 def _accepts(function: Callable[..., Any], args: Sequence[Any], keywords: Mapping[str, Any]) -> bool:

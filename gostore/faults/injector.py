@@ -200,6 +200,7 @@ class Faults(SyncTwins):
                 await cluster.faults.heal(fault)
                 assert await cluster.ask("n1", "read", "x") == 5
         """
+        # A tuple may be the label of a graph's node.
         if any(isinstance(group, list) and group and isinstance(group[0], list | set) for group in groups):
             raise BadRequest("partition takes each group as a separate argument: use partition(*groups)")
         named = [self._group(group) for group in groups]

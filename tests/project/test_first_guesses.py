@@ -123,6 +123,14 @@ def test_the_advice_for_waiting_works_in_a_simulation():
             cluster.run(eval(code, {"asyncio": asyncio, "call": cluster.db.get("c", "k"), "seconds": 2}))
 
 
+def test_advice_for_the_store_is_given_only_where_it_applies(cluster):
+    assert "put_tree" not in advice(TypeError, "db.delete_sync('c', 'k', recursive=True)", "(.*)", db=cluster.db)
+    assert "wait_for" not in advice(TypeError, "db.transaction(timeout=3)", "(.*)", db=cluster.db)
+    with gs.simulate(Constant, 1) as other:
+        assert "cluster.cls" not in advice(AttributeError, "node.members", "(.*)", node=other.nodes["n1"])
+        assert advice(TypeError, "c.ask_sync('n1', 'read', retries=2)", r"did you mean '(\w+)'", c=other) == "retry"
+
+
 def test_a_dictionary_of_parameters_is_led_to_a_role():
     code = advice(gs.ConfigError, "gs.simulate(Constant, 1, params={'k': 4})", r"(gs.role\(.*?\))")
     with gs.simulate(eval(code, {"gs": gs, "TheClass": Constant, "params": {"k": 4}}), 1) as cluster:
