@@ -88,6 +88,8 @@ def measure(cluster, situation, name, names):
     began_s = cluster.time_s
     outcome = outcome_of(cluster, name, names)
     took_s = cluster.time_s - began_s
+    for node in names["killed"]:  # The seed may decide which node that is.
+        outcome = outcome.replace(repr(node), "KILLED")
     if totals:
         cluster.wait_settled_sync()
         settled = cluster.totals_sync()
