@@ -120,13 +120,35 @@ def _describe_replay(replay: Mapping[str, Any]) -> str:
 def _simulated_facts(picture: Picture, graph: nx.Graph | None) -> Iterator[str]:
     """Yield the facts that depend on timing, and therefore repeat only in a simulation."""
     if graph is None:
-        for line in followed_lines(picture):
-            lost = {line["cells"][node] for node, look in line.get("looks", {}).items() if look == "overwritten"}
-            yield from (f"overwritten entry: {words}" for words in sorted(lost))
+        yield from _marks_of_table(picture)
+        has_ring = not followed_lines(picture) or "walk" in (picture["mark"] or {})
+        if has_ring and (count := sum(lacks_copy for _, lacks_copy in picture.get("chunks", ()))):
+            yield f"{plural(count, 'chunk')} with too few copies"
     elif graph.graph.get("store_graph") == "replicas":
         machines = {name for name, kind in graph.nodes(data="kind") if kind == "node"}
-        if count := sum(link.get("change") == "gone" and link["b"] in machines for link in picture["links"]):
-            yield f"{copies(count)} given up"
+        changes = Counter(link.get("change") for link in picture["links"] if link["b"] in machines)
+        for change, words in (("new", "received"), ("gone", "given up")):
+            if changes[change]:
+                yield f"{copies(changes[change])} {words}"
+
+
+def _marks_of_table(picture: Picture) -> Iterator[str]:
+    """Yield what the followed lines mark in the replicas' logs, and the replicas' roles if they are unusual."""
+    lines = followed_lines(picture)
+    for line in lines:
+        if line["kind"] == "role" and _has_unusual_roles(line):
+            yield f"roles: {_tally(line['cells'].values())}"
+        lost = {line["cells"][node] for node, look in line.get("looks", {}).items() if look == "overwritten"}
+        yield from (f"overwritten entry: {words}" for words in sorted(lost))
+    if any(line.get("note") == "differs" for line in lines):
+        yield "the logs differ"
+
+
+def _has_unusual_roles(line: Picture) -> bool:
+    """Return whether a line of roles has several leaders, or other replicas whose roles differ."""
+    leaders = [node for node, look in line["looks"].items() if look == "leader"]
+    others = {role for node, role in line["cells"].items() if node not in leaders}
+    return len(leaders) > 1 or len(others) > 1
 
 
 def _describe_keys(lines: list[Picture]) -> Iterator[str]:

@@ -27,8 +27,10 @@ def printed_texts(svg):
     return " ".join(text.text or "" for text in texts)
 
 
-def check(view, text, *drawn):
+def check(view, text, *drawn, if_simulated=""):
     data, _ = DisplayFormatter().format(view.still())
+    if if_simulated and view._clock is not None:
+        text += f"; {if_simulated}"
     assert data["text/plain"] == f"<Still of {text}>"
     assert "<gostore-view" not in data["text/html"]
     frame = view._shot().frame
@@ -73,7 +75,32 @@ def test_a_key_and_its_transactions(store):
     cluster.faults.isolate_sync(old)
     db.set_sync("bank", "bob", "<b>")
     db.get_sync("bank", "bob", consistency="stale", via=old)
-    check(view, "the key bob: '<b>'; stale replica: 70; a read was stale", "A stale read", "get → 70, stale")
+    text = "the key bob: '<b>'; stale replica: 70; a read was stale"
+    check(view, text, "A stale read", "get → 70, stale", if_simulated="the logs differ")
+
+
+def test_a_simulation_states_what_the_picture_marks_during_a_fault():
+    ring = {"tokens_per_node": 1}  # Only such a ring has a dot for each chunk.
+    with gs.simulate(3, seed=1, ring=ring, db={"shards": 1}) as cluster, closing(cluster.view()) as view:
+        cluster.db.create_container_sync("bank")
+        cluster.db.set_sync("bank", "bob", 1)
+        for name in "ab":
+            cluster.fs.write_sync(f"/{name}", name * 30_000)
+        cluster.wait_settled_sync()
+        view.follow("bob")
+        check(view, "the key bob: 1")
+        leader = cluster.locate_sync("bob", container="bank")["leader"]
+        cluster.faults.isolate_sync(leader)
+        with pytest.raises(gs.GoStoreError):
+            cluster.db.set_sync("bank", "bob", 8, via=leader)
+        cluster.db.set_sync("bank", "bob", 2)
+        check(view, "the key bob: 2; stale replica: 1; roles: 1 pre-candidate, 1 leader, 1 follower; the logs differ")
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        assert "differ" not in repr(view.still())
+        view.show_file("/a")
+        cluster.faults.kill_sync(next(node for node in cluster.nodes if node != leader))
+        assert repr(view.still()).endswith("; 2 chunks with too few copies>")
 
 
 def test_a_conflict_within_a_shard_leaves_an_entry_without_effect(store):
@@ -91,7 +118,7 @@ def test_a_conflict_within_a_shard_leaves_an_entry_without_effect(store):
     check(view, "the key bob: 7; the last transaction aborted; a log entry had no effect", "no effect")
 
 
-def test_only_a_simulation_counts_the_copies_given_up(store, request):
+def test_only_a_simulation_counts_the_copies_that_have_moved(store):
     cluster, _ = store
     for name in "abcd":
         cluster.fs.write_sync(f"/{name}", name * 30_000)
@@ -102,8 +129,8 @@ def test_only_a_simulation_counts_the_copies_given_up(store, request):
         cluster.wait_settled_sync()
         moved = before.edges - cluster.graph("replicas").edges
         count = sum(bool(before.pred[item]) for item, _ in moved)  # The picture folds the shards without a file.
-        fact = f"; {count} copies given up" if request.node.callspec.id == "simulated" else ""
-        check(view, f"the graph 'replicas': 4 files, 4 healthy{fact}")
+        facts = f"{count} copies received; {count} copies given up"
+        check(view, "the graph 'replicas': 4 files, 4 healthy", if_simulated=facts)
 
 
 def test_a_file_its_repair_and_the_rumour(store):
