@@ -38,6 +38,10 @@ RELATIVE_TOLERANCE = dict.fromkeys(POLICIES, 0.3) | {"own_log": 0.55}
 """Shares of the larger figure. The seed chooses the leaders of Multi-Paxos, which may add a hop to each request."""
 ABSOLUTE_TOLERANCE = {"trips": 0, "kB": 3, "aborts": 0, "s": 2}
 
+UNANSWERED = {"Timeout, indefinite", "Unavailable, indefinite"}
+LAST_NODE_DECIDES = {("primary_backup", "db.run"), ("primary_backup", "fs.delete")}
+"""These calls raise the error of their last attempt, and the seed decides which node gets that."""
+
 
 class Row(NamedTuple):
     call: str
@@ -50,12 +54,14 @@ class Row(NamedTuple):
 
     def matches(self, other, policy):
         states = {self.state, other.state}
-        if self.outcome in ("Timeout, indefinite", "Unavailable, indefinite") and len(states) > 1:
+        if self.outcome in UNANSWERED and len(states) > 1:
             # The election after the outage decides whether the whole call takes effect, or none of it.
             has_same_state = states == {"unchanged", stored_rows(policy, "healthy")[self.call].state}
         else:
             has_same_state = len(states) == 1
-        return self.outcome == other.outcome and has_same_state and are_close(policy, self.cost, other.cost)
+        outcomes = {self.outcome, other.outcome}
+        has_same_outcome = len(outcomes) == 1 or (outcomes == UNANSWERED and (policy, self.call) in LAST_NODE_DECIDES)
+        return has_same_outcome and has_same_state and are_close(policy, self.cost, other.cost)
 
 
 def are_close(policy, *costs):
