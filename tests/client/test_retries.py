@@ -109,7 +109,8 @@ def test_calls_time_out_while_all_nodes_are_cut_off_and_only_a_named_node_refuse
         await asyncio.sleep(after_s)
         with pytest.raises(GoStoreError) as raised:
             await call
-        return type(raised.value)
+        error = raised.value
+        return isinstance(error, Timeout), isinstance(error, Unavailable), error.definite
 
     async def main(cluster):
         await cluster.db.create_container("c")
@@ -118,7 +119,10 @@ def test_calls_time_out_while_all_nodes_are_cut_off_and_only_a_named_node_refuse
         return await asyncio.gather(*map(fail, [*calls, cluster.db.get("c", "k", via="n1")], range(9)))
 
     with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
-        assert cluster.run(main(cluster)) == [Timeout] * 8 + [Unavailable]
+        *unnamed, named = cluster.run(main(cluster))
+    assert len(unnamed) == 8
+    assert all(is_timeout and is_unavailable == definite for is_timeout, is_unavailable, definite in unnamed)
+    assert named == (False, True, True)
 
 
 def cut_client(cluster, node):
