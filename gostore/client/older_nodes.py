@@ -28,6 +28,7 @@ from gostore.core import errors, retry_hints
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
     from gostore.client.file_operations import FileOperations
+    from gostore.client.tree.listing import ListedEntry
     from gostore.client.watching.hub import OwnAnswer
 
 Attempt = Callable[["Connection", Request, float, float], Awaitable[Reply]]
@@ -145,21 +146,20 @@ def explain_missing_leases() -> Iterator[None]:
         ) from None
 
 
-async def list_singly(fs: FileOperations, places: Sequence[Sequence[str]]) -> dict[str, Any]:
-    """Return what ``fs.list_together`` would, from one request for each directory. A missing one has None."""
-    from gostore.client.tree.listing import ListedEntry, places_below  # That module imports this one.
+async def list_singly(
+    fs: FileOperations, places: Sequence[Sequence[str]], to_entry: Callable[[dict[str, Any]], ListedEntry]
+) -> list[tuple[str, list[ListedEntry] | None]]:
+    """Replace ``fs.list_together``: return each directory with its entries, or with None if it is gone."""
 
     async def list_one(path: str) -> tuple[str, list[ListedEntry] | None]:
         try:
-            return path, [ListedEntry.from_header(header) for header in await fs.list(path)]
+            return path, [to_entry(header) for header in await fs.list(path)]
         except (errors.NotFound, errors.NotADirectory):
             return path, None
 
     paths = [path for path, *_ in places]
     async with aclosing(map_as_completed(paths, list_one, ONE_BY_ONE)) as listed:
-        folders = [folder async for folder in listed]
-    left = [place for path, entries in folders for place in places_below(path, entries or ())]
-    return {"folders": folders, "left": left}
+        return [folder async for folder in listed]
 
 
 async def ask_listing_doubt(fs: FileOperations) -> str:

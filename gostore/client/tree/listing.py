@@ -132,7 +132,8 @@ async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> 
         # Without a majority of the nodes, a tree's listing ends like that of one directory.
         raise expired_call(error.message, Unavailable) from None
     except UnknownFunction:
-        answer = await older_nodes.list_singly(fs, places)
+        listed = await older_nodes.list_singly(fs, places, ListedEntry.from_header)
+        return listed, [place for path, entries in listed for place in places_below(path, entries or ())]
     folders = [
         (folder, None if entries is None else [ListedEntry(*entry[:FIELDS]) for entry in entries])
         for folder, entries in answer["folders"]
