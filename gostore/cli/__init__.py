@@ -1,7 +1,7 @@
 """The ``gostore`` command line. With ``--json``, a command's last line of output is a JSON object with its results.
 
 Each command is defined in the module for its topic and registered here. A command imports its dependencies only when it
-runs.
+runs. The package is flat so that a command's module is found by the command's name.
 """
 
 import sys
