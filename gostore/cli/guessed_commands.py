@@ -25,7 +25,7 @@ _ADVICE: Final[dict[tuple[str, ...], str]] = {
     ("db list", "db keys", "db scan", "db containers"): "To list containers or keys, use `gostore db ls`.",
     ("db delete", "db del", "db remove"): "To delete an object, use `gostore db rm`.",
 }
-"""What to do instead of each guessed command."""
+"""The advice for each guessed command."""
 
 
 def refuse_guessed_command(context: click.Context, program: click.Group, arguments: list[str]) -> None:

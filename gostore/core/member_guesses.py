@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 Recipes = Mapping[tuple[str, ...], str]
-"""What to write instead of each guessed member, where the name of another member would not be enough."""
+"""The advice for each guessed member, where the name of another member would not be enough."""
 
 MEMBER_GUESSES: Final = {
     "set": ("put", "insert", "write"),

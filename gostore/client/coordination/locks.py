@@ -147,7 +147,7 @@ class _Contender(ObservedHandle):
     async def _enqueue(self, value: Value) -> int:
         """Join the queue, and return the token. Only a cluster's first contender has to create the container."""
         join = partial(self._join, value=value)
-        with suppress(NotFound):  # If it is the lease that is missing, the second transaction says so.
+        with suppress(NotFound):  # If the lease has expired, the second transaction raises that error again.
             return await self._db.transact(join, attempts_max=JOIN_ATTEMPTS_MAX)
         await self._create_container()
         return await self._db.transact(join, attempts_max=JOIN_ATTEMPTS_MAX)
