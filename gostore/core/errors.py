@@ -7,6 +7,7 @@ between nodes.
 
 from __future__ import annotations
 
+import copyreg
 from functools import cached_property
 from typing import Any, ClassVar, Final, Self
 
@@ -136,10 +137,20 @@ class Unavailable(GoStoreError):
     code = "unavailable"
 
 
-class _DefiniteTimeout(Timeout):
+class _RenamedClass(type):
+    """The type of a class that has another name in its module than in tracebacks. ``pickle`` needs the former."""
+
+    name_in_module: str
+
+
+copyreg.pickle(_RenamedClass, lambda cls: cls.name_in_module)
+
+
+class _DefiniteTimeout(Timeout, metaclass=_RenamedClass):
     """A timeout that is also the error which held its call up. See :func:`expired_call`."""
 
     def __init_subclass__(cls) -> None:
+        cls.name_in_module = cls.__name__
         cls.__name__ = cls.__qualname__ = "Timeout"  # Programs and tracebacks print this name.
 
     def __reduce__(self) -> tuple[Any, ...]:

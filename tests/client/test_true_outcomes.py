@@ -184,6 +184,7 @@ def test_each_call_of_a_burst_expires_as_what_held_it_up(cluster, down, cause):
 @pytest.mark.parametrize("cause", [Unavailable, Unreachable])
 def test_a_timeout_has_its_second_class_exactly_while_it_is_definite(cause):
     error = expired_call("late", cause)
+    assert pickle.loads(pickle.dumps(type(error))) is type(error)
     for copy in (pickle.loads(pickle.dumps(error)), error_from_wire(error.to_wire()), error):
         assert (type(copy).__name__, copy.code, copy.definite) == ("Timeout", "timeout", True)
         assert isinstance(copy, cause)
