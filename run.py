@@ -27,6 +27,9 @@ PYTHON = SCRIPTS / ("python.exe" if os.name == "nt" else "python")
 RECORD = VENV / "gostore.json"
 """Records the clone for which the environment was built, its extras, and the packages that they brought."""
 
+INSTALLED_FILES = ("pyproject.toml", "gostore/viz/nbval_plugin.py", "gostore/system/ipython_startup.ipy")
+"""The files whose changes take effect only through a new installation. The environment has copies of the last two."""
+
 EXTRAS = {
     "core": ("GoStore (about 130 MB)", []),
     "notebook": ("GoStore and JupyterLab (about 600 MB)", ["core"]),
@@ -169,8 +172,9 @@ def install_packages(target):
 
 
 def install(extra):
-    """Install GoStore with an extra, unless that was done since pyproject.toml last changed."""
-    record, version = read_record(), hashlib.sha256((ROOT / "pyproject.toml").read_bytes()).hexdigest()
+    """Install GoStore with an extra, unless that was done since one of ``INSTALLED_FILES`` last changed."""
+    record = read_record()
+    version = hashlib.sha256(b"".join((ROOT / name).read_bytes() for name in INSTALLED_FILES)).hexdigest()
     extras = record.get("extras", {})
     if extras.get(extra) == version:
         return

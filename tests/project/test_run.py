@@ -42,6 +42,11 @@ def test_a_copied_clone_gets_an_environment_of_its_own(tmp_path):
     assert [path.read_bytes().isascii() for path in first.glob(".venv/lib/*/site-packages/*gostore*.pth")] == [True]
     assert set_up(first) == ""
 
+    plugin = first / "gostore/viz/nbval_plugin.py"
+    plugin.write_bytes(plugin.read_bytes() + b"# changed\n")
+    assert "Installing" in set_up(first)
+    assert next(first.glob(".venv/lib/*/site-packages/gostore_nbval.py")).read_bytes() == plugin.read_bytes()
+
     (next(first.glob(".venv/lib/*/site-packages")) / "mine-1.0.dist-info").mkdir()
     shutil.copytree(first, second, symlinks=True)
     output = set_up(second)
