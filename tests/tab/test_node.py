@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -94,7 +95,7 @@ def test_the_three_calls_of_notebook_38_work_in_a_tab(tmp_path: Path) -> None:
     libraries = ",".join(wheel.name.partition("-")[0] for wheel in (TOOLS / "wheels").iterdir())
     node = ["node", ROOT / "docs/tab/run.mjs", TOOLS, ROOT, libraries, script]
     outcomes = lines([*map(str, node), "/gostore/notebooks/38_watch_run_find_bugs.ipynb"])
-    assert list(outcomes.values())[-2:] == ["violated", "inconclusive"]
+    assert [outcome for outcome, _ in groupby(outcomes.values())] == ["", "violated", "inconclusive"]
 
 
 def test_an_error_has_the_same_line_where_there_are_no_processes(monkeypatch: pytest.MonkeyPatch) -> None:
