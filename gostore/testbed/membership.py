@@ -16,6 +16,7 @@ from gostore.core.member_guesses import CLS_RECIPES
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
 from gostore.core.usage_hints import MemberHints
 from gostore.core.user_arguments import from_numpy_scalar, is_number
+from gostore.testbed.real_clusters import REAL_CLUSTERS
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 
 if TYPE_CHECKING:
@@ -95,7 +96,10 @@ class ClsHandle(SyncTwins, MemberHints):
 
     async def epoch(self) -> int:
         """Return the number of the newest view, which grows with each change of the membership."""
-        return int((await self.beliefs())["epoch"])
+        epoch = int((await self.beliefs())["epoch"])
+        if self._cluster in REAL_CLUSTERS.clusters:
+            REAL_CLUSTERS.note_returned(epoch)
+        return epoch
 
     epoch_sync = sync_twin(epoch)
 

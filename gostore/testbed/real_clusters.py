@@ -23,7 +23,7 @@ class RealClusters:
         self.clusters: weakref.WeakSet[ClusterState] = weakref.WeakSet()
         self.are_in_use = False
         self.versioned_result: object = None
-        """The result of the latest call, if that ends in an object's version."""
+        """The result of the latest call, if that ends in the version of an object or of the membership (an epoch)."""
         self.returned_s = 0.0
 
     def note(self, new: ClusterState) -> None:
@@ -36,11 +36,15 @@ class RealClusters:
         if self.are_in_use:
             connection.observers.append(self._note_result)
 
+    def note_returned(self, versioned_result: object) -> None:
+        """Record that a call has returned, with its result if that ends in a version, or else with None."""
+        self.versioned_result = versioned_result
+        self.returned_s = time.time()
+
     async def _note_result(self, operation: Operation, proceed: Proceed) -> Any:
         result = await proceed()
         if operation.name.startswith(("db.", "fs.", "transaction.", "service.")):
-            self.versioned_result = result if operation.name in _RETURNING_VERSIONS else None
-            self.returned_s = time.time()
+            self.note_returned(result if operation.name in _RETURNING_VERSIONS else None)
         return result
 
 

@@ -21,8 +21,10 @@ _FIELDS: Final = {
     r"'pace': \{'late_s'": "pace counters free_bytes rest_port shard_replicas complete overload",
     r"'swim_probes': ": r"comm wal swim_\w+ gossip_\w+ rings_built messages retries leaderless running chunks_scrubbed",
     r"\{'comm': \{": "reads read_bytes writes written_bytes deletes",  # The client chooses any node.
-    r"'shards_primary': ": "commits transactions collections",  # They include the store's own work.
+    r"'shards_primary': ": "commits transactions collections objects size_bytes",  # The store's own work counts.
     r"'packets': \d+, 'bytes'": "sent received requests dropped",
+    # Nodes that join at the same moment share an epoch, so a launch takes a varying number of epochs.
+    r"'orphan_chunks': |'suspects': \[|'numbers_mutations': |'rings_built': |'started_ms': \d{13}": "epoch",
 }
 """For the pattern that identifies each report, the fields that depend on clocks, ports or background traffic."""
 
@@ -42,6 +44,8 @@ _PATTERNS: Final[dict[str, str | Callable[[re.Match[str]], str]]] = {
     r"('bytes': \d+, 'delay_s': |, true after |<Journal: |<Recording of [^:]*: )[\d.,e-]+": r"\1",
     r"(?:stamp=\d+, )?time_s=[\d.e-]+(?=, (?:event|cause)=)": "",
     r"(?<='voters': )\[[^][]*\]": _distinct(r"'[^']*'"),  # in the order in which they have joined
+    r"(?<='replicas': \{)(?:'[^']*': \{'role': [^{}]*\}(?:, )?)+": _distinct(r"'[^']*': \{[^{}]*\}"),  # likewise
+    r'(?m)(^The rumour ".*" \(epoch |GoStore · .* · epoch )\d+': r"\1",
     # A rumour takes any path, but reaches the same nodes. A write takes any route, but needs the same majority.
     rf"(?m)(?:^ *{_DURATION}  \S+ learns it .*\n)+": _distinct(r"(\S+) learns it"),
     rf"(had the update after ){_DURATION}": r"\1",
@@ -85,7 +89,7 @@ def _is_reading(number: str, begun_s: float) -> bool:
 
 
 def _shows_version(output: str, begun_s: float) -> bool:
-    """Return whether the whole output is the result of this cell's last call, and ends in an object's version."""
+    """Return whether the whole output is the result of this cell's last call, and ends in a version or an epoch."""
     result = REAL_CLUSTERS.versioned_result
     return result is not None and REAL_CLUSTERS.returned_s >= begun_s and output.split() == repr(result).split()
 
@@ -94,7 +98,7 @@ def comparable_outputs(saved: str, new: str, begun_s: float) -> tuple[str, str]:
     """Return both outputs without the differences that a real cluster explains. ``begun_s`` is the cell's Unix time."""
     if not REAL_CLUSTERS.are_in_use:
         return saved, new
-    if _shows_version(new, begun_s):  # It is a position in a log that has internal entries too.
+    if _shows_version(new, begun_s):  # An object's version is a position in a log that has internal entries too.
         saved, new = (re.sub(r"[1-9]\d*(?=\)?\s*$)", "VERSION", text) for text in (saved, new))
     before, after = (re.split(r"(\d+(?:\.\d+)?)", _mask_varying_parts(text).strip()) for text in (saved, new))
     for index in range(1, min(len(before), len(after)), 2):

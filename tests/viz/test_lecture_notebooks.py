@@ -144,3 +144,32 @@ def test_real_versions_and_earlier_releases_are_excused_but_simulations_are_exac
         lecture.run_edited("result", other_token, is_wrong=True)
         lecture.run_edited("result", other_token, released_heading, is_wrong=False)
     lecture.validate()
+
+
+ORDERED_MASTERS = """
+snapshot = await real.snapshot()
+masters = snapshot["groups"][0]
+assert len(masters["replicas"]) == 3
+masters["replicas"] = dict(sorted(masters["replicas"].items(), reverse=False))
+snapshot
+"""
+
+
+def test_the_order_and_the_epochs_in_which_real_nodes_join_are_excused(lecture):
+    with lecture.client.setup_kernel(cwd=str(lecture.folder)):
+        lecture.run("import gostore as gs\nreal = await gs.launch(3, db={'shards': 2}, cls={'profile': 'lan'})")
+        lecture.run("await real.wait_settled()")
+        for call in ("fs.check()", "cls.beliefs()", "nodes['n1'].status()", "statistics()", "totals()", "snapshot()"):
+            lecture.run_edited(f"await real.{call}", ("'epoch': ", "'epoch': 1"), is_wrong=False)
+        lecture.run_edited("real.plot()", ("epoch ", "epoch 1"), is_wrong=False)
+        lecture.run("await real.cls.epoch()").outputs[0].data["text/plain"] += "0"
+        lecture.run_edited("await real.cls.epoch()\n999", ("999", "998"), is_wrong=True)
+        lecture.run_edited('{"epoch": 3}', ("3", "4"), is_wrong=True)
+        lecture.run(ORDERED_MASTERS.replace("False", "True")).source = ORDERED_MASTERS
+        lecture.run_edited(ORDERED_MASTERS, ("'member': True", "'member': False"), is_wrong=True)
+        lecture.run("await real.add_node()\nawait real.wait_settled()")
+        lecture.run_edited("real.follow_rumour()", ("epoch ", "epoch 1"), is_wrong=False)
+        lecture.run("await real.stop()")
+        lecture.run("cluster = await gs.simulate(1, seed=1)")
+        lecture.run_edited("await cluster.cls.beliefs()", ("'epoch': ", "'epoch': 1"), is_wrong=True)
+    lecture.validate()
