@@ -5,8 +5,6 @@ are rewritten while later cells run, and those of real processes. A cell's other
 a widget's plain text, such as a verdict or a grade. The addresses of objects and the paths in warnings are ignored too,
 as are the CPU times in a sweep's table. :mod:`gostore.viz.real_outputs` has what varies only on a real cluster.
 
-As GoStore's only plugin, it also tells :mod:`gostore.sim.search.unread_failures` when a test has ended.
-
 pytest loads this file into every run, so it is installed as the top-level module ``gostore_nbval``, and imports nothing
 of GoStore. ``-p no:gostore_nbval`` disables it.
 """
@@ -15,7 +13,6 @@ from __future__ import annotations
 
 import ast
 import re
-import sys
 import time
 from collections import defaultdict
 from functools import partial
@@ -110,13 +107,6 @@ def pytest_addhooks(pluginmanager: Any) -> None:
     That would slow down each import. pytest has no public way to undo it, so a change in pytest is tolerated.
     """
     getattr(pluginmanager.rewrite_hook, "_must_rewrite", set()).discard("gostore")
-
-
-def pytest_runtest_makereport(call: Any) -> None:
-    """Fail a test, or its set-up or teardown, that has ignored a call of ``pytest.fail`` in a fault search."""
-    if failures := sys.modules.get("gostore.sim.search.unread_failures"):
-        checked = type(call).from_call(failures.fail_if_unread, call.when)
-        call.excinfo = call.excinfo or checked.excinfo
 
 
 def pytest_collectstart(collector: Any) -> None:

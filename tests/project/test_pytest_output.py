@@ -80,29 +80,22 @@ def test_ignored_on_the_store():
 
     gs.search_faults(1, read, db={"shards": 1}, seeds=1)
 
-def test_own_failure():
-    gs.search_faults(Echo, stale, nodes=1, seeds=1)
-    assert 1 == 2
-
-def test_expected():
-    assert not gs.search_faults(Echo, stale, nodes=1, seeds=1)
-
-def test_read():
-    assert "stale" in gs.search_faults(1, stale, db={"shards": 1}, seeds=1).violation
+def test_caught():
+    with pytest.raises(pytest.fail.Exception, match="stale"):
+        gs.search_faults(Echo, stale, nodes=1, seeds=1)
 """
 
 
-def test_pytest_fail_in_a_search_fails_the_test_unless_it_reads_the_result(tmp_path, monkeypatch):
+def test_pytest_fail_in_a_search_is_raised_with_the_report(tmp_path, monkeypatch):
     (tmp_path / "test_search.py").write_text(SEARCHES)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-    command = [sys.executable, "-m", "pytest", "-v", "-p", nbval_plugin.__name__]
+    command = [sys.executable, "-m", "pytest", "-v"]
     output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
     assert dict(re.findall(r"(?m)^test_search.py::test_(\w+) ([A-Z]+)", output)) == {
-        **dict.fromkeys(["ignored", "printed", "ignored_on_the_store", "own_failure"], "FAILED"),
-        **dict.fromkeys(["expected", "read"], "PASSED"),
+        **dict.fromkeys(["ignored", "printed", "ignored_on_the_store"], "FAILED"),
+        "caught": "PASSED",
     }
     assert re.search(r'The line that fails:\n.*: pytest.fail\("a stale read"\)', output)
-    assert "assert 1 == 2" in output
 
 
 OTHER_PROJECT = """

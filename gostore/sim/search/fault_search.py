@@ -64,7 +64,6 @@ from gostore.sim.protocol.watched_run import refuse_unchecked_fields
 from gostore.sim.search.program_sources import REAL_CLOCKS, find_redirection
 from gostore.sim.search.result import INTERRUPTED, NOT_EVALUATED, STOPPED, FaultSearchResult, Moment, Trial
 from gostore.sim.search.trials import TrialRunner, Workload
-from gostore.sim.search.unread_failures import require_reading
 from gostore.system.browser_stubs import refuse_without
 from gostore.system.progress_line import delayed_status
 from gostore.testbed.interrupted_script import exit_if_interrupted, note_interrupt
@@ -588,8 +587,16 @@ def _search_store(
     search = _Search(runner, limit_s, CallSearch(runner) if faults is None else None)
     result = search.over_seeds(seeds, DEFAULT_PROFILE if faults is None else faults, max_down, schedule)
     result = runner.with_replay(result, is_scheduled=schedule is not None)
-    require_reading(result, result._run.failure)
+    _raise_pytest_failure(result)
     return result
+
+
+def _raise_pytest_failure(result: FaultSearchResult) -> None:
+    """Raise the exception of ``pytest.fail`` again, with the report, because it must fail a test by itself."""
+    failure = result._run.failure
+    if failure is not None and not isinstance(failure, AssertionError):
+        failure.add_note(repr(result))
+        raise failure
 
 
 _REMEDIES: Final = {
@@ -699,5 +706,5 @@ def search_faults(
     warning = trials.false_earlier or trials.raised_earlier
     if warning and not result.violation:
         warnings.warn(warning, RuntimeWarning, stacklevel=2)
-    require_reading(result, result._run.failure)
+    _raise_pytest_failure(result)
     return result

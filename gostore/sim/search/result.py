@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import sys
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Unpack
@@ -23,8 +22,6 @@ from gostore.core.verdict import (
 from gostore.faults.nemesis import Step
 from gostore.protocol.assumptions import OVERRIDDEN, describe_broken
 from gostore.protocol.notices import CAVEATS
-from gostore.sim.search.unread_failures import note_reading
-from gostore.sim.search.user_lines import is_user_frame
 
 if TYPE_CHECKING:
     from gostore.public_types import Diagram, DiagramOptions
@@ -143,17 +140,6 @@ class FaultSearchResult(Verdict):
     original_schedule: list[Any]
     cluster: Any
     _run: Trial
-
-    if not TYPE_CHECKING:  # A type checker would accept any attribute.
-
-        def __getattribute__(self, name: str) -> object:
-            if is_user_frame(sys._getframe(1)):
-                note_reading(self)
-            return object.__getattribute__(self, name)
-
-    def __bool__(self) -> bool:
-        note_reading(self)
-        return self.outcome == HOLDS
 
     @property
     def outcome(self) -> CheckOutcome:

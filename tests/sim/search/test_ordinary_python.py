@@ -173,7 +173,7 @@ def test_state_that_survives_a_run_is_not_blamed_on_a_fault(search_any, options)
 
 
 async def fails(cluster):
-    pytest.fail("wrong")
+    raise AssertionError("wrong")
 
 
 def test_given_faults_are_not_blamed_for_a_test_that_always_fails(search_any):

@@ -127,8 +127,13 @@ def test_the_report_has_the_start_of_a_service_and_folds_its_watch():
     async def check(cluster):
         pytest.fail("stale")
 
-    result = search(change, check, services=[Cache], schedule=[])
-    report = repr(result)
+    async def asserting_check(cluster):
+        raise AssertionError("stale")
+
+    result = search(change, asserting_check, services=[Cache], schedule=[])
+    with pytest.raises(pytest.fail.Exception) as raised:
+        search(change, check, services=[Cache], schedule=[])
+    (report,) = raised.value.__notes__
     assert "db.get('c', 'first')" in report
     assert report.count("watch.next") == report.count("db.scan") == 1
     assert "[('k', 4)] (the last of 5)" in report
