@@ -45,6 +45,7 @@ from gostore.sim.protocol.rerun import Rerun
 from gostore.testbed.base import check_number
 from gostore.testbed.last_looks import look_together
 from gostore.testbed.user_code_cluster import UserCodeCluster
+from gostore.testbed.view_access import has_index, has_stopped, last_looks
 from gostore.viz.cluster.networkx_graph import ClusterGraph, first_tokens
 from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.ring_annotations import joined_keys
@@ -190,7 +191,7 @@ class LiveViewController(RingMarking, Filming):
         if isinstance(source, UserCodeCluster):
             self._navigator = RunNavigator(source, self._attach)
             self._sampler.ticker.digits = 3
-        elif hasattr(source, "_ask_inventories"):
+        elif has_index(source):
             from gostore.testbed.index import cluster_index  # the view of a protocol loads no store
 
             self._store = cluster_index(cast("Any", source))
@@ -250,7 +251,7 @@ class LiveViewController(RingMarking, Filming):
         self._subscribe()
         self._draw()
         self._kept = frame_signature(self.picture)
-        self._last_looks = getattr(self._source, "_last_looks", [])
+        self._last_looks = last_looks(self._source)
         self._run()
 
     def _run(self) -> None:
@@ -305,7 +306,7 @@ class LiveViewController(RingMarking, Filming):
         if self._navigator is None:
             self._share_clock()
             self._subscribe()
-        elif not cast("Any", self._source)._stopped:
+        elif not has_stopped(self._source):
             self._attach(cast("UserCodeCluster", self._source), self._navigator.rerun, is_same_run=True)
         self._run()
         self._catch_up()
@@ -334,7 +335,7 @@ class LiveViewController(RingMarking, Filming):
     def _look_last(self) -> None:
         """Read the nodes before the cluster stops them, because the latest picture may lack the last writes."""
         self._catch_up()
-        self._has_last_look = not getattr(self._source, "_stopped", True)
+        self._has_last_look = not has_stopped(self._source)
 
     def _watch_moments(self) -> None:
         if self._store is not None and isinstance(self._source, SimulatedCluster):
@@ -389,7 +390,7 @@ class LiveViewController(RingMarking, Filming):
     @property
     def live(self) -> bool:
         """Whether the live view still updates. After the cluster stops or the view is closed, the last image stays."""
-        return not self._ended and not (self._is_suspended and getattr(self._source, "_stopped", False))
+        return not self._ended and not (self._is_suspended and has_stopped(self._source))
 
     @property
     def seen(self) -> bool:

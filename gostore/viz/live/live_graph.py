@@ -30,6 +30,7 @@ from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
 from gostore.testbed.index import cluster_index
+from gostore.testbed.view_access import has_stopped
 from gostore.trace.rumour import Rumour
 from gostore.viz.cluster import recent_events
 from gostore.viz.cluster.graph_annotations import annotate_store_graph
@@ -190,7 +191,7 @@ class LiveGraphView(GraphView, LiveViewController):
     def _tick(self) -> None:
         self._watch_moments()
         self._ticks.interval_s = UPDATE_S if self.seen or self._cells.executing else SIGHT_S
-        if cast("Any", self._source)._stopped:
+        if has_stopped(self._source):
             self._snapshots.nudge()
             return
         if (clock := self._clock) is not None:
@@ -228,7 +229,7 @@ class LiveGraphView(GraphView, LiveViewController):
         is_due = self._read_at != self._progress()
         rest_s = self._rested_s - time.monotonic()
         self._snapshots.interval_s = min(rest_s, self._poll_s) if is_due and rest_s > 0 else self._poll_s
-        if cluster._stopped:
+        if has_stopped(cluster):
             self._snapshot = self._snapshot | {"running": False}
             self._publish_picture()
             self._end()
@@ -271,7 +272,7 @@ class LiveGraphView(GraphView, LiveViewController):
     def _draw_snapshot(self, age_s_max: float = 0.0) -> None:
         cluster: Any = self._source
         # An observer of the store's view runs within a poll, for which another thread's update may be waiting.
-        if self._ended or cluster._stopped or not self._updating.acquire(blocking=not _is_within_poll(cluster)):
+        if self._ended or has_stopped(cluster) or not self._updating.acquire(blocking=not _is_within_poll(cluster)):
             return
         try:
             begun_s = _cpu_time()
@@ -302,7 +303,7 @@ class LiveGraphView(GraphView, LiveViewController):
             self.graph = graph
             self._play_rumour()
         except Exception as error:  # The user's function may raise anything, and the view shows it.
-            if not cluster._stopped:
+            if not has_stopped(cluster):
                 self.error, self._problem = error, {"error": _describe(error, self._function)}
                 self._publish_picture()
         finally:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
 from gostore.core.events import EVENT_KEYS_MAX
 from gostore.core.hlc import stamp_wall_ms
+from gostore.testbed.view_access import has_stopped
 from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.following import Following
@@ -246,7 +247,7 @@ class StoreFollowing(Following):
             with contextlib.suppress(GoStoreError):  # the shard's line tells why it does not answer
                 renewed = self._look_up_keys(selection.text, selection.container)
         renewed = self._with_replicas(renewed)
-        if getattr(self._source, "_stopped", False):  # Stopped nodes answer nothing, which would erase the values.
+        if has_stopped(self._source):  # Stopped nodes answer nothing, which would erase the values.
             return
         with self._drawing:
             self._selection = renewed if self._selection is selection else self._selection
