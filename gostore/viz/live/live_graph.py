@@ -323,6 +323,9 @@ class LiveGraphView(GraphView, LiveViewController):
             picture = self._changes.mark(picture, self._moment, is_directed=graph.is_directed())
         if self._kind == "replicas" and graph.graph.get("store_graph") == "replicas":
             picture = fold_shards(picture, graph)
+            machines = {name for name, kind in graph.nodes(data="kind") if kind == "node"}
+            moved = [link.get("change") for link in picture["links"] if link["b"] in machines]
+            picture |= {"copies_received": moved.count("new"), "copies_given_up": moved.count("gone")}
         elif self._kind == "gossip" and graph.graph.get("store_graph") == "gossip":
             self._news = self._news_in(graph)
             picture = self._with_news(thin_out_beliefs(picture, has_news=self._news is not None))

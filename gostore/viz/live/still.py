@@ -112,8 +112,7 @@ def _describe_replay(replay: Mapping[str, Any]) -> str:
         lines = replay["steps"][-1]["table"]["rows"]["database"]["lines"]
         first = {outcome: line for line in reversed(lines) for outcome in line["cells"].values()}
         if "locked" in first and "commit" in first:
-            _, phase, *_ = first["commit"]["label"].split()
-            return f"{replay['outcome']} at the step {phase}"
+            return f"{replay['outcome']} at the step {first['commit']['phase'].capitalize()}"
     return str(replay["outcome"])
 
 
@@ -124,12 +123,10 @@ def _simulated_facts(picture: Picture, graph: nx.Graph | None) -> Iterator[str]:
         has_ring = not followed_lines(picture) or "walk" in (picture["mark"] or {})
         if has_ring and (count := sum(lacks_copy for _, lacks_copy in picture.get("chunks", ()))):
             yield f"{plural(count, 'chunk')} with too few copies"
-    elif graph.graph.get("store_graph") == "replicas":
-        machines = {name for name, kind in graph.nodes(data="kind") if kind == "node"}
-        changes = Counter(link.get("change") for link in picture["links"] if link["b"] in machines)
-        for change, words in (("new", "received"), ("gone", "given up")):
-            if changes[change]:
-                yield f"{copies(changes[change])} {words}"
+    else:
+        for field, words in (("copies_received", "received"), ("copies_given_up", "given up")):
+            if picture.get(field):
+                yield f"{copies(picture[field])} {words}"
 
 
 def _marks_of_table(picture: Picture) -> Iterator[str]:

@@ -92,6 +92,7 @@ def _phase_line(transaction: Transaction, number: int, now: int) -> Line:
     keys = key_names(transaction.keys.get(step.shard, ()))
     line: Line = {
         "kind": "step",
+        "phase": step.phase,
         "label": f"{number + 1} {step.phase.capitalize()}{delay}",
         "note": f"{effect}s {keys}" if is_done else f"will {effect} {keys}",
         "is_chosen": number == now,
