@@ -74,7 +74,7 @@ def install() -> None:
         import warnings
 
         message = f"{files} has the name of a standard library module; rename the file if GoStore fails because of it"
-        warnings.warn(message, stacklevel=3)
+        warnings.warn(message, stacklevel=4)  # the line that imports gostore
 
 
 def shadowed_modules() -> dict[str, str]:

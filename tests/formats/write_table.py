@@ -24,6 +24,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
+import gostore
 from gostore.compat import released_name
 
 ROOT = Path(__file__).parents[2]
@@ -71,7 +72,8 @@ def present_names():
     """Return the top-level names of each module of this tree."""
     files = [file for file in (ROOT / "gostore").rglob("*.py") if file.name != "__main__.py"]
     paths = {file: ".".join(file.relative_to(ROOT).with_suffix("").parts) for file in files}
-    return {path.removesuffix(".__init__"): set(top_level_names(file)) for file, path in paths.items()}
+    names = {path.removesuffix(".__init__"): set(top_level_names(file)) for file, path in paths.items()}
+    return names | {"gostore": {f"+{name}" for name in gostore.__all__}}  # which come from __init__.pyi
 
 
 def released_names():

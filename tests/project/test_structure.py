@@ -193,7 +193,6 @@ def test_no_two_packages_import_each_other() -> None:
     uses = defaultdict(set)
     for file, parts in sources().items():
         uses[package_of(file)].update(imported(parts))
-    del uses["__init__.py"]  # it offers the names of all
     assert [
         (one, other) for one, other in combinations(sorted(uses), 2) if other in uses[one] and one in uses[other]
     ] == []
