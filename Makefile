@@ -114,7 +114,7 @@ lint: setup-dev
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/lint-imports
-	$(BIN)/vulture || { echo 'Delete what is unused. Names that only users, tests or libraries call belong under [tool.vulture] in pyproject.toml.'; exit 1; }
+	$(BIN)/vulture || { echo 'Delete what is unused. Names that only users, tests or libraries call belong in tests/project/vulture_whitelist.py.'; exit 1; }
 
 types: setup-dev
 	$(BIN)/mypy

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import ast
+import fnmatch
 import re
 import subprocess
 import sys
 import tomllib
 from pathlib import Path
+
+import pytest
 
 import gostore
 from gostore.system import materials
@@ -51,6 +54,28 @@ def test_import_stays_light() -> None:
     )
     answer = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=500)
     assert answer.stdout.strip() == "[]"
+
+
+def test_the_package_has_the_names_that_type_checkers_see() -> None:
+    """`import gostore` reads the stub line by line, and would miss an import of another form."""
+    stub = ast.parse((ROOT / "gostore" / "__init__.pyi").read_text())
+    imports = [one for one in stub.body if isinstance(one, ast.ImportFrom) and one.module.startswith("gostore")]
+    names = {alias.name for statement in imports for alias in statement.names}
+    values = {name: getattr(gostore, name) for name in names}
+    errors = {name for name in names if isinstance(values[name], type) and issubclass(values[name], Exception)}
+    assert set(gostore.__all__) == (names - errors - {"__version__"}) | {"GoStoreError"}
+
+
+@pytest.mark.slow
+def test_every_exception_for_vulture_is_needed() -> None:
+    vulture = pytest.importorskip("vulture")
+    settings = PYPROJECT["tool"]["vulture"]
+    *sources, whitelist = (ROOT / path for path in settings["paths"])
+    scanner = vulture.Vulture(ignore_decorators=settings["ignore_decorators"])
+    scanner.scavenge(sources)
+    unused = {item.name for item in scanner.get_unused_code()}
+    listed = [part.attr for part in ast.walk(ast.parse(whitelist.read_text())) if isinstance(part, ast.Attribute)]
+    assert [name for name in (*listed, *settings["ignore_names"]) if not fnmatch.filter(unused, name)] == []
 
 
 def test_no_module_takes_the_place_of_a_public_name() -> None:
