@@ -24,8 +24,9 @@ PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -p no:nbval
 NBVAL = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest $(PARALLEL) $(COMPLETE) --nbval --nbval-current-env --nbval-cell-timeout 500
 
 SETUPS := setup-core setup-test setup-dev setup-docs setup-mutation
-.PHONY: help demo lab test check lint types front-end test-rest slow slow-report notebooks sweeps proofs commands contributor pythons \
-  windows windows-smoke macos spawn docs try-site tab try-tab pictures bench kills soak mutation lock clean setup-npm $(SETUPS)
+.PHONY: help demo lab test check lint types front-end test-rest slow slow-report notebooks old-notebooks old-tests sweeps proofs \
+  commands contributor pythons windows windows-smoke macos spawn docs try-site tab try-tab pictures bench kills soak mutation \
+  lock clean setup-npm $(SETUPS)
 
 help:
 	@echo 'Start here:'
@@ -38,9 +39,10 @@ help:
 	@echo '  make types          the type check'
 	@echo '  make front-end      ESLint, the type check and the unit tests of the JavaScript modules (needs npm)'
 	@echo '  make test-rest      all other tests that are not slow, and the tutorials of the store; a skip fails'
-	@echo 'Every night:'
+	@echo 'Before a release:'
 	@echo '  make slow           the slow tests; resumes where it stopped (TESTS=tests/sim; all take hours)'
 	@echo '  make notebooks      all tutorials and lab notebooks (TESTS=notebooks: only the tutorials)'
+	@echo '  make old-notebooks  the same, as the last release has saved them (ARGS="-k 07_ring")'
 	@echo '  make sweeps         the long sweeps over seeds (TESTS=tests/sim; all take hours)'
 	@echo '  make proofs         grade the solutions and planted bugs of every lab (LABS="07 13")'
 	@echo '  make commands       the documented commands, each briefly'
@@ -52,6 +54,7 @@ help:
 	@echo '  make try-site       build the website, and test its links and its search'
 	@echo '  make try-tab        that, and test the course in a browser with three labs (ALL=1: with all)'
 	@echo 'On demand:'
+	@echo '  make old-tests      each test that has been edited since the last release, as it was there; review the failures'
 	@echo '  make slow-report    the failures and the most expensive tests that make slow has recorded'
 	@echo '  make docs           the documentation as a website, in build/site'
 	@echo '  make tab            the course as static files that run in a browser, in build/tab'
@@ -95,6 +98,12 @@ slow-report: setup-dev
 notebooks: TESTS = notebooks/*.ipynb labs/*/*.ipynb
 notebooks: setup-dev
 	$(NBVAL) $(ARGS) $(TESTS)
+
+old-notebooks: setup-dev
+	$(BIN)/python -m tests.formats.releases notebooks $(PARALLEL) $(ARGS)
+
+old-tests: setup-dev
+	$(BIN)/python -m tests.formats.releases tests $(PARALLEL) $(ARGS)
 
 # On a slow or busy machine, the longest sweeps exceed the usual timeout of a test.
 sweeps: setup-dev

@@ -60,6 +60,7 @@ jobs:
         target:
           - slow
           - notebooks
+          - old-notebooks
           - sweeps
           - proofs
           - commands

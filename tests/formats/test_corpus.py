@@ -17,32 +17,56 @@ import pytest
 from gostore.compat.log_members import IN_ADMISSION
 from gostore.protocol.later_names import TABLE
 from gostore.usercode.protocol_code import CALLBACKS
+from tests.formats.releases import COMMITS, NO_HISTORY, ROOT, git, has_commit
 from tests.formats.write_corpus import CORPUS, LIBRARY, bases_of, own_members, programs_in
+
+
+class ManualQuote(NamedTuple):
+    """Words on a page of the program's own release that contradict the stored result."""
+
+    page: str
+    words: str
+
+
+class Disproof(NamedTuple):
+    """What the stored result claims, and the fact that makes this claim false."""
+
+    claim: str
+    fact: str
 
 
 class Change(NamedTuple):
     """The present result of a program, and why it is not the stored one."""
 
     result: str
-    reason: str
+    reason: ManualQuote | Disproof | str
     warning: str = ""
     """A part of the warning that the program must get."""
 
 
 CORRECTED: dict[str, Change] = {
-    "post3754/interface/place_of_a_warning": Change("['interface.py']", "a warning names the caller's line"),
-    "post3754/searches/calendar_clock": Change("'passed'", "datetime.now() reads the virtual clock"),
-    "post3754/store/half_of_many_writes": Change("(('IsADirectory', False), True)", "the call has had an effect"),
-    "post3754/store/handlers_of_an_outage": Change("'no effect'", "a definite timeout is also an Unavailable"),
+    "post3754/interface/place_of_a_warning": Change(
+        "['interface.py']",
+        Disproof("graph_cluster.py has an attribute to rename", "the attribute and the call are in interface.py"),
+    ),
+    "post3754/searches/calendar_clock": Change(
+        "'passed'",
+        Disproof("less than 30 s pass during cluster.sleep(30)", "30 s pass, as on a real cluster"),
+    ),
+    "post3754/store/half_of_many_writes": Change(
+        "(('IsADirectory', False), True)",
+        ManualQuote("docs/reference/api-store.md", "If it is true, the call has had no effect, and never will."),
+    ),
 }
-"""The programs whose stored result is wrong."""
+"""The programs whose stored result was wrong, each with the evidence. A result that is merely better is a break."""
 
-CONFLICTS: dict[str, Change] = {
+BREAKS: dict[str, Change] = {
     "post2572/families/bellman_ford_lengths": Change("([], [0, 1, 3])", "the sender's length counts", "lengths"),
     "post2572/families/inherited_example": Change("'violated'", "the verdict names the inherited problem"),
     "post2572/logs/byzantine_primary": Change("False", "commands are signed", "dropped messages of n1 as ill-formed"),
+    "post3754/store/handlers_of_an_outage": Change("'no effect'", "a definite timeout is also an Unavailable"),
 }
-"""The programs for post2572 that mean something else in post3022. They keep the later meaning, and are told so."""
+"""The programs that the next release has broken. A repair would break that release's programs, so the change stays."""
 
 CHANGED_MEMBERS: dict[str, str] = {
     "post2572/pbft.Prepare.__init__": "the messages of post3022 have digests and signatures",
@@ -65,7 +89,7 @@ CHANGED_MEMBERS: dict[str, str] = {
 }
 """The members that are gone or have other parameters, as "release/module.Class.member", each with the reason."""
 
-RELEASES = sorted((folder.name for folder in CORPUS.glob("post*")), key=lambda name: int(name.removeprefix("post")))
+RELEASES = list(COMMITS)
 
 STORED = {
     f"{file.parent.name}/{file.stem}/{name}": result
@@ -77,7 +101,7 @@ STORED = {
 @pytest.mark.parametrize("program", STORED)
 def test_a_program_keeps_its_result(program):
     file, _, name = program.rpartition("/")
-    expected = (CORRECTED | CONFLICTS).get(program, Change(STORED[program], ""))
+    expected = (CORRECTED | BREAKS).get(program, Change(STORED[program], ""))
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         result = programs_in(CORPUS / f"{file}.py")[name]()
@@ -89,7 +113,23 @@ def test_a_program_keeps_its_result(program):
 
 
 def test_each_listed_change_is_one():
-    assert all(change.result != STORED[program] for program, change in (CORRECTED | CONFLICTS).items())
+    assert all(change.result != STORED[program] for program, change in (CORRECTED | BREAKS).items())
+
+
+@pytest.mark.parametrize("program", CORRECTED)
+def test_a_correction_quotes_the_released_manual_or_disproves_the_result(program):
+    reason, commit = CORRECTED[program].reason, COMMITS[program.partition("/")[0]]
+    assert isinstance(reason, ManualQuote | Disproof)
+    assert all(reason)
+    if isinstance(reason, ManualQuote):
+        if not has_commit(ROOT, commit):
+            pytest.skip(NO_HISTORY)
+        assert reason.words in git(ROOT, "show", f"{commit}:{reason.page}").decode()
+
+
+def test_no_program_of_the_last_release_is_broken():
+    """Such a break can still be repaired, because no release has had it."""
+    assert [name for name in (*BREAKS, *CHANGED_MEMBERS) if name.startswith(f"{RELEASES[-1]}/")] == []
 
 
 @functools.cache

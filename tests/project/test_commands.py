@@ -22,10 +22,10 @@ TARGETS = set(re.findall(r"^([a-z][\w-]*):", read("Makefile"), re.M))
 COMMIT_STAGES = re.search(r"set -- (.*)", read(".ci/run"))[1].split()
 NIGHTLY_STAGES = re.findall(r"^ {10}- ([\w-]+)", read(".github/workflows/tests.yml"), re.M)
 
-NOT_RUN = {"make mutation", "make lock", "make clean", "make windows-smoke", "make slow-report"}
+NOT_RUN = {"make mutation", "make lock", "make clean", "make windows-smoke", "make slow-report", "make old-tests"}
 """The commands that CI leaves out.
 
-Three rewrite or delete files, one is a part of ``make windows``, and the last only prints what ``make slow`` has found.
+Three rewrite or delete files, one is a part of ``make windows``, and the last two list failures for a review.
 """
 
 
@@ -60,7 +60,7 @@ def test_ci_runs_every_documented_command(source):
 def test_the_help_lists_every_target_and_says_when_ci_runs_it():
     assert set(targets_in_help()) - {"setup-dev"} == TARGETS - {"help", "setup-npm"}
     assert targets_in_help("At every commit") == COMMIT_STAGES
-    assert targets_in_help("Every night") == NIGHTLY_STAGES
+    assert targets_in_help("Before a release") == NIGHTLY_STAGES
 
 
 def test_the_stage_for_contributors_takes_their_steps_in_order():
