@@ -41,7 +41,8 @@ def targets_in_help(heading=""):
 
 
 DOCUMENTED = {
-    "README": " ; ".join(re.findall(r"`([^`\n]+)`", read("README.md"))),
+    "README": " ; ".join(re.findall(r"(?:`|```sh\n)((?:make|pip) [^`]+)`", read("README.md"))),
+    "other systems": " ; ".join(re.findall(r"`([^`\n]+)`", read("docs/start/platforms.md"))),
     "help": " ; ".join(f"make {target}" for target in targets_in_help()),
     "workflow": " ; ".join(re.findall(r"- run: (.*)", read(".github/workflows/tests.yml"))),
 }

@@ -89,7 +89,7 @@ def test_examples_run_and_show_their_output(page: Path, monkeypatch: pytest.Monk
 
 def test_every_example_of_the_readme_shows_a_result() -> None:
     """A notebook displays only what is printed, and the last expression of a cell."""
-    examples = find_examples((ROOT / "README.md").read_text(encoding="utf-8"))
+    examples = [one for one in find_examples((ROOT / "README.md").read_text("utf-8")) if one.language == "python"]
     assert len(examples) >= 3
     assert [one.line for one in examples if not one.output and not re.search(r"\n\w+\.view\(", one.code)] == []
 
