@@ -20,18 +20,34 @@ OF_PYTHON: Final = ("_exit", "_replace")
 """Of ``os`` and of named tuples; some classes of ours have private methods with these names."""
 
 
-KINDS: Final = (
-    ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Name, ast.Attribute, ast.Import, ast.ImportFrom,
-)  # fmt: skip
+SHARED_MEMBERS: Final = {
+    ("compat", "type(holder)._ADAPTIVE_WINDOW"): "marks a replicated log, which may gain no public member",
+    ("explore", "Request._answer"): "its code identifies the line of a reply",
+    ("faults", "target._client_machines"): "an optional member of a fault's target, which only a simulation has",
+    ("sim", "operation.handle._kind"): "the word for a lease, a lock or an election in a fault search's story",
+    ("usercode", "type(error.obj)._recipes_for_reports"): "the hints of Me and Request, which are in a higher layer",
+}
+"""The members that are hidden from users, but that this one other package may use, each with the reason."""
+
+NAMESAKES: Final = {
+    "explore": ("monitor._stopped", "Execution._ask"),
+    "services/user": ("task._fut_waiter._children", "value._tasks"),
+    "sim": ("handle._simulated", "handle._target", "own._threads", "part._initial_value"),
+    "viz": ("view._ended", "view._shown"),
+}
+"""The members of a package's own objects, or of Python's, whose names a class of another package happens to have."""
+
+KINDS: Final = (ast.ClassDef, ast.Attribute, ast.Call, ast.Subscript, ast.Import, ast.ImportFrom)
+
+
+def parts_of(text: str) -> list[ast.AST]:
+    return [part for part in ast.walk(ast.parse(text)) if isinstance(part, KINDS)]
 
 
 @cache
 def sources() -> dict[Path, list[ast.AST]]:
     """Of each file, the parts that matter here."""
-    texts = {file: file.read_text(encoding="utf-8") for file in sorted(ROOT.rglob("*.py"))}
-    return {
-        file: [part for part in ast.walk(ast.parse(text)) if isinstance(part, KINDS)] for file, text in texts.items()
-    }
+    return {file: parts_of(file.read_text(encoding="utf-8")) for file in sorted(ROOT.rglob("*.py"))}
 
 
 def package_of(file: Path) -> str:
@@ -44,23 +60,89 @@ def is_private(name: str) -> bool:
     return name.startswith("_") and not name.endswith("_") and name not in OF_PYTHON
 
 
-def private_names(parts: list[ast.AST]) -> tuple[set[str], list[tuple[int, str]]]:
-    """Those that a module defines, and (line, name) of those that it reads from other objects and modules."""
-    defined, read = set(), []
+def package_of_module(module: str) -> str:
+    """Return the package of a dotted name in GoStore, or "" for any other."""
+    head, *path = module.split(".")
+    if head != "gostore" or not path:
+        return ""
+    place = ROOT.joinpath(*path[:2]) if path[0] == "services" else ROOT / path[0]
+    return package_of(place / "x" if place.is_dir() else place.with_suffix(".py"))
+
+
+def members_of(cls: ast.ClassDef) -> set[str]:
+    """Return the private methods and attributes that a class statement defines."""
+    members = set()
+    for statement in cls.body:
+        match statement:
+            case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
+                members.add(name)
+            case ast.Assign(targets=[ast.Name(name), *_]) | ast.AnnAssign(target=ast.Name(name)):
+                members.add(name)
+    for part in ast.walk(cls):
+        match part:
+            case ast.Attribute(ast.Name("self" | "cls"), name, ast.Store()):
+                members.add(name)
+    return set(filter(is_private, members))
+
+
+def private_uses(parts: list[ast.AST]) -> Iterator[tuple[int, str, str]]:
+    """Yield the line, the owner's expression and the name for each use of another object's private member."""
     for part in parts:
         match part:
-            case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name) | ast.ClassDef(name=name):
-                defined.add(name)
-            case ast.Name(id=name, ctx=ast.Store()):
-                defined.add(name)
-            case ast.Attribute(value=ast.Name(id="self" | "cls"), attr=name, ctx=context):
-                if isinstance(context, ast.Store):
-                    defined.add(name)
-            case ast.Attribute(attr=name):
-                read.append((part.lineno, name))
-            case ast.ImportFrom(names=names):
-                read += [(part.lineno, alias.name) for alias in names]
-    return set(filter(is_private, defined)), [(line, name) for line, name in read if is_private(name)]
+            case (
+                ast.Attribute(owner, name)
+                | ast.Call(
+                    ast.Name("getattr" | "hasattr" | "setattr" | "delattr"), [owner, ast.Constant(str(name)), *_]
+                )
+                | ast.Call(ast.Attribute(ast.Call(ast.Name("vars"), [owner]), "get"), [ast.Constant(str(name)), *_])
+                | ast.Subscript(
+                    ast.Call(ast.Name("vars"), [owner]) | ast.Attribute(owner, "__dict__"), ast.Constant(str(name))
+                )
+            ) if is_private(name) and ast.unparse(owner) not in ("self", "cls", "super()"):
+                yield part.lineno, ast.unparse(owner), name
+
+
+def cluster_classes(classes: list[tuple[str, ast.ClassDef]]) -> list[tuple[str, ast.ClassDef]]:
+    """Return those of the pairs of a package and a class whose class derives from ``ClusterState``, or is it."""
+    names = {"ClusterState"}
+    bases = {cls: {ast.unparse(base).partition("[")[0] for base in cls.bases} for _, cls in classes}
+    while derived := {cls.name for cls in bases if bases[cls] & names} - names:
+        names |= derived
+    return [(package, cls) for package, cls in classes if cls.name == "ClusterState" or bases[cls] & names]
+
+
+def foreign_private_uses(files: dict[Path, list[ast.AST]]) -> Iterator[tuple[Path, int, str]]:
+    """Yield the file, the line and the expression for each use of another package's private name.
+
+    Objects have no types here, so a member counts as foreign if only other packages define it. An equal name in the
+    user's own package does not excuse it if the owner was imported, or if the package works with clusters, and
+    these have such a member too.
+    """
+    classes = [(package_of(file), part) for file in files for part in files[file] if isinstance(part, ast.ClassDef)]
+    homes = defaultdict(set)
+    for package, cls in classes:
+        for name in members_of(cls):
+            homes[name].add(package)
+    clusters = cluster_classes(classes)
+    of_clusters = {name for _, cls in clusters for name in members_of(cls)}
+    cluster_users = {package_of(file) for file, parts in files.items() if "testbed" in imported(parts)}
+    cluster_users -= {package for package, _ in clusters}
+    for file, parts in files.items():
+        package = package_of(file)
+        imports = [(part, alias) for part in parts if isinstance(part, ast.ImportFrom) for alias in part.names]
+        origins = {}
+        for part, alias in imports:
+            origin = origins[alias.asname or alias.name] = package_of_module(f"{part.module}.{alias.name}")
+            if is_private(alias.name) and origin not in ("", package):
+                yield file, part.lineno, alias.name
+        for line, owner, name in private_uses(parts):
+            if owner in origins:
+                is_foreign = origins[owner] not in ("", package)
+            else:
+                is_shadowed = package in cluster_users and name in of_clusters
+                is_foreign = is_shadowed or (homes[name] and package not in homes[name])
+            if is_foreign:
+                yield file, line, f"{owner}.{name}"
 
 
 def imported(parts: list[ast.AST]) -> Iterator[str]:
@@ -73,26 +155,37 @@ def imported(parts: list[ast.AST]) -> Iterator[str]:
                 modules = [f"{module}.{alias.name}" for alias in names]
             case _:
                 continue
-        for module in modules:
-            head, *path = module.split(".")
-            if head == "gostore" and path:
-                place = ROOT.joinpath(*path[:2]) if path[0] == "services" else ROOT / path[0]
-                yield package_of(place / "x" if place.is_dir() else place.with_suffix(".py"))
+        yield from filter(None, map(package_of_module, modules))
 
 
 def test_private_names_stay_in_their_package() -> None:
     """Give what another package needs a public name, or let the package that has it do the work."""
-    homes, reads = defaultdict(set), []
-    for file, parts in sources().items():
-        defined, read = private_names(parts)
-        for name in defined:
-            homes[name].add(package_of(file))
-        reads += [(file, line, name) for line, name in read]
-    assert [
-        f"{file.relative_to(ROOT)}:{line} {name} of {', '.join(sorted(homes[name]))}"
-        for file, line, name in reads
-        if homes[name] and package_of(file) not in homes[name]
-    ] == []
+    uses = {(package_of(file), name): f"{file}:{line}" for file, line, name in foreign_private_uses(sources())}
+    excused = SHARED_MEMBERS.keys() | {(package, use) for package in NAMESAKES for use in NAMESAKES[package]}
+    assert [f"{place} {name}" for (package, name), place in uses.items() if (package, name) not in excused] == []
+    assert excused - uses.keys() == set()
+
+
+@pytest.mark.parametrize(
+    ("code", "found"),
+    [
+        ("source._stopped", ["source._stopped"]),
+        ("getattr(source, '_stopped', False)", ["source._stopped"]),
+        ("hasattr(source, '_rows')", ["source._rows"]),
+        ("vars(source)['_rows'], source.__dict__['_rows'], vars(source).get('_rows')", ["source._rows"] * 3),
+        ("class Timer:\n  _stopped = False\nsource._stopped", ["source._stopped"]),
+        ("def _rows(): ...\nsource._rows", ["source._rows"]),
+        ("class Grid:\n  _rows = ()\nTable._rows", ["Table._rows"]),
+        ("from gostore.testbed.base import _helper", ["_helper"]),
+        ("class Grid:\n  _rows = ()\ngrid._rows", []),
+        ("class Timer:\n  def stop(self): self._stopped = getattr(self, '_stopped', True)", []),
+    ],
+)
+def test_a_use_of_another_packages_private_name_is_found(code: str, found: list[str]) -> None:
+    base = "class ClusterState: ...\nclass Cluster(ClusterState):\n  _stopped = False\nclass Table:\n  _rows = ()"
+    view = f"from gostore.testbed.base import Table\n{code}"
+    files = {ROOT / "testbed" / "base.py": parts_of(base), ROOT / "viz" / "view.py": parts_of(view)}
+    assert [use for _, _, use in foreign_private_uses(files)] == found
 
 
 def module_of(file: Path) -> str:
