@@ -11,6 +11,7 @@ EXPECTED_SKIPS = (
     "in this container, root may not move the process of another user",
     "each node imports its own code",  # a test of the zygote, with nodes that are spawned
     "this file system has no generations",
+    "only benchmarks install the extra peers",  # One of its packages has no wheel.
     "this copy of the repository lacks the release's commit",
 )
 """The reasons for a skip that CI cannot remove by installing a package."""
