@@ -18,7 +18,9 @@ from gostore.core.sync_wrappers import (
     steps_itself,
     sync_iterator_twin,
     sync_twin,
+    varies,
 )
+from gostore.core.varying import NOTHING, VERSION
 
 Step = str | int
 
@@ -41,6 +43,8 @@ class ScanPage(NamedTuple):
 
 class ObjectReader(ObservedHandle, ABC):
     """Reads objects. In a transaction, every read sees the transaction's own writes, and is validated at its end."""
+
+    _varying = NOTHING
 
     @abstractmethod
     async def _read(self, container: str, key: str, path: Path, consistency: str, via: str | None) -> VersionedValue:
@@ -82,6 +86,7 @@ class ObjectReader(ObservedHandle, ABC):
     get_sync = sync_twin(get)
 
     @read_only
+    @varies(VERSION)
     async def get_versioned(
         self, container: str, key: str, *path: Step, default: Value = None, via: str | None = None
     ) -> tuple[Value, int]:

@@ -14,6 +14,7 @@ from gostore.client.decommission import guard_removal, retire
 from gostore.client.files import FsHandle
 from gostore.client.io_thread import client_thread
 from gostore.client.objects import DbHandle
+from gostore.client.status.varying_reports import note_report
 from gostore.comm import Reply
 from gostore.core.errors import Unavailable, UnknownFunction
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
@@ -28,18 +29,24 @@ class AdminHandle(SyncTwins):
         self._runner = runner
         self._connection = connection
 
+    async def _report(self, node: str, function: str) -> dict[str, Any]:
+        report = dict((await self._connection().call_node(node, "admin", function)).value)
+        note_report(self._runner, function, report)
+        return report
+
     async def members(self) -> dict[str, dict[str, Any]]:
         """Return the cluster's members as one node sees them: name -> state, address, rest_port, incarnation."""
         connection = self._connection()
         status = (await connection.call("admin", "status")).value
         connection.learn(status)
+        note_report(self._runner, "status", status)
         return dict(status["members"])
 
     members_sync = sync_twin(members)
 
     async def status(self, node: str) -> dict[str, Any]:
         """Return the status report of a node."""
-        return dict((await self._connection().call_node(node, "admin", "status")).value)
+        return await self._report(node, "status")
 
     status_sync = sync_twin(status)
 
@@ -50,6 +57,7 @@ class AdminHandle(SyncTwins):
         calls = (connection.endpoint.call(name, "admin", "status", timeout_s=timeout_s) for name in names)
         answers = dict(zip(names, await asyncio.gather(*calls, return_exceptions=True), strict=True))
         statuses = {name: dict(answer.value) for name, answer in answers.items() if isinstance(answer, Reply)}
+        note_report(self._runner, "status", list(statuses.values()))
         return statuses, [name for name in names if name not in statuses]
 
     statuses_sync = sync_twin(statuses)
@@ -65,7 +73,7 @@ class AdminHandle(SyncTwins):
 
     async def statistics(self, node: str) -> dict[str, Any]:
         """Return a node's metrics since its start, grouped by component."""
-        return dict((await self._connection().call_node(node, "admin", "statistics")).value)
+        return await self._report(node, "statistics")
 
     statistics_sync = sync_twin(statistics)
 

@@ -17,7 +17,7 @@ from collections.abc import Container
 from types import CodeType, CoroutineType
 from typing import Any, Final
 
-from gostore.core.notebook_markup import is_output_compared, running_shell
+from gostore.core.notebook_markup import running_shell
 
 _NEVER_AWAITED: Final = re.compile(r"coroutine '(?:\w+\.)*(\w+\.\w+)' was never awaited")
 
@@ -49,8 +49,7 @@ class PendingWork:
         if self._has_reminded or not (notice := self._unfinished_work()):
             return
         self._has_reminded = True
-        if not is_output_compared(running_shell()):
-            sys.stderr.write(f"{notice}\n")  # A warning could be an error, but dropping the work may be intended.
+        sys.stderr.write(f"{notice}\n")  # A warning could be an error, but dropping the work may be intended.
 
     __del__ = _remind
 
@@ -102,7 +101,7 @@ class AwaitNotices:
                 name = value.__name__
                 sys.stderr.write(f"{variable} holds {name}(...), which has not run yet: await it, or use {name}_sync\n")
         error = getattr(result, "error_in_exec", None)
-        if isinstance(error, AttributeError) and self._is_forgotten(error.obj) and not is_output_compared(self._shell):
+        if isinstance(error, AttributeError) and self._is_forgotten(error.obj):
             call = getattr(error.obj, "__name__", "")
             sys.stderr.write(f"Await the call before you use its result: (await {call}(...)).{error.name}\n")
         # An interrupt arrives as CancelledError or KeyboardInterrupt, which are no subclasses of Exception.

@@ -24,12 +24,6 @@ def running_shell() -> Any:
     return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
 
 
-def is_output_compared(shell: Any) -> bool:
-    """Return whether nbval runs this cell, which fails if it has an output that its saved notebook lacks."""
-    request = getattr(shell, "parent_header", {}).get("content", {})
-    return request.get("store_history") is False and request.get("allow_stdin") is False
-
-
 def without_formulas(html: str) -> str:
     """Keep MathJax from typesetting a user's text, such as that between two dollar signs."""
     if not _FORMULA.search(html):

@@ -14,7 +14,7 @@ from functools import cache, partial
 from html import escape
 from typing import Any, Final, NamedTuple
 
-from gostore.core.notebook_markup import is_output_compared, running_shell, without_formulas
+from gostore.core.notebook_markup import running_shell, without_formulas
 
 ROWS_MAX: Final = 20
 CELL_CHARACTERS: Final = 80
@@ -48,7 +48,7 @@ class _Tables:
 
     def _format(self, previous: Callable[[Any], Any] | None, value: Any) -> Any:
         for result in [*self._named, *self.recent]:
-            if result.value is value and not is_output_compared(self._shell):
+            if result.value is value:
                 return _table(value, result.columns)
         if previous is not None:
             return previous(value)

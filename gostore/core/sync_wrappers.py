@@ -23,6 +23,7 @@ from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, cast
 from gostore.core.forgotten_await import explain_in_notebook
 from gostore.core.result_tables import show_as_table
 from gostore.core.usage_hints import argument_error, suggests_keywords
+from gostore.core.varying import NOTES, Varying, are_notes_wanted
 
 P = ParamSpec("P")
 S = TypeVar("S", bound="SyncTwins")
@@ -33,6 +34,7 @@ _END: Final = object()
 _DISPATCHED: Final = "__gostore_dispatched__"
 _READ_ONLY: Final = "__gostore_read_only__"
 _COLUMNS: Final = "__gostore_columns__"
+_VARYING: Final = "__gostore_varying__"
 _COROUTINE_NAMES: Final[set[str]] = set()
 """The qualified names of all dispatched methods, by which Python's warnings identify their coroutines."""
 
@@ -56,6 +58,8 @@ class SyncTwins:
     """
 
     _runner: Runner
+    _varying: Varying | None = None
+    """The declaration for the methods that have none of their own; see :func:`varies`."""
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
@@ -63,6 +67,8 @@ class SyncTwins:
             if name.startswith("_") or hasattr(value, _DISPATCHED):
                 continue
             if inspect.iscoroutinefunction(value):
+                if inherited := getattr(getattr(super(cls, cls), name, None), _VARYING, None):
+                    vars(value).setdefault(_VARYING, inherited)
                 setattr(cls, name, _dispatch(value))
             elif inspect.isasyncgenfunction(value):
                 setattr(cls, name, _dispatch_iterator(value))
@@ -137,6 +143,7 @@ def _dispatch(
 ) -> Callable[..., Coroutine[Any, Any, Any]]:
     is_read = is_read_only(function)
     columns = getattr(function, _COLUMNS, ())
+    declared = getattr(function, _VARYING, None)
 
     @functools.wraps(function)
     async def run(self: SyncTwins, /, *args: Any, **kwargs: Any) -> Any:
@@ -150,6 +157,8 @@ def _dispatch(
         result = await (coroutine if stays else runner.run(coroutine))
         if columns:
             show_as_table(result, columns)
+        if are_notes_wanted() and (varying := declared or self._varying):
+            NOTES.add_result(self._runner, result, varying)
         return result
 
     _COROUTINE_NAMES.add(run.__qualname__)
@@ -198,6 +207,16 @@ def shown_as_table(*columns: str) -> Callable[[F], F]:
 
     def decorate(method: F) -> F:
         setattr(method, _COLUMNS, columns)
+        return method
+
+    return decorate
+
+
+def varies(varying: Varying) -> Callable[[F], F]:
+    """Declare what varies between runs of a real cluster in the result of a method and of its overrides."""
+
+    def decorate(method: F) -> F:
+        setattr(method, _VARYING, varying)
         return method
 
     return decorate

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import ConfigError
+from gostore.core.varying import NOTES, are_notes_wanted
 from gostore.launch.supervisor_start import NODE_ENTRY, explain_start_error, start_supervisor
 from gostore.recovery.removed_marker import has_left
 from gostore.system.files import locks
@@ -91,6 +92,8 @@ class ClusterDirectory:
             self.root = Path(long_path(str(Path(expand_home(path)).absolute()), _PATH_LENGTH_BELOW))
         else:
             self.root = Path(parent or temporary_folder(), f"gostore-{os.urandom(8).hex()}")
+            if are_notes_wanted():
+                NOTES.add_value(self.root.name)
             if not is_remote:
                 _create_private(self.root)
         self.begun_s = machine_time_s()

@@ -72,6 +72,8 @@ class ModelPolling(ProtocolCluster):
 class _WarningRunner:
     """Runs a cluster's coroutines on the client's thread. Afterwards, it lets the cluster warn on the caller's."""
 
+    is_real = True
+
     def __init__(self, thread: ClientThread, cluster: ModelPolling) -> None:
         self._thread = thread
         self._cluster = weakref.ref(cluster)

@@ -374,6 +374,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
 
     def _recorded(self, attributes: Mapping[str, Mapping[str, str]]) -> Recording:
         until_s, logs = self._input_logs()
+        self._noted(f"{until_s:.1f}", " nodes: ", " s, ")
         sources = {name: program.source for name, program in self.original_programs().items()}
         return recording_of(self, logs, until_s, sources, attributes)
 

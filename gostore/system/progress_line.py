@@ -47,7 +47,7 @@ class StatusLine:
 
     def show(self, text: str) -> None:
         """Replace the line's text, which may be HTML in a notebook. Updates within :data:`REDRAWN_S` are skipped."""
-        if is_batch_execution():  # nobody watches, and nbval would compare the line's first state
+        if is_batch_execution():  # nobody watches
             return
         if time.monotonic() > self._drawn_s + REDRAWN_S:
             self._drawn_s = time.monotonic()

@@ -21,7 +21,6 @@ from gostore.faults import Link, LinkFault
 from gostore.faults.injector import cover_new_nodes
 from gostore.system.platforms import machine_time_s
 from gostore.testbed.base import STATUS_TIMEOUT_S
-from gostore.testbed.real_clusters import REAL_CLUSTERS
 from gostore.testbed.run_records import PRINTED_MAX
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S
 from gostore.testbed.store_cluster import Testbed
@@ -57,7 +56,6 @@ class AttachedCluster(Testbed):
     def __init__(self, name: str, runner: Runner, connection: Connection) -> None:
         super().__init__(name, runner)
         self._connection = connection
-        REAL_CLUSTERS.observe(connection)
         self.printed = PRINTED_MAX  # Commands attach too, and the services' output must not mix with theirs.
         self._begun_s = machine_time_s()
         self._begun_ms = connection.env.wall_ms()

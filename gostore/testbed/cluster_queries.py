@@ -18,6 +18,7 @@ from gostore.check.predicates import name_of, subject_of, truth_of
 from gostore.check.result import CheckResult, inconclusive
 from gostore.check.witnesses import with_witness
 from gostore.client.nodes import ProcessState
+from gostore.client.status.varying_reports import note_report
 from gostore.client.status.wait_conditions import Condition, Missing, Statuses, successful_statuses
 from gostore.core.errors import ConfigError, GoStoreError, Timeout
 from gostore.core.sync_wrappers import sync_twin
@@ -63,14 +64,17 @@ class ClusterQueries(ClusterState):
         connection = self._connected()
         node = self.nodes.name_of(node)
         reply = await connection.call_node(node, service, function, *args, data=data, timeout_s=timeout_s)
+        if service == "admin":
+            note_report(self._runner, function, reply.value)
         return reply.value
 
     call_sync = sync_twin(call)
 
     async def statistics(self) -> dict[str, Report]:
         """Return each node's statistics since its start, by node name. Nodes that do not respond are omitted."""
-        replies = await self._ask_all("statistics", READY_TIMEOUT_S)
-        return self.nodes.keyed(successful_statuses(replies))
+        reports = successful_statuses(await self._ask_all("statistics", READY_TIMEOUT_S))
+        note_report(self._runner, "statistics", list(reports.values()))
+        return self.nodes.keyed(reports)
 
     statistics_sync = sync_twin(statistics)
 
@@ -181,7 +185,8 @@ class ClusterQueries(ClusterState):
         if node_failure := why_nodes_failed(failures_of(self)):
             verdict = inconclusive(node_failure)
         else:
-            verdict = CheckResult("fine", f"true after {waited_s:.3f} s")
+            waited = self._noted(f"{waited_s:.3f}", ", true after ", " s")
+            verdict = CheckResult("fine", f"true after {waited} s")
         bounds = {"within_s": within_s} | overridden_bounds(self) | caveat_bounds(self)
         checked = CheckCoverage((name_of(predicate),), bounds)
         return replace(verdict, time_s=waited_s, checked=checked, run=self, properties=checked.properties)

@@ -10,7 +10,7 @@ import weakref
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Container, Coroutine, Mapping
-from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeVar, cast
 
 from gostore.client.nodes import Nodes, ProcessState
 from gostore.client.status.wait_conditions import Missing, Statuses
@@ -18,10 +18,10 @@ from gostore.core.errors import BadRequest, ConfigError, NotSupported, Unavailab
 from gostore.core.events import KINDS, Event
 from gostore.core.sync_wrappers import Runner, SyncTwins
 from gostore.core.user_arguments import from_numpy_scalar, is_number
+from gostore.core.varying import NOTES, is_noted
 from gostore.faults import Faults
 from gostore.testbed.event_subscriptions import FOLLOWED, Subscription
 from gostore.testbed.fault_log import FaultLog
-from gostore.testbed.real_clusters import REAL_CLUSTERS
 from gostore.testbed.unseen_failures import UnseenFailures
 from gostore.trace import Journal
 
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from gostore.client.connection import Connection
     from gostore.testbed.event_barrier import EventBarrier
     from gostore.testbed.network.latency import NetworkModel, RegionLatencies
+
+_Value = TypeVar("_Value")
 
 READY_TIMEOUT_S: Final = 60.0
 """Default time, in seconds, that a cluster gets to become ready, and that most other waits get."""
@@ -39,6 +41,12 @@ def check_number(name: str, value: Any) -> None:
     # `not value > 0` also rejects NaN, which `value <= 0` would accept.
     if not is_number(from_numpy_scalar(value)) or not value > 0:
         raise ConfigError(f"{name} = {value!r}: expected a number above 0")
+
+
+def _note_times(event: Event) -> None:
+    NOTES.add_value(event.stamp)
+    NOTES.add_value(event.time_s)
+    NOTES.add_value(event.time_s, f"stamp={event.stamp}, time_s=")  # A node of the store rounds it.
 
 
 class ClusterState(SyncTwins, ABC):
@@ -70,7 +78,6 @@ class ClusterState(SyncTwins, ABC):
         self._barrier: EventBarrier | None = None  # only real nodes need one, as their events arrive late
         self._running = False
         self._stopped = False  # tells a cluster that was stopped from one that has not started yet
-        REAL_CLUSTERS.note(self)
         self._joins = 0  # the number of nodes that add_node has added
         self._generators: Counter[str] = Counter()  # the number of random generators made for each purpose
         self._statuses: dict[str, dict[str, Any]] = {}  # each node's latest status report
@@ -92,6 +99,9 @@ class ClusterState(SyncTwins, ABC):
                 cluster._on_event(event)
 
         self.events.subscribe(forward, self.heard)
+        if is_noted(runner):
+            NOTES.clusters.add(self)
+            self.events.subscribe(_note_times)
 
     @property
     def journal(self) -> Journal:
@@ -152,6 +162,12 @@ class ClusterState(SyncTwins, ABC):
     @abstractmethod
     def _time(self) -> tuple[float, int]:
         """Return (seconds since the launch, Unix time of the launch in milliseconds), on the backend's clock."""
+
+    def _noted(self, value: _Value, before: str = "", after: str = "") -> _Value:
+        """Declare that a value varies between runs of a real cluster, and return it."""
+        if is_noted(self._runner):
+            NOTES.add_value(value, before, after)
+        return value
 
     def why_ended(self, name: str) -> str:
         """Describe how a node's process terminated, as a phrase that follows the node's name in a message.

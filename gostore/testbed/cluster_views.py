@@ -13,9 +13,10 @@ from gostore.compat.renames import renamed_keywords
 from gostore.core.errors import BadRequest
 from gostore.core.events import Event
 from gostore.core.notebook_markup import html_output
-from gostore.core.sync_wrappers import sync_twin
+from gostore.core.sync_wrappers import sync_twin, varies
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import from_numpy_scalar, is_number
+from gostore.core.varying import Varying
 from gostore.core.view_arguments import Encoding, GraphSource, Layout, Show
 from gostore.system.lazy_views import load_view
 from gostore.testbed.cluster_queries import ClusterQueries
@@ -102,6 +103,7 @@ class ClusterViews(ClusterQueries):
 
     # snapshots and visualization
 
+    @varies(Varying("started_ms time_s messages.delay_s", values="started_ms"))
     async def snapshot(self) -> Report:
         """Return the cluster's current state as JSON-compatible values. :mod:`gostore.viz.cluster.networkx_graph` has
         the schema.

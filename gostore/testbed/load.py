@@ -28,6 +28,7 @@ from gostore.check.history import OPERATIONS_MAX, History
 from gostore.core.durations import waiting_time_of
 from gostore.core.errors import BadRequest, ConfigError, MeasurementWarning, RequestFailed, Timeout, Unavailable
 from gostore.core.user_arguments import accepted_arguments, from_numpy_scalar, is_exact_int
+from gostore.core.varying import NOTES, is_noted
 from gostore.testbed.base import Cluster, check_number
 from gostore.testbed.retries import attempt_timeout_of
 from gostore.testbed.sampling import import_pandas
@@ -492,6 +493,8 @@ class BaseLoadGenerator(ABC):
         last = bisect(self.completions, end_s + 5e-10, key=attrgetter("ended_s"))
         replies = [row.outcome for row in self.completions[first:last]].count("ok")
         table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
+        if is_noted(self._cluster._runner):  # Any row identifies the table, so that a selection is recognized too.
+            NOTES.passages.extend(("load", f"{latency_ms:.6f}") for latency_ms in table["latency_ms"].dropna())
         return table
 
 

@@ -13,10 +13,10 @@ from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import BadRequest, TooLarge, Unavailable
 from gostore.core.events import Event
 from gostore.core.member_guesses import CLS_RECIPES
-from gostore.core.sync_wrappers import SyncTwins, sync_twin
+from gostore.core.sync_wrappers import SyncTwins, sync_twin, varies
 from gostore.core.usage_hints import MemberHints
 from gostore.core.user_arguments import from_numpy_scalar, is_number
-from gostore.testbed.real_clusters import REAL_CLUSTERS
+from gostore.core.varying import VERSION, Varying
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 
 if TYPE_CHECKING:
@@ -49,6 +49,7 @@ class ClsHandle(SyncTwins, MemberHints):
         self._cluster = cluster
         self._runner = cluster._runner
 
+    @varies(Varying("epoch"))
     async def beliefs(self, node: str | None = None) -> Report:
         """Return what one node believes about the membership. Nodes may disagree, for example during a partition.
 
@@ -94,12 +95,10 @@ class ClsHandle(SyncTwins, MemberHints):
 
     master_sync = sync_twin(master)
 
+    @varies(VERSION)
     async def epoch(self) -> int:
         """Return the number of the newest view, which grows with each change of the membership."""
-        epoch = int((await self.beliefs())["epoch"])
-        if self._cluster in REAL_CLUSTERS.clusters:
-            REAL_CLUSTERS.note_returned(epoch)
-        return epoch
+        return int((await self.beliefs())["epoch"])
 
     epoch_sync = sync_twin(epoch)
 

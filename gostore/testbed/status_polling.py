@@ -10,6 +10,7 @@ import asyncio
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from gostore.client.status.varying_reports import note_report
 from gostore.client.status.wait_conditions import Condition, Missing, describe, silent
 from gostore.core.errors import Timeout
 from gostore.core.events import Event
@@ -51,6 +52,7 @@ async def poll_until(cluster: ClusterQueries, condition: Condition, what: str, t
             has_news.clear()
             # The last poll also gets its full timeout: an accurate reason is worth a late error.
             statuses = await cluster._ask_all("status", status_timeout_s)
+            note_report(cluster._runner, "status", list(statuses.values()))
             missing = condition(statuses)
             if not missing:
                 return

@@ -8,9 +8,11 @@ import warnings
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
+from gostore.client.status.varying_reports import BACKGROUND_FIGURES
 from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import ConfigError, MeasurementWarning, NotSupported
-from gostore.core.sync_wrappers import Runner, shown_as_table, sync_twin
+from gostore.core.sync_wrappers import Runner, shown_as_table, sync_twin, varies
+from gostore.core.varying import Varying
 from gostore.testbed.base import Cluster
 from gostore.testbed.load import LoadOptions
 from gostore.testbed.membership import ClsHandle
@@ -28,6 +30,14 @@ if TYPE_CHECKING:
 
 REQUEST_TIMEOUT_S: Final = 10.0
 """The default time that a request of a load waits for its reply, as for a protocol."""
+
+_SNAPSHOT: Final = Varying(
+    "started_ms time_s epoch overload load.time_s nodes.epoch nodes.counters nodes.pace "
+    "groups.quiet groups.last groups.committed groups.objects "
+    "groups.replicas.*.last groups.replicas.*.applied groups.replicas.*.vote groups.replicas.*.timer",
+    orders="groups.voters groups.replicas health.shards.voters",  # that in which the nodes have joined
+    values="nodes.address nodes.rest",
+)
 
 
 class StoreInstruments(Cluster):
@@ -78,6 +88,7 @@ class StoreInstruments(Cluster):
         # A stored handle would be a cycle, and an unreferenced cluster must stop at once.
         return ClsHandle(cast("Testbed", self))
 
+    @varies(_SNAPSHOT)
     async def snapshot(self) -> Report:
         """Return the cluster's current state as JSON-compatible values; ``docs/reference/statistics.md`` has the keys.
 
@@ -237,6 +248,7 @@ class StoreInstruments(Cluster):
         return generator
 
     @shown_as_table(*TOTALS_SHOWN)
+    @varies(Varying(f"{BACKGROUND_FIGURES} sent received packets bytes requests dropped"))
     async def totals(self) -> Report:
         """Return the :meth:`statistics` summed over all nodes; ``docs/reference/statistics.md`` has the keys.
 

@@ -20,8 +20,9 @@ from gostore.client.status.wait_conditions import Missing, Statuses, silent, suc
 from gostore.compat.renames import renamed_members
 from gostore.core.errors import GoStoreError, PolicyError
 from gostore.core.events import Event
-from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.core.sync_wrappers import Runner, sync_twin, varies
 from gostore.core.tab_completion import hidden_members
+from gostore.core.varying import Varying
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.layer_views import HiddenLayers, Hide, class_names_in
 from gostore.protocol.rounds import SYNCHRONOUS
@@ -108,6 +109,7 @@ class UserCodeCluster(Cluster):
         if has_ended:
             self.rounds += 1
 
+    @varies(Varying("messages.*.delay_s"))
     async def totals(self, *, hide: Hide = None) -> Report:
         """Return the nodes' statistics, such as message counts, summed over all nodes; see :meth:`statistics`.
 

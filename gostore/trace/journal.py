@@ -23,6 +23,7 @@ from gostore.core.events import CATEGORIES, KINDS, Event, ReasonListener
 from gostore.core.plural import plural
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.core.usage_hints import MemberHints, suggests_keywords
+from gostore.core.varying import NOTES, is_noted
 from gostore.system.files.local_paths import expand_home
 from gostore.system.gc_tuning import collection_paused
 from gostore.system.lazy_views import load_view
@@ -527,6 +528,8 @@ class Journal(SyncTwins, MemberHints):
         }
 
     def __repr__(self) -> str:
+        if is_noted(self._runner):
+            NOTES.add_value(f"{len(self):,}", "<Journal: ")
         return f"<Journal: {plural(len(self), 'event')}{'' if self.complete else ', incomplete'}>"
 
 

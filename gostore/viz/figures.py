@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 from gostore.core.errors import BadRequest
 from gostore.core.health import LOST, UNREACHABLE
 from gostore.core.plural import plural
+from gostore.core.varying import NOTES, are_notes_wanted
 from gostore.system.browser_stubs import refuse_without
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, graph_of
@@ -44,7 +45,7 @@ def plot(what: Mapping[str, object] | nx.Graph, ax: Axes | None = None, *, layou
     """
     graph = graph_of(what) if isinstance(what, Mapping) else what
     is_cluster = "arcs" in graph.graph or isinstance(what, Mapping)
-    picture = cluster_picture(graph) if is_cluster else graph_picture(graph, layout=layout)
+    picture = _noted_picture(graph) if is_cluster else graph_picture(graph, layout=layout)
     return _draw_picture(picture, ring_of(graph), ax, graph.graph.get("health") if is_cluster else None)
 
 
@@ -65,7 +66,7 @@ def plot_cluster(
     watch = watch_of(cluster, encodings)
     if watch is None:
         graph = ClusterGraph(cluster.snapshot_sync())
-        picture = cluster_picture(graph)
+        picture = _noted_picture(graph)
         ring = ring_of(graph)
         if key is not None and file is not None:
             raise BadRequest("plot() marks either a key or a file; pass one of them")
@@ -90,6 +91,13 @@ def plot_cluster(
     for error in watch.errors():
         warnings.warn(error, RuntimeWarning, stacklevel=3)
     return _draw_picture(picture, watch.links(), ax)
+
+
+def _noted_picture(graph: nx.Graph) -> Picture:
+    """Return a cluster's picture. The epoch in its title varies between runs of a real cluster."""
+    if are_notes_wanted() and graph.graph.get("world") != "simulation":
+        NOTES.add_value(graph.graph.get("epoch"), " · epoch ")
+    return cluster_picture(graph)
 
 
 def _title(picture: Picture, health: Mapping[str, Any] | None) -> str:

@@ -5,6 +5,8 @@ are rewritten while later cells run, and those of real processes. A cell's other
 a widget's plain text, such as a verdict or a grade. The addresses of objects and the paths in warnings are ignored too,
 as are the CPU times in a sweep's table. :mod:`gostore.viz.real_outputs` has what varies only on a real cluster.
 
+nbval compares first. A cell that it accepts is left alone, and so is a notebook that has not imported GoStore.
+
 pytest loads this file into every run, so it is installed as the top-level module ``gostore_nbval``, and imports nothing
 of GoStore. ``-p no:gostore_nbval`` disables it.
 """
@@ -13,8 +15,9 @@ from __future__ import annotations
 
 import ast
 import re
-import time
+import weakref
 from collections import defaultdict
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
@@ -59,10 +62,26 @@ def _without_saved_views(text: re.Match[str]) -> str:
     return "".join(kept)
 
 
-_REMINDERS: Final = (
-    r"(?m)^(?:A transaction has written nothing yet|Await the call before you use its result"
-    r"|Virtual time stands still while this program polls the simulation):.*\n"
+_ANSWER_TIMEOUT_S: Final = 60.0
+"""The least time that the kernel gets for an answer. A project may give its cells much less."""
+
+_ASKED: Final[weakref.WeakSet[Any]] = weakref.WeakSet()
+"""The kernels that have been asked for the notes of :mod:`gostore.core.varying`."""
+
+_REMEDY: Final = (
+    "GoStore excuses only the varying parts of its own results. If a value of yours varies between runs, tag the cell\n"
+    "with nbval-ignore-output, or mask the value with --nbval-sanitize-with."
 )
+
+_AIDS: Final = {
+    "stderr": (
+        r"(?m)^(?:A transaction has written nothing yet|Await the call before you use its result"
+        r"|Virtual time stands still while this program polls the simulation):.*\n"
+        r"|^RuntimeWarning: this film has one frame.*\n.*\n"
+    ),
+    "text/html": r'(?s)\A(?:<div class="mathjax_ignore[^>]*>)?<table class="gostore-result">.*',
+}
+"""Reminders, and the table of a result whose plain text has the whole value. Either output may lack them."""
 
 _RELEASED: Final = {
     r"<gostore\.[\w.]+Faults\b": r"<gostore\.[\w.]+Faults\b[^>]*>|<faults: [^>]*>",
@@ -83,9 +102,13 @@ _ADVICE: Final = {
 }
 """Reduces the message of a cell's error to the mistake that it names, because the advice differs between releases."""
 
-PATTERNS: Final = {
+_SWEEP_PATTERNS: Final = {
     r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,
     r"(?m)^.* cpu_s *(?:\n.+)+": _without_last_column,
+}
+
+PATTERNS: Final[dict[str, Any]] = {
+    **_SWEEP_PATTERNS,
     r"(?s)<!--gostore-volatile-->.*?<!--/gostore-volatile-->": "",
     # The live view in a notebook that an earlier release has saved:
     r"(?s)<gostore-view (?:(?!</gostore-view>).)*<p data-saved-view>.*?</gostore-view>": "",
@@ -97,7 +120,7 @@ PATTERNS: Final = {
     # Advice that earlier releases lack:
     r"; calls of db and fs are recorded only by cluster\.load.*? or \S*?transactions(?:'|&#x27;)": "",
     # The kernel runs each cell from a temporary file. Only an absolute path may contain spaces.
-    r"(?<!\S)(?:(?:[A-Za-z]:|~)?[/\\]\S[^:\n]*|\S+)\.py:\d+: (?=\w*Warning: )": "",
+    r"(?<!\S)(?:(?:[A-Za-z]:|~)?[/\\]\S[^:\n]{0,500}|\S{1,500})\.py:\d+: (?=\w*Warning: )": "",
 }
 
 
@@ -109,61 +132,75 @@ def pytest_addhooks(pluginmanager: Any) -> None:
     getattr(pluginmanager.rewrite_hook, "_must_rewrite", set()).discard("gostore")
 
 
-def pytest_collectstart(collector: Any) -> None:
-    """Add the patterns to those of a notebook that nbval has collected."""
-    if hasattr(collector, "sanitize_patterns"):
-        collector.sanitize_patterns.update(PATTERNS)
-
-
-def pytest_itemcollected(item: Any) -> None:
-    """Remove from a cell's saved outputs those that are not shown under nbval: progress, reminders and tables."""
-    cell = getattr(item, "cell", None)
-    if cell is None or not hasattr(item.parent, "sanitize_patterns"):
-        return
-    for output in cell.outputs:
-        if '<table class="gostore-result">' in output.get("data", {}).get("text/html", ""):
-            del output["data"]["text/html"]  # The plain text has the whole value.
-        if output.get("name") == "stderr":
-            output["text"] = re.sub(_REMINDERS, "", output["text"])
-    cell.outputs = [one for one in cell.outputs if "" not in (one.get("data", {}).get("text/html"), one.get("text"))]
-
-
 def pytest_runtest_call(item: Any) -> None:
-    """Give a cell whose outputs differ a second comparison, which allows for earlier releases and real clusters."""
+    """Give a cell whose outputs differ a second comparison, if its notebook has imported GoStore."""
     if not hasattr(item, "cell") or not hasattr(item.parent, "sanitize_patterns"):
         return
-    compare = partial(type(item).compare_outputs, item)
-    item.format_output_compare = lambda *_: None  # Its diff of two pictures, which may not count, can take minutes.
-    begun_s = time.time()
+    kernel = item.parent.kernel
+    if not kernel.is_alive() or (kernel.language or "python").lower() != "python":
+        return
+    if kernel not in _ASKED:  # Unlike an environment variable, this option reaches no other process.
+        _ASKED.add(kernel)
+        _evaluate(item, "__import__('sys')._xoptions.update(gostore_notes=True)")
+    item.compare_outputs = partial(_compare, item)
 
-    def compare_outputs(new: list[Any], saved: list[Any], **options: Any) -> bool:
-        if compare(new, saved, **options):
-            return True
-        ignored = [pattern for sign, pattern in _RELEASED.items() if re.search(sign, str(saved))]
-        before, after = (_texts(item, outputs, ignored) for outputs in (saved, new))
-        for kind in sorted({*before, *after}, reverse=True):  # Plain text makes a better report than HTML.
-            expected, actual = _comparable(item, before[kind], after[kind], begun_s)
-            if expected != actual:
-                item.comparison_traceback = []
-                type(item).format_output_compare(item, kind, expected, actual)
-                return False
+
+def _compare(item: Any, new: list[Any], saved: list[Any], **options: Any) -> bool:
+    reports: list[tuple[Any, ...]] = []
+    item.format_output_compare = lambda *report: reports.append(report)  # A diff of two pictures can take minutes.
+    is_equal = type(item).compare_outputs(item, new, saved, **options)
+    del item.format_output_compare
+    if is_equal:
         return True
+    if _has_imported(item, "gostore"):
+        return _compare_again(item, new, saved)
+    for report in reports:
+        item.format_output_compare(*report)
+    return False
 
-    item.compare_outputs = compare_outputs
+
+def _compare_again(item: Any, new: list[Any], saved: list[Any]) -> bool:
+    has_sweeps = _has_imported(item, "gostore.experiments.sweeps")
+    patterns = {pattern: text for pattern, text in PATTERNS.items() if has_sweeps or pattern not in _SWEEP_PATTERNS}
+    patterns |= {pattern: "" for sign, pattern in _RELEASED.items() if re.search(sign, str(saved))}
+    item.comparison_traceback = []
+
+    def difference(sanitize_first: Callable[[str], str], sanitize_last: Callable[[str], str]) -> list[str]:
+        before, after = (_texts(item, outputs, sanitize_first, patterns) for outputs in (saved, new))
+        for kind in sorted({*before, *after}, reverse=True):  # Plain text makes a better report than HTML.
+            expected, actual = map(sanitize_last, _comparable(item, before[kind], after[kind]))
+            if expected != actual:  # pytest takes minutes to report a difference in one long line.
+                return [kind, expected.replace(", ", ",\n"), actual.replace(", ", ",\n")]
+        return []
+
+    # The project's sanitizers must see the original text. They may disguise a noted part, so they also get to go last.
+    report = difference(item.sanitize, str)
+    if not report or (item.parent.sanitize_patterns and not difference(str, item.sanitize)):
+        return True
+    item.format_output_compare(*report)
+    item.comparison_traceback.append(_REMEDY)
+    return False
 
 
-def _texts(item: Any, outputs: list[Any], ignored: list[str]) -> defaultdict[str, str]:
-    """Return the sanitized text of a cell's outputs, by stream, media type or field of an error."""
+def _texts(
+    item: Any, outputs: list[Any], sanitize: Callable[[str], str], patterns: dict[str, Any]
+) -> defaultdict[str, str]:
+    """Return the text of a cell's outputs without the patterns' matches, by stream, media type or field of an error."""
     texts: defaultdict[str, str] = defaultdict(str)
     for output in outputs:
         parts = {output["name"]: output["text"]} if "text" in output else output.get("data", output)
+        if parts.get("text/html") == "":  # a progress line that has been cleared
+            continue
         for kind in parts.keys() - item.parent.skip_compare:
-            text = item.sanitize(str(parts[kind]))
-            for pattern in ignored:
-                text = re.sub(pattern, "", text)
+            text = sanitize(str(parts[kind]))
+            for pattern, replacement in patterns.items():
+                text = re.sub(pattern, replacement, text)
             if kind == "evalue":
                 text = _without_advice(text)
-            texts[kind] += f"{text}\n"
+            elif kind in _AIDS:
+                text = re.sub(_AIDS[kind], "", text)
+            if text:  # An earlier release may have saved no picture where a volatile one is now.
+                texts[kind] += f"{text}\n"
     return texts
 
 
@@ -173,12 +210,25 @@ def _without_advice(message: str) -> str:
     return message
 
 
-def _comparable(item: Any, saved: str, new: str, begun_s: float) -> tuple[str, str]:
-    """Apply :mod:`gostore.viz.real_outputs` in the notebook's kernel, if that has loaded GoStore's clusters."""
+def _comparable(item: Any, saved: str, new: str) -> tuple[str, str]:
+    """Apply :mod:`gostore.viz.real_outputs` in the notebook's kernel, if that has loaded GoStore's client."""
+    if saved == new or not _has_imported(item, "gostore.client"):
+        return saved, new
     module = "__import__('importlib').import_module('gostore.viz.real_outputs')"
-    call = f"{module}.comparable_outputs{(saved, new, begun_s)!r}"
-    expressions = {"texts": f"'gostore.testbed' in __import__('sys').modules and {call}"}
-    timeout_s = item.config.option.nbval_cell_timeout
-    reply = item.parent.kernel.kc.execute("", silent=True, user_expressions=expressions, reply=True, timeout=timeout_s)
-    answer = reply["content"].get("user_expressions", {}).get("texts", {})
-    return ast.literal_eval(answer.get("data", {}).get("text/plain", "None")) or (saved, new)
+    answer = _evaluate(item, f"{module}.comparable_outputs{(saved, new)!r}")
+    if answer["status"] != "ok":
+        item.raise_cell_error("GoStore could not compare the outputs", "\n".join(answer["traceback"]))
+    saved, new = ast.literal_eval(answer["data"]["text/plain"])
+    return saved, new
+
+
+def _has_imported(item: Any, module: str) -> bool:
+    answer = _evaluate(item, f"{module!r} in __import__('sys').modules")
+    return bool(answer.get("data", {}).get("text/plain") == "True")
+
+
+def _evaluate(item: Any, expression: str) -> Any:
+    """Evaluate an expression in the notebook's kernel, which leaves no trace in its history or its variables."""
+    execute = partial(item.parent.kernel.kc.execute, "", silent=True, user_expressions={"answer": expression})
+    reply = execute(reply=True, timeout=max(item.config.option.nbval_cell_timeout, _ANSWER_TIMEOUT_S))
+    return reply["content"].get("user_expressions", {}).get("answer", {})

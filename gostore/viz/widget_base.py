@@ -9,7 +9,7 @@ from typing import Any, Final
 import anywidget
 import traitlets
 
-from gostore.core.notebook_markup import is_output_compared, running_shell, volatile
+from gostore.core.notebook_markup import running_shell, volatile
 from gostore.viz import static_image as still
 from gostore.viz.live.periodic import PeriodicThread, pump_of_view
 
@@ -71,7 +71,7 @@ class FallbackWidget(anywidget.AnyWidget):
         shell = running_shell()
         if key is not None:
             self._changed_keys = self._changed_keys.union(state)
-        elif hasattr(shell, "kernel") and not is_output_compared(shell):
+        elif hasattr(shell, "kernel"):
             self._stop_repeating()
             self._repeats = pump_of_view(self._repeat, interval_s=REPEAT_S, name="gostore-widget-loading")
             self._repeats.start()

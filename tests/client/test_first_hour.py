@@ -107,11 +107,11 @@ def test_a_notebook_shows_tables_reminders_and_the_output_of_services(like_nbval
     assert cells["launch"].outputs == []
     for name in tables:
         html = cells[name].outputs[0].data.get("text/html", "")
-        assert ("<table" in html) != like_nbval, name
+        assert "<table" in html, name
         assert "<b>" not in html
     assert cells["plain"].outputs[0].data == {"text/plain": cells["variable"].outputs[0].data["text/plain"]}
     assert cells["own"].outputs[0].data["text/html"] == cells["property"].outputs[0].data["text/html"] == "own"
     assert "working" in str(cells["output"].outputs)
     assert "ZeroDivisionError" in str(cells["output"].outputs)
-    assert ("t.commit()" in str(cells["uncommitted"].outputs)) != like_nbval
-    assert ("(await read(...)).decode" in str(cells["precedence"].outputs)) != like_nbval
+    assert "t.commit()" in str(cells["uncommitted"].outputs)
+    assert "(await read(...)).decode" in str(cells["precedence"].outputs)

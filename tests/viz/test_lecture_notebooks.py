@@ -173,3 +173,69 @@ def test_the_order_and_the_epochs_in_which_real_nodes_join_are_excused(lecture):
         lecture.run("cluster = await gs.simulate(1, seed=1)")
         lecture.run_edited("await cluster.cls.beliefs()", ("'epoch': ", "'epoch': 1"), is_wrong=True)
     lecture.validate()
+
+
+OTHER_SOURCES_SETUP = """
+import json, pathlib, urllib.request
+import gostore as gs, pandas as pd
+real = await gs.launch(1, db={"shards": 1}, rest={"token": "sixteen-characters"})
+await real.db.create_container("c")
+simulated = await gs.simulate(1, seed=1, db={"shards": 1})
+seen = []
+"""
+THROUGH_REST = """
+request = urllib.request.Request(f"{await real.rest_url()}/d/rest.txt", b"text", method="PUT")
+request.add_header("Authorization", "Bearer sixteen-characters")
+json.load(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request))
+"""
+
+
+def test_only_what_a_real_cluster_has_produced_is_excused_whichever_way_it_arrives(lecture):
+    with lecture.client.setup_kernel(cwd=str(lecture.folder)):
+        lecture.run(OTHER_SOURCES_SETUP)
+        lecture.run("await real.wait_settled()")
+        lecture.run('await real.wait_until(lambda statuses: seen.append(statuses) or [], "never", 60)\nseen[-1]')
+        lecture.run('async with gs.connect(real) as client:\n    print(await client.admin.status("n1"))')
+        lecture.run(THROUGH_REST)
+        lecture.run_edited(THROUGH_REST.replace("rest.txt", "other.txt"), ("'size': 4", "'size': 5"), is_wrong=True)
+        lecture.run('pathlib.Path("local").write_text("a")\nawait real.fs.write("/local", pathlib.Path("local"))')
+        lecture.run_edited(
+            'await real.fs.write("/own", "a", modified_ns=10**18)',
+            ("'modified_ns': 1", "'modified_ns': 2"),
+            is_wrong=True,
+        )
+        lecture.run('pd.DataFrame(real.fs.to_fsspec().ls("/d"))')
+        lecture.run("real.events.recent(1, kinds=['node_ready'])[0].stamp")
+        lecture.run('table = await real.load(None, "ycsb-a", clients=1, count=70, keys=2)\ntable')
+        lecture.run_edited("table.assign(mine=77)", ("77", "78"), is_wrong=True)
+        lecture.run_edited('await real.db.set("c", "k", 1)\n2 / 3', ("0.6", "0.7"), is_wrong=True)
+        lecture.run('version = await real.db.set("c", "k", 2)')
+        lecture.run("version").outputs[0].data["text/plain"] += "0"  # The call was in another cell.
+        lecture.wrong.append(len(lecture.notebook.cells) - 1)
+        lecture.run_edited("await real.cls.beliefs()", ("'epoch': ", "'epoch': 1"), is_wrong=False)
+        lecture.run_edited("await simulated.cls.beliefs()", ("'epoch': ", "'epoch': 1"), is_wrong=True)
+        lecture.run_edited("simulated.plot()", ("epoch ", "epoch 1"), is_wrong=True)
+        lecture.run_edited('pd.DataFrame({"cpu_s": [0.25]})', ("0.25", "0.75"), is_wrong=True)
+        lecture.run("await real.stop()")
+    lecture.validate()
+    assert "tag the cell" in (lecture.folder / "nbval.txt").read_text(encoding="utf-8")
+
+
+VOLATILE_BOX = """
+from gostore.core.notebook_markup import volatile
+display({"text/plain": "HBox()", "text/html": volatile("<img>")}, raw=True)
+"""
+
+
+def test_tables_reminders_and_volatile_pictures_may_be_missing_and_sanitizers_see_the_original_text(lecture):
+    (lecture.folder / "pytest.ini").write_text("[pytest]\naddopts = --nbval-sanitize-with rules\n")
+    (lecture.folder / "rules").write_text("[workers]\nregex: <worker \\d+ at 0x\\w+>\nreplace: WORKER\n")
+    with lecture.client.setup_kernel(cwd=str(lecture.folder)):
+        lecture.run("import os, gostore as gs\ncluster = await gs.simulate(1, seed=1, db={'shards': 1})")
+        lecture.run("await cluster.db.create_container('c')\n_ = await cluster.fs.write('/a', 'a')")
+        del lecture.run("await cluster.fs.list('/')").outputs[0].data["text/html"]
+        lecture.run_edited("await cluster.fs.list('/')", ("'size': 1", "'size': 2"), is_wrong=True)
+        del lecture.run("t = cluster.db.transaction()\nt.set('c', 'k', 1)").outputs[0]
+        del lecture.run(VOLATILE_BOX).outputs[0].data["text/html"]
+        lecture.run("print(f'<worker {os.getpid()} at 0x7f00>', object())")
+    lecture.validate()

@@ -13,6 +13,7 @@ from gostore.client.operations import ObservedHandle, observed
 from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired
 from gostore.core.lease_records import check_lease_id, check_ttl
 from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.core.varying import NOTES, is_noted
 
 RENEWALS_PER_TTL: Final = 4
 """How often a lease is renewed within its time to live. More renewals survive more lost requests."""
@@ -87,6 +88,8 @@ class Lease(ObservedHandle):
             await self._create(lease_id)
             self.id = lease_id
             self._safe_until_s = sent_s + self.ttl_s
+            if is_noted(self._runner):
+                NOTES.add_value(lease_id)
         if keep_alive and self._renewing is None:
             self._renewing = connection.env.tasks.start(self._renew_until_ended(), name="lease")
         return self

@@ -17,6 +17,7 @@ from typing import IO, Any, Final, NamedTuple
 from gostore.client.cluster_file import RECORD
 from gostore.core import file_name_encoding, mtime
 from gostore.core.errors import BadRequest
+from gostore.core.varying import NOTES, are_notes_wanted
 from gostore.system.files import locks
 from gostore.system.files.local_metadata import create_link, is_link, permission_bits, read_link
 from gostore.system.files.local_paths import allow_removal, extended_path, is_forbidden_name, long_path, plain_path
@@ -49,6 +50,8 @@ def show(path: Local) -> str:
 
 def attributes(status: os.stat_result) -> dict[str, Any]:
     """Return the attributes of a local file that the cluster stores: permission bits and modification time."""
+    if are_notes_wanted():
+        NOTES.add_value(status.st_mtime_ns)
     return {"mode": permission_bits(status), "modified_ns": status.st_mtime_ns}
 
 

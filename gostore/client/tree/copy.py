@@ -129,7 +129,7 @@ async def store_files(
         where = f"{base}/{entry.path}"
         try:
             if entry.kind == "link":
-                await fs.write(where, read_link(entry.local), type=LINK_TYPE, modified_ns=entry.status.st_mtime_ns)
+                await fs.write(where, read_link(entry.local), type=LINK_TYPE, **_link_attributes(entry.status))
                 stored.links += 1
                 return
             with open(entry.local, "rb") as content:
@@ -162,7 +162,7 @@ def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
         for entry in entries:
             where = f"{base}/{entry.path}"
             if entry.kind == "link":
-                link_attributes = {"modified_ns": entry.status.st_mtime_ns}
+                link_attributes = _link_attributes(entry.status)
                 files.append(SmallFile(where, read_link(entry.local), LINK_TYPE, link_attributes))
                 continue
             with open(entry.local, "rb") as content:
@@ -352,3 +352,7 @@ def directory_target(path: str, target: Local) -> bytes:
             raise BadRequest(f"{path!r} cannot be copied into {show(local)}: {NAME_NOT_ALLOWED}; name the local file")
         return os.path.join(local, name)
     return local
+
+
+def _link_attributes(status: os.stat_result) -> dict[str, Any]:
+    return {"modified_ns": attributes(status)["modified_ns"]}

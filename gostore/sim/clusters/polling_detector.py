@@ -11,7 +11,7 @@ import time
 from typing import Final
 
 from gostore.core.call_site import user_stacklevel
-from gostore.core.notebook_markup import is_output_compared, running_shell
+from gostore.core.notebook_markup import running_shell
 from gostore.sim.machines.scheduler import Scheduler
 from gostore.usercode.module_origin import is_library
 
@@ -52,16 +52,14 @@ class PollingDetector:
         scheduler = self._scheduler
         if self._has_notified or self.is_view_reading or scheduler.running or scheduler.dead:
             return
-        shell = running_shell()
-        cell = getattr(shell, "execution_count", None)
+        cell = getattr(running_shell(), "execution_count", None)
         if cell != self._cell or scheduler.now - self._virtual_s > PROGRESS_S:
             self._restart(cell)
         self._last_call = (scheduler.now, time.monotonic())
         waited_s = int(time.monotonic() - self._real_s)
         if waited_s and self._count_poll(waited_s) >= POLLS_MIN:
             self._has_notified = True
-            if not is_output_compared(shell):
-                sys.stderr.write(NOTICE)  # A warning could be an error, and the machine's speed decides about this one.
+            sys.stderr.write(NOTICE)  # A warning could be an error, and the machine's speed decides about this one.
 
     def note_return(self) -> None:
         """Deduct the real time of a call that has advanced the simulation, which is slow but does not stand still."""

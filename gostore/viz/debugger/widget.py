@@ -13,6 +13,7 @@ import traitlets
 
 from gostore.core.errors import GoStoreError
 from gostore.core.notebook_markup import without_formulas
+from gostore.core.varying import NOTES
 from gostore.system.files.local_paths import expand_home
 from gostore.system.files.output_files import FileKind, write_output
 from gostore.system.gc_tuning import collection_paused
@@ -243,7 +244,10 @@ class Debugger(DebuggerWidget):
 
     def stored_html(self) -> str:
         """Return :meth:`still`. That of a simulated run is the same each time, so nbval can compare it."""
-        return super().stored_html() if self._run.is_real else self.still()
+        html = super().stored_html() if self._run.is_real else self.still()
+        if self._run.is_noted:
+            NOTES.passages.append(("diagram", html))
+        return html
 
     def _text(self) -> str:
         return "<Space-time diagram of real processes>" if self._run.is_real else repr(self)

@@ -17,6 +17,7 @@ from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.core.usage_hints import MemberHints
 from gostore.core.user_arguments import is_exact_int, is_number
+from gostore.core.varying import NOTES
 from gostore.protocol.layer_messages import layers_in_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
 from gostore.protocol.message_labels import LARGE_BYTES
@@ -213,9 +214,12 @@ def message_diagram(
     )  # fmt: skip
     if width_px_max is not None:
         _refuse_above(math.ceil(geometry.edges[-1]), width_px_max, "pixels of width (width_px_max)", everything)
-        return MessageDiagram(drawing)
-    _refuse_above(len(rows_of(drawing, WIDTH_PX_MAX)), ROWS_MAX, "rows", everything)
-    return MessageDiagram(drawing, WIDTH_PX_MAX)
+    else:
+        _refuse_above(len(rows_of(drawing, WIDTH_PX_MAX)), ROWS_MAX, "rows", everything)
+    diagram = MessageDiagram(drawing, WIDTH_PX_MAX if width_px_max is None else math.inf)
+    if run.is_noted:
+        NOTES.passages.append(("diagram", diagram._repr_html_()))
+    return diagram
 
 
 def diagram_of_beginning(cluster: Any) -> MessageDiagram:

@@ -24,6 +24,7 @@ from gostore.core.events import CATEGORIES, Event
 from gostore.core.notebook_markup import html_output
 from gostore.core.plural import plural
 from gostore.core.usage_hints import suggests_keywords
+from gostore.core.varying import NOTES
 from gostore.protocol.layer_messages import layers_in_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
 from gostore.system.gc_tuning import collection_paused
@@ -233,6 +234,8 @@ class SpaceTime:
         return str(open_debugger(self).stored_html()) if static_image.can_be_replaced() else self.image()
 
     def __repr__(self) -> str:
+        if self.run is not None and self.run.is_noted:
+            NOTES.add_value(f"{len(self.rows):,}", f"<{self.title}: ")
         return f"<{self.title}: {plural(len(self.rows), 'event')} of {plural(len(self.nodes), 'node')}>"
 
 

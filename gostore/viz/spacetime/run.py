@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from gostore.core.events import Event
+from gostore.core.varying import is_noted
 from gostore.protocol.values import unpack, unpack_foreign
 from gostore.testbed.state_history import StateChange, StateHistory
 from gostore.trace import Causality, Journal
@@ -55,6 +56,8 @@ class Run:
     """The labels of messages that get the first colours of a message diagram, as in another run."""
     is_real: bool = False
     """Whether the events are those of real processes, which differ in each run."""
+    is_noted: bool = False
+    """Whether its diagrams are declared as varying; see :mod:`gostore.core.varying`."""
     is_complete: bool = True
     """Whether the journal has kept the beginning of the run, and every message."""
     owner: Any = None
@@ -76,6 +79,7 @@ class Run:
         self.is_complete = not (journal.sampled or journal.forgotten)
         self.owner = journal.owner()
         self._cluster = cluster  # a real cluster has the input logs, so it must live as long as this run
+        self.is_noted = is_noted(journal._runner)
         self.is_real = cluster is not None and cluster.backend != "simulation"
         if self.branch is None and cluster is not None:
             self.branch = cluster.take_over
