@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 REPORTED_KEYS_MAX: Final = 16
+OTHER_KEYS_WORDS: Final = "other keys"
 ELECTION_WORDS: Final = "new leader"
 CONFIGURATION_WORDS: Final = ("add learner", "joint vote", "new voters")
 

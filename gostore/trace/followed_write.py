@@ -34,7 +34,8 @@ class Hop:
     ``stage`` is ``request``, ``lookup``, ``prepare``, ``chunks``, ``stored``, ``leader``, ``vote``, ``replicate``,
     ``majority``, ``reply`` or ``acknowledgement``; in case of trouble ``retry``, ``no majority`` or ``failure``.
     ``time_s`` counts from the client's first message. ``roles`` maps nodes to their parts in this step, such as
-    ``coordinator``. ``events`` are the events from which the hop is derived.
+    ``coordinator``. ``events`` are the events from which the hop is derived. ``quorum`` has the number of replicas
+    that have committed a Raft entry, and that of all its voters.
     """
 
     stage: str
@@ -43,6 +44,7 @@ class Hop:
     arrows: tuple[Arrow, ...] = ()
     roles: Mapping[str, str] = field(default_factory=dict)
     events: tuple[Event, ...] = field(default=(), repr=False)
+    quorum: tuple[int, int] | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True, slots=True, repr=False)

@@ -322,7 +322,8 @@ class _Narrator:
             )
         else:
             caption = f"{leader} learns that entry {index} is committed."
-        yield self._hop("majority", caption, [Arrow(name, leader, "reply") for name in acknowledged], roles, committed)
+        hop = self._hop("majority", caption, [Arrow(name, leader, "reply") for name in acknowledged], roles, committed)
+        yield replace(hop, quorum=(max(len(majority), len(voters) // 2 + 1), len(voters)))
 
     def _replication(self, attempt: _Attempt) -> Iterator[Hop]:
         """Describe the messages of a replication policy other than Raft."""

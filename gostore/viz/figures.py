@@ -16,7 +16,7 @@ from gostore.system.browser_stubs import refuse_without
 from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.networkx_graph import ClusterGraph, graph_of
 from gostore.viz.cluster.svg import MARGIN_PX, MIDDLE, RING_PX, draw_legend, draw_log, svg_of
-from gostore.viz.cluster.view_model import Picture, cluster_picture, graph_picture, ring_of
+from gostore.viz.cluster.view_model import Picture, cluster_picture, graph_picture, ring_of, subtitle_of
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.key_markers import file_mark, key_mark, shown_mark
 from gostore.viz.live.service_watch import watch_of
@@ -102,7 +102,7 @@ def _noted_picture(graph: nx.Graph) -> Picture:
 
 def _title(picture: Picture, health: Mapping[str, Any] | None) -> str:
     """Return a figure's title. A second line reports lost or unreachable data, which the ring does not show."""
-    title = " · ".join([picture["title"], *picture["facts"]])
+    title = subtitle_of(picture)
     if picture["mode"] == "graph" and picture["note"]:
         return f"{title}\nonly {picture['note']} are drawn"
     if health is None:

@@ -122,7 +122,7 @@ class Controls:
         labels = self.text(".gs-walk-steps b").split("\n")
         self.click(".gs-walk-steps li")
         assert [arrow.get_attribute("data-from") for arrow in self.find(".gs-arrow")] == ["client"]
-        for _ in range(labels.index("Majority")):
+        for _ in range(labels.index("Majority: 2 of 3")):
             self.find(".gs-walk-next")[0].send_keys(self.tools.Keys.ARROW_RIGHT)
         self.expect("[data-when=now] p", "is a majority, so it is committed")
         self.click(".gs-walk-back")

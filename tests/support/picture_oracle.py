@@ -44,7 +44,7 @@ class PictureOracle:
         truth = Holdings(cluster, is_quiet=False)
         cut = {frozenset(link) for link, effect in cluster.faults.links().items() if effect.drop >= 1}
         assert {frozenset((link["a"], link["b"])) for link in picture["links"]} == cut
-        headline = picture["news"] if table["rows"][table["open"]].get("news") else picture["story"]["head"]
+        headline = picture["news"] if table["rows"][table["open"]].get("subject") else picture["story"]["head"]
         assert headline.startswith("Network partition") == any(link <= set(truth.up) for link in cut)
         for node in picture["nodes"]:
             life = cluster.process_state(node["id"])

@@ -42,7 +42,8 @@ def _raft(shard):
 
 
 def _check_values(line, replicas):
-    assert {name for name, text in line["cells"].items() if text not in ("down", "unknown")} == set(replicas), line
+    silent = ("down", "paused", "unknown")
+    assert {name for name, text in line["cells"].items() if text not in silent} == set(replicas), line
     held = {}
     for name, shard in replicas.items():
         store = shard.machine.store

@@ -18,6 +18,7 @@ from gostore.core.packing import pack
 from gostore.core.replica_reports import (
     CONFIGURATION_WORDS,
     ELECTION_WORDS,
+    OTHER_KEYS_WORDS,
     ReplicaReport,
     ReportedEntry,
     ReportedRecord,
@@ -35,7 +36,6 @@ TAIL_ENTRIES: Final = 6
 """A report has this many of the last entries, and of the latest ones about the followed keys."""
 TERMS_MAX: Final = 16
 
-_OTHER_KEYS: Final = "other keys"
 _REFUSALS: Final = {"conflict": "conflict", "error": "invalid", "dropped": "no container", "forgotten": "too late"}
 
 Places = Sequence[Sequence[str]]
@@ -131,7 +131,7 @@ def _may_name(entry: LogEntry, places: Places) -> bool:
 
 def _describe_entry(entry: LogEntry, places: Places, outcome: Outcome | None) -> ReportedEntry:
     followed: list[tuple[str, Outcome | None]] = []
-    words = _OTHER_KEYS
+    words = OTHER_KEYS_WORDS
     if entry.kind == NOOP:
         words = ELECTION_WORDS
     elif entry.kind == CONFIGURATION:

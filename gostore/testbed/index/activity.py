@@ -17,8 +17,9 @@ from gostore.testbed.index.records import Repair, RepairCopy, Transaction, Trans
 from gostore.trace.followed_write import seconds_between
 from gostore.trace.rumour import Rumour, find_rumour, is_decision
 
+_FILE_CHANGES: Final = ("fs_write", "fs_delete", "fs_move")
 SERVICE_OF: Final = {
-    **dict.fromkeys(("fs_write", "fs_delete", "fs_move", "repair_started", "chunk_copied"), "fs"),
+    **dict.fromkeys((*_FILE_CHANGES, "repair_started", "chunk_copied"), "fs"),
     **dict.fromkeys(("commit", "conflict", "transaction"), "db"),
     **dict.fromkeys(("member", "view", "suspect", "refute"), "cls"),
 }
@@ -37,6 +38,8 @@ class Activity:
     def __init__(self, *, shared_clock: bool = False) -> None:
         self.counts = {"fs": 0, "db": 0, "cls": 0}
         self.latest: str | None = None
+        self.file_change: Event | None = None
+        """The latest write, deletion or move of a file."""
         self.started_ms = 0
         self.history = History()
         self._shared_clock = shared_clock
@@ -69,6 +72,8 @@ class Activity:
                 self._epochs[event.node] = event.data["epoch"]
             elif event.kind == "chunk_copied":
                 self._add_copy(event)
+            elif event.kind in _FILE_CHANGES:
+                self.file_change = event
             if event.data.get("leads", True):  # A follower may only be replaying its log.
                 self.counts = {**self.counts, service: self.counts[service] + 1}
                 self.latest = service

@@ -39,6 +39,8 @@ class Moment(NamedTuple):
     nodes: dict[str, NodeSummary]
     shards: list[Shard]
     paths: ReadPaths
+    paused: tuple[str, ...] = ()
+    """The nodes that count as down only because they are paused."""
 
     @property
     def epoch(self) -> int:
@@ -83,6 +85,7 @@ class History:
             return (before, after) if self.has_changed(order, after.order, "nodes", *topics) else (after, after)
 
         first, last = witnesses()
+        paused = last.paused
         states = _agreed(first.states, last.states)
         nodes = {name: _agreed_counts(name, before, after, is_up=state == "up") for name, state in states.items()}
         shards = []
@@ -100,7 +103,7 @@ class History:
                 shard = shard._replace(copies=dict.fromkeys(states, UNKNOWN) | shard.copies)
             shards.append(shard)
         first, last = witnesses("ring", *(f"shard {shard.number}" for shard in shards))
-        return Moment(order, states, nodes, shards, last.paths.merge(first.paths))
+        return Moment(order, states, nodes, shards, last.paths.merge(first.paths), paused)
 
 
 def _agreed(first: Mapping[str, str], last: Mapping[str, str]) -> dict[str, str]:

@@ -341,7 +341,8 @@ class StoreIndex:
         """Add a poll to the history. ``order`` is that of the latest event before it."""
         with self._lock:
             states = {node["name"]: reachability(node) for node in self._snapshot["nodes"]}
-            self.activity.history.add_poll(Moment(order, states, self.nodes(), self._shards, self._paths))
+            paused = tuple(node["name"] for node in self._snapshot["nodes"] if node.get("paused"))
+            self.activity.history.add_poll(Moment(order, states, self.nodes(), self._shards, self._paths, paused))
             self._order = order
             repair = self.activity.repair()
             kept = self._repaired

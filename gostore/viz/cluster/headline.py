@@ -7,12 +7,13 @@ online is named.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 
 from gostore.core.events import Event
 from gostore.core.health import AVAILABLE, LOST, UNDER_REPLICATED, UNKNOWN
-from gostore.viz.cluster.partitions import replica_shortfall
+from gostore.viz.cluster.fault_causes import Cause, cause_of_death, hidden_faults
+from gostore.viz.cluster.partitions import is_cut, replica_shortfall
 from gostore.viz.cluster.raft_panel import LEADERLESS
 from gostore.viz.cluster.recent_events import CUTS, HARMLESS
 from gostore.viz.cluster.state import GONE, DisplayState
@@ -33,6 +34,40 @@ def news_of(moment: DisplayState) -> str:
     return f"Network partition. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
 
 
+def faults_of(moment: DisplayState) -> str:
+    """Return sentences on all faults in force and their causes, for a headline that is about something else."""
+    if not moment.snapshot.get("running", True):
+        return ""
+    cut = f"Network partition: {_sides(moment)}." if moment.sides else ""
+    if len(moment.sides) == 2:
+        first, rest = (side.nodes for side in moment.sides)
+        cut = f"Network partition: {_side_words(rest)} {_is(rest)} cut off from {_side_words(first)}."
+    others = _troubles(moment, [*(word for word in _TROUBLES if word != "down"), "stopped"])
+    return " ".join(filter(None, [cut, *_deaths(moment, has_unexplained=True), others, *_lasting(moment)]))
+
+
+def _deaths(moment: DisplayState, *, has_unexplained: bool = False) -> list[str]:
+    """Return why nodes are down, in a sentence for each cause."""
+    by_cause: dict[Cause | None, list[str]] = {}
+    for name in moment.named("down"):
+        by_cause.setdefault(cause_of_death(moment, name), []).append(name)
+    unexplained = by_cause.pop(None, [])
+    sentences = [f"{names_of(names)} {cause[len(names) > 1]}." for cause, names in by_cause.items() if cause]
+    if unexplained and has_unexplained:
+        sentences.append(f"{names_of(unexplained)} {_is(unexplained)} down.")
+    return sentences
+
+
+def _lasting(moment: DisplayState) -> list[str]:
+    """Return sentences on the faults that no node's state shows, and on a removal until the next fault or join."""
+    sentences = [*_link_faults(moment), *hidden_faults(moment)]
+    for change in moment.past.joins_and_leaves[-1:]:
+        is_latest = all(fault.stamp < change.stamp for fault in moment.past.injected[-1:])
+        if is_latest and change.data["state"] == "left" and change.data["member"] not in moment.states:
+            sentences.append(f"{change.data['member']} was removed.")
+    return sentences
+
+
 def _story(moment: DisplayState) -> tuple[str, str]:
     if not moment.snapshot.get("begun", True):
         return "The cluster has not been started.", "Put await before the call that creates it, then view it again."
@@ -41,20 +76,20 @@ def _story(moment: DisplayState) -> tuple[str, str]:
     if moment.snapshot.get("kind") == "protocol":
         return _protocol(moment)
     damage = _damage(moment)
+    lasting = [*_deaths(moment), *_lasting(moment)]
     if moment.sides:
         head, more = _partition(moment)
-        return head, " ".join([*damage, more])
-    lasting = _link_faults(moment)
+        return head, " ".join([*lasting, *damage, more])
     troubles = _troubles(moment)
     if down := moment.named("down"):
-        return troubles, " ".join([*damage, *_after_a_death(moment, down), *lasting])
+        return troubles, " ".join([*lasting, *damage, *_after_a_death(moment, down)])
     if troubles:
         lasting = [*damage, *_without_quorum(moment), *lasting]
         if _returning(moment) and not damage and not _link_faults(moment):
             return "The partition has healed.", f"{troubles} {_what_next(moment)}"
         return troubles, " ".join([*lasting, _what_next(moment)])
     if damage:
-        return damage[0], " ".join([*damage[1:], "gostore status gives the details and the remedy."])
+        return damage[0], " ".join([*damage[1:], *lasting, "gostore status gives the details and the remedy."])
     stopped = moment.named("stopped")
     away = [f"{names_of(stopped)} {_is(stopped)} stopped."] if stopped else []
     head, more = _all_online(moment)
@@ -84,7 +119,7 @@ def _all_online(moment: DisplayState) -> tuple[str, str]:
         return f"{head}.", f"{doubt} {master}"
     if any(link.get("drop") for link in moment.snapshot.get("links", ())):
         return f"{head}, but the network loses messages.", master
-    return f"{nodes}, all healthy.", master
+    return f"{head}." if hidden_faults(moment) else f"{nodes}, all healthy.", master
 
 
 def _lacks_nodes(moment: DisplayState) -> bool:
@@ -122,15 +157,25 @@ def _shards_in(moment: DisplayState, state: str) -> list[str]:
 
 def _link_faults(moment: DisplayState) -> list[str]:
     """Return sentences on the loss and the delay that are injected into the network now."""
-    links = moment.snapshot.get("links", ())
+    links = [link for link in moment.snapshot.get("links", ()) if not (moment.sides and is_cut(link))]
     sentences = []
-    if drops := [link["drop"] for link in links if link.get("drop")]:
-        sentences.append(
-            f"Up to {100 * max(drops):g} % of the messages are lost on {_count(len(drops), 'link').lower()}."
-        )
-    if delays := [link["delay_s"] for link in links if link.get("delay_s")]:
-        sentences.append(f"Messages take up to {max(delays):g} s longer on {_count(len(delays), 'link').lower()}.")
+    if lossy := [link for link in links if link.get("drop")]:
+        sentences.append(f"{_amount(lossy, 'drop', 100).capitalize()} % of the messages are lost {_where(lossy)}.")
+    if slow := [link for link in links if link.get("delay_s")]:
+        sentences.append(f"Messages take {_amount(slow, 'delay_s', 1)} s longer {_where(slow)}.")
     return sentences
+
+
+def _amount(links: Sequence[Mapping[str, Any]], key: str, factor: int) -> str:
+    amounts = {link[key] for link in links}
+    return f"{'up to ' if len(amounts) > 1 else ''}{factor * max(amounts):g}"
+
+
+def _where(links: Sequence[Mapping[str, Any]]) -> str:
+    sources, targets = (list(dict.fromkeys(link[end] for link in links)) for end in ("from", "to"))
+    if 1 in (len(sources), len(targets)):
+        return f"from {names_of(sources, SHARDS_NAMED_MAX)} to {names_of(targets, SHARDS_NAMED_MAX)}"
+    return f"on {_count(len(links), 'link').lower()}"
 
 
 def _without_quorum(moment: DisplayState) -> list[str]:
@@ -279,14 +324,19 @@ def _protocol(moment: DisplayState) -> tuple[str, str]:
     if failed := moment.named("failed"):
         head = f"{names_of(failed)} raised an exception. {head}".strip()
     if moment.sides:
-        sides = [_side_words(side.nodes) for side in moment.sides[:NAMED_MAX]]
-        if len(moment.sides) > NAMED_MAX:
-            sides.append(_count(len(moment.sides) - NAMED_MAX, "more side").lower())
-        head = f"Network partition: {' | '.join(sides)}. {head}".strip()
+        head = f"Network partition: {_sides(moment)}. {head}".strip()
     head = head or f"{number_of(len(moment.states)).capitalize()} nodes run {protocol}."
-    if "messages" not in snapshot:  # a recorded run has no message counts
-        return head, ""
-    return head, f"{sum(int(row.get('sent', 0)) for row in snapshot['messages']):,} messages so far."
+    more = _lasting(moment)
+    if "messages" in snapshot:  # a recorded run has no message counts
+        more.append(f"{sum(int(row.get('sent', 0)) for row in snapshot['messages']):,} messages so far.")
+    return head, " ".join(more)
+
+
+def _sides(moment: DisplayState) -> str:
+    sides = [_side_words(side.nodes) for side in moment.sides[:NAMED_MAX]]
+    if len(moment.sides) > NAMED_MAX:
+        sides.append(_count(len(moment.sides) - NAMED_MAX, "more side").lower())
+    return " | ".join(sides)
 
 
 def _side_words(names: Sequence[str]) -> str:

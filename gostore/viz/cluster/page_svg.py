@@ -9,15 +9,16 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.viz.cluster import protocol_svg, svg
 from gostore.viz.cluster.animation import animate_frames
+from gostore.viz.cluster.headline_rule import compact_headline_of, headline_of
 from gostore.viz.cluster.message_svg import draw_walkthrough, walkthrough_places
+from gostore.viz.cluster.ring_svg import ring_legend
+from gostore.viz.cluster.still_lines import essential_lines, followed_lines, write_lines
 from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.table_svg import NodeColumns, draw_table
-from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import MUTED
 from gostore.viz.state_figures.shapes import draw_figures
 
@@ -78,7 +79,9 @@ class _Page(Sheet):
         self._ring = frame.ring
         self._bottom = bottom
         self._is_compact = is_compact
-        head, more = svg.headline_of(picture, walkthrough)
+        head, more = (compact_headline_of if is_compact else headline_of)(picture, walkthrough)
+        if name := picture.get("given_name"):
+            self.write(f"Cluster {name}", MUTED, 12, 600)
         self.write(head, size=14, weight=600)
         self.write(more, MUTED, 12)
         self.write(picture["note"] if picture["mode"] == "cluster" else "", TROUBLE)
@@ -88,7 +91,7 @@ class _Page(Sheet):
         elif "places" in walkthrough:
             self._draw_rumour(walkthrough)
         elif walkthrough.get("kind") == "write":
-            self._draw_write(walkthrough["steps"])
+            NodeColumns(self, picture, *write_lines(walkthrough["steps"])).draw(bottom)
         elif "table" in picture:
             self._draw_store(walkthrough)
         else:
@@ -116,11 +119,12 @@ class _Page(Sheet):
         self.place(legend, _CENTRED_X, 0, legend_px)
 
     def _draw_rumour(self, rumour: Mapping[str, Any]) -> None:
-        half_px = min(HOP_PX * len(rumour["rows"]), self._bottom - self.y) / 2
+        half_px = min(HOP_PX * len(rumour["rows"]), self._bottom - self.y - 14) / 2
         middle = WIDTH_PX / 2, self.y + half_px
         places = walkthrough_places(rumour, self._picture, middle, COLUMN_PX - 40, half_px)
         self.parts += draw_walkthrough(rumour, places)
-        self.parts += svg.draw_nodes(self._picture, places, stable=False, has_ring=False)
+        plain = [node | {"master": False, "texture": 0} for node in self._picture["nodes"]]
+        self.parts += svg.draw_nodes(self._picture | {"nodes": plain}, places, stable=False, has_ring=False)
         notes = {node["id"]: node["state"] for node in self._picture["nodes"] if node["state"] != "online"}
         notes |= {step["informed"]: step["time"] for step in rumour["steps"][1:]}
         widths = Counter(y for _, y, _ in places.values())
@@ -129,35 +133,34 @@ class _Page(Sheet):
                 left = x - radius - 5 - text_px(notes[name]) if x < middle[0] else x + radius + 5
                 self.parts.append(text_at(left, y + 4, notes[name], size=11, color=MUTED, halo=True))
         self.y += 2 * half_px
-
-    def _draw_write(self, steps: Sequence[Mapping[str, Any]]) -> None:
-        lines = []
-        for number, step in enumerate(steps, 1):
-            arrows = [_message(a, b, kind) for a, b, kind in step["arrows"] if a != b]
-            first, *others = arrows or [{"kind": "step", "cells": step["roles"]}]
-            lines += [first | {"label": f"{number} {step['label']}"}, *others]
-        ends = (end for step in steps for arrow in step["arrows"] for end in arrow[:2])
-        NodeColumns(self, self._picture, list(dict.fromkeys(ends)), lines).draw(self._bottom)
+        self.write("An arrow shows from whom a node first heard the news. Times count from the origin.", MUTED)
 
     def _draw_store(self, replay: Mapping[str, Any]) -> None:
         picture = self._picture
-        table = picture["table"]
         if not self._is_compact:
             self._draw_overview()
             draw_table(self, picture, self._bottom)
-        elif lines := followed_lines(picture):
-            if picture["mark"] and not replay and self._bottom - self.y > 1.5 * svg.RING_PX:
-                self._draw_ring(SMALL_STAGE_PX if self._ring.get("tokens") else svg.RING_PX)
-            row = table["rows"][table["open"]]
-            if replay.get("kind") == "repair":
-                copies = replay["steps"][0]["table"]["rows"]["files"]["ring"]["arrows"]
-                # The replay ends with the last chunk, while the header's shard may still have been recovering.
-                chunks = [line for line in lines[1:] if line["kind"] != "shard"]
-                path = {"kind": "heading", "label": lines[0]["label"]}
-                lines = [path, *chunks, *(_message(a, b, words or "other files") for a, b, words in copies)]
-            NodeColumns(self, picture, row.get("columns") or table["columns"], lines).draw(self._bottom)
+        elif not followed_lines(picture):
+            self._draw_explained_ring()
         else:
-            self._draw_ring(self._stage_px(reserved_px=40 if picture["mark"] or "joined" in self._ring else 6))
+            if picture["mark"] and not replay and self._bottom - self.y > 1.5 * svg.RING_PX:
+                self._draw_explained_ring()
+            NodeColumns(self, picture, *essential_lines(picture, replay)).draw(self._bottom)
+
+    def _draw_explained_ring(self) -> None:
+        """Draw the ring without the master and the rows that are not followed, and a legend beside or below it."""
+        picture = self._picture | {"nodes": [node | {"master": False} for node in self._picture["nodes"]]}
+        if not followed_lines(picture):
+            del picture["table"]
+        is_small = len(picture["nodes"]) <= SMALL_NODES_MAX and (self._ring.get("tokens") or not picture["mark"])
+        size_px = min(SMALL_STAGE_PX if is_small else svg.RING_PX, self._bottom - self.y - (0 if is_small else 120))
+        parts = svg.ring_stage(picture, self._ring, radius=size_px / 2 - 4)
+        left = MARGIN_PX + size_px + 6
+        side = Sheet(left, self.y + 30, WIDTH_PX - MARGIN_PX - left)
+        x = MARGIN_PX + size_px / 2 - svg.MIDDLE[0] if is_small else _CENTRED_X
+        self.place(parts, x, svg.MIDDLE[1] - size_px / 2, svg.MIDDLE[1] + size_px / 2 + 6)
+        ring_legend(side if is_small else self, picture, self._ring)
+        self.join(side)
 
     def _draw_overview(self) -> None:
         """Draw the ring beside the status, or above it if many nodes or a key's walk need a large ring."""
@@ -180,6 +183,8 @@ class _Page(Sheet):
         else:
             self._draw_ring(size_px)
         side = Sheet(WIDTH_PX / 2 + MARGIN_PX, self.y, COLUMN_PX - MARGIN_PX)
+        if picture.get("types") and self.y + 30 < self._bottom:
+            self.write("Types of message sent so far:", MUTED)
         if "types" in picture:
             self._add_panel(self, *svg.protocol_panels(picture, 0, 12))
         for figure in picture.get("figures") or ():
@@ -197,20 +202,3 @@ class _Page(Sheet):
             column.place(parts, column.left, 0, height + 8)
         elif column.y < self._bottom:
             column.write("no room for a further panel", MUTED)
-
-
-def followed_lines(picture: Picture) -> list[Picture]:
-    """Return the lines of the store's table that are about the followed file, keys or node, or of a replay."""
-    table = picture.get("table", {"selection": ""})
-    # A replay's table has no selection. The marker of a key is newer than the selection.
-    if table.get("selection") == "" or ("selection" in table and picture["mark"] and picture["mark"].get("is_key")):
-        return []
-    lines = table["rows"][table["open"]]["lines"]
-    if table["open"] != "files" or not lines:
-        return [line for line in lines if line["kind"] != "belief" or line.get("is_chosen", True)]
-    path = lines[0]["label"]
-    return [lines[0], *takewhile(lambda line: line["kind"] != "heading" or line.get("follow") == path, lines[1:])]
-
-
-def _message(source: str, target: str, words: str) -> dict[str, Any]:
-    return {"kind": "step", "label": "", "cells": {target: ""}, "arrow": [source, words]}

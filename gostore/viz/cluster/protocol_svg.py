@@ -59,11 +59,15 @@ def draw_protocol(
         width = max(0.7, min(2.0, radius / 6)) / (2 if len(arrows["pairs"]) > 2 * len(nodes) else 1)
         parts += arrow_paths([(points[a], points[b]) for a, b in arrows["pairs"]], radius, color, width)
     parts += _link_labels(topology, points)
-    parts += [_disc(node, points[node["id"]], radius) for node in nodes]
+    # If only the lower numbers fitted their discs, those nodes would look special.
+    is_named = all(_fits(node["label"], radius) for node in nodes if _is_numbered(node["label"]))
+    parts += [_disc(node, points[node["id"]], radius, is_named=is_named) for node in nodes]
     labels, remark = _labels(picture, points, radius)
     messages: list[str] = []
     if has_motion and "motion" in picture:
-        parts += _timers(picture["motion"]["timers"], points, radius)
+        arcs = list(_timers(picture["motion"]["timers"], points, radius))
+        parts += arcs
+        remark = "; ".join(filter(None, [remark, "arc: the time left on a timer" if arcs else ""]))
         messages += _messages(picture, pulses, points, radius)
     return [*parts, *labels, *messages, *_key(picture, remark)]
 
@@ -211,7 +215,7 @@ def _fits(text: str, radius: float) -> bool:
     return radius >= 8 and len(text) * LETTER_PX <= 2 * radius + 2
 
 
-def _disc(node: Node, at: complex, radius: float) -> str:
+def _disc(node: Node, at: complex, radius: float, *, is_named: bool) -> str:
     fill = LINE if node["plain"] else node["color"]
     outline = f'stroke="{MUTED}" stroke-width="{radius / 20:.2g}"'
     if node["state"] == "failed":
@@ -222,7 +226,7 @@ def _disc(node: Node, at: complex, radius: float) -> str:
         outline = f'stroke="{DROP}" stroke-width="2" stroke-dasharray="3 3"'
     word = node["role"] if node["state"] in ("online", "stopped") else node["state"]
     lines = [node["label"], word] if word and radius > 20 else [node["label"]]
-    lines = [line for line in lines if _fits(line, radius)]
+    lines = [line for line in lines if is_named and _fits(line, radius)]
     top = at.imag + 9.5 - 6 * len(lines)
     texts = (
         text_at(at.real, top + 12 * row, line, size=11, color=node["ink"], anchor="middle")
@@ -376,7 +380,7 @@ def _key(picture: Picture, remark: str) -> Iterator[str]:
     entries += [((), f"→ {one['name']}", color) for one, color in zip(picture["arrows"], ARROW_COLORS, strict=False)]
     x = 2.0 * LEFT_PX
     y = TOP_PX + _height_px(picture) + 16
-    for swatches, text, ink in [*entries, ((), short(remark, 70), MUTED)]:
+    for swatches, text, ink in [*entries, ((), short(remark, 78), MUTED)]:
         indent = 10 * len(swatches) + 4 * bool(swatches)
         if not text:
             continue

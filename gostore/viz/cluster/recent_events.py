@@ -5,11 +5,15 @@ The module is pure: its only input is events. Displayed times are relative to th
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
 from typing import Any, Final
 
 from gostore.core.events import Event
 from gostore.core.hlc import stamp_wall_ms
+from gostore.faults.injector import NETWORK_FAULTS
+from gostore.trace.rumour import is_decision
 
 KINDS: Final = ("fault", "suspect", "refute", "member", "master", "raft_leader", "node_started", "node_stopping",
                 "repair_started", "repair_done", "lost_majority", "disk_failed", "node_failed")  # fmt: skip
@@ -20,6 +24,14 @@ CAUSE_S: Final = 60.0
 DEADLY: Final = ("kill", "power_cut")
 CUTS: Final = ("partition", "isolate")
 HARMLESS: Final = ("heal", "link", "restart", "resume")
+_IS_ACTIVE: Final[dict[str, Callable[[Mapping[str, Any]], object]]] = {
+    "full_disk": lambda given: given.get("free_bytes", 0) >= 0,
+    "fail_syncs": lambda given: given.get("failing"),
+    "slow_disk": lambda given: given.get("sync_s"),
+    "busy": lambda given: given.get("wait_s"),
+    "skew": lambda given: given.get("offset_s") or given.get("drift"),
+}
+"""The faults of a machine, which last until the next of their kind. Each has a test of whether arguments set it."""
 
 
 class RecentEvents:
@@ -27,10 +39,45 @@ class RecentEvents:
 
     def __init__(self, events: Iterable[Event] = (), *, started_ms: int = 0) -> None:
         self.started_ms = started_ms
-        self.events = sorted((e for e in events if e.kind in KINDS), key=lambda e: e.stamp)[-EVENTS_MAX:]
+        ordered = sorted((e for e in events if e.kind in KINDS), key=lambda e: e.stamp)
+        self.events = ordered[-EVENTS_MAX:]
+        self.injected = [event for event in ordered if event.kind == "fault" and not _is_echo(event)]
+        """The faults and their ends, oldest first. Other events do not push them out."""
         self._by_kind: dict[str, list[Event]] = {}
         for event in self.events:
             self._by_kind.setdefault(event.kind, []).append(event)
+
+    @cached_property
+    def in_force(self) -> list[Event]:
+        """The faults of the network and of machines that have not ended, and the kills without a restart."""
+        network: list[Event] = []
+        of_nodes: dict[tuple[str, str], Event] = {}
+        for event in self.injected:
+            kind = event.data["fault"]
+            given = event.data.get("arguments") or {}
+            if kind in NETWORK_FAULTS and given.get("probability") != 0:
+                network.append(event)
+            elif kind == "heal":
+                network = [fault for fault in network if not is_healed(fault, event)]
+            elif kind in (*DEADLY, "lose_disk", "restart", *_IS_ACTIVE):
+                key = kind if kind in _IS_ACTIVE else "process", str(given.get("node"))
+                before = of_nodes.pop(key, None)
+                if kind == "skew" and before:  # The shifts of a clock add up.
+                    given = {**given, "offset_s": round(given["offset_s"] + before.data["arguments"]["offset_s"], 9)}
+                if _IS_ACTIVE[kind](given) if kind in _IS_ACTIVE else kind != "restart":
+                    of_nodes[key] = replace(event, data={"fault": kind, "arguments": given})
+        return sorted([*network, *of_nodes.values()], key=lambda event: event.stamp)
+
+    @cached_property
+    def joins_and_leaves(self) -> list[Event]:
+        """The master's decisions that a node is joining or has left, oldest first."""
+        changes = (event for event in self._by_kind.get("member", ()) if event.data["state"] in ("joining", "left"))
+        return list(filter(is_decision, changes))
+
+    def first_leader(self, group: str, *, after_term: int) -> Event | None:
+        """Return the first election in a Raft group for a term after this one, or None."""
+        elections = (event for event in self._by_kind.get("raft_leader", ()) if event.data["group"] == group)
+        return next((event for event in elections if event.data["term"] > after_term), None)
 
     def at(self, event: Event) -> str:
         """Format an event's time since the start of the cluster, such as ``02:14.0``."""
@@ -124,6 +171,12 @@ class RecentEvents:
             return fault
         over = self.last("fault", before=won, fault="resume" if fault.data["fault"] == "pause" else "heal")
         return fault if over is None or over.stamp < fault.stamp else None
+
+
+def _is_echo(fault: Event) -> bool:
+    """Return whether an event is only one node's part of a network fault or of a heal."""
+    kind = fault.data["fault"]
+    return bool(kind == "link" or (kind == "heal" and "node" in (fault.data.get("arguments") or {})))
 
 
 def is_healed(fault: Event, heal: Event) -> bool:

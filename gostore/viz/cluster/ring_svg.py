@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from gostore.protocol.values import short
 from gostore.viz.cluster.protocol_svg import arrow_paths, line_paths
-from gostore.viz.cluster.svg_text import text_at
+from gostore.viz.cluster.svg_text import Sheet, text_at
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
 
 NAMES_PX: Final = 22
@@ -90,6 +90,36 @@ class RingAnnotations:
         yield text_at(left, y - 10, "key", size=11, anchor="middle")
 
 
+def ring_legend(sheet: Sheet, picture: Mapping[str, Any], ring: Mapping[str, Any]) -> None:
+    """Append the symbol and the meaning of each kind of mark that the ring has."""
+    mark = picture["mark"] or {}
+    dots = {lacks_copy for _, lacks_copy in picture.get("chunks", ())}
+    joined = ring.get("joined") or {}
+    table = picture.get("table")
+    pins = table["rows"][table["open"]]["ring"].get("pins") if table else ()
+    color = picture["nodes"][0]["color"] if picture["nodes"] else GONE
+    halo = f'<circle cx="0" cy="0" r="7" fill="{LINE}" stroke="{INK}"/>'
+    entries = [
+        (True, line_paths([(-8, 8)], color, 8), "a range of the hash ring, in the colour of its owner"),
+        (pins, rank_badge(0j, "A"), "the hash of the file's chunk A"),
+        (mark.get("ticks") and not pins, line_paths([(-8j, 8j)], INK, 3), f"the hash of {mark.get('name')}"),
+        (mark.get("walk"), "".join(arrow_paths([(-8, 9)], 0, INK, 2)), "the walk from there to the next nodes"),
+        (mark.get("owners"), rank_badge(0j, 1), "the order of the owners"),
+        (mark.get("owners"), halo, "an owner" if mark.get("is_key") else "a node with a copy"),
+        (False in dots, chunk_dot(0j), "a chunk of any file"),
+        (True in dots, chunk_dot(0j, lacks_copy=True), "a chunk that lacks a copy"),
+        (joined, line_paths([(-8, 8)], GONE, 4), "along the ring: a range that a new node has taken"),
+        (joined, "", joined.get("words", "")),
+    ]
+    for is_drawn, symbol, words in entries:
+        if is_drawn:
+            text = Sheet(sheet.left + 24, sheet.y, sheet.width - 24)
+            text.write(words)
+            sheet.place([symbol], sheet.left + 9, -7, 7)
+            sheet.join(text)
+            sheet.y += 7
+
+
 def chunk_dot(at: complex, *, lacks_copy: bool = False) -> str:
     """Return the symbol of a chunk. One that lacks a copy has a second, vermilion circle around it."""
     centre = f'cx="{at.real:.1f}" cy="{at.imag:.1f}"'
@@ -97,7 +127,7 @@ def chunk_dot(at: complex, *, lacks_copy: bool = False) -> str:
     return f'{alarm}<circle {centre} r="3.5" fill="{PAPER}" stroke="{INK}" stroke-width="1.5"/>'
 
 
-def rank_badge(at: complex, rank: int) -> str:
-    """Return a replica's position in the preference list, in a disc."""
+def rank_badge(at: complex, rank: int | str) -> str:
+    """Return a replica's position in the preference list, or a chunk's letter, in a disc."""
     disc = f'<circle cx="{at.real:.1f}" cy="{at.imag:.1f}" r="8" fill="{INK}"/>'
     return disc + text_at(at.real, at.imag + 4, str(rank), size=11, weight=600, color=PAPER, anchor="middle")

@@ -16,12 +16,13 @@ from xml.sax.saxutils import escape, quoteattr
 from gostore.protocol.layer_messages import own_label
 from gostore.protocol.values import short
 from gostore.viz.cluster.animation import Moment, animate_frames
+from gostore.viz.cluster.headline_rule import headline_of, shown_step
 from gostore.viz.cluster.message_svg import draw_pulses, draw_walkthrough, walkthrough_places
 from gostore.viz.cluster.protocol_svg import draw_protocol
 from gostore.viz.cluster.ring_svg import NAMES_PX, STRIP_PX, RingAnnotations, rank_badge
 from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.table_svg import TABLE_PX, draw_ring_data, draw_table
-from gostore.viz.cluster.view_model import Picture
+from gostore.viz.cluster.view_model import Picture, subtitle_of
 from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS
 from gostore.viz.state_figures.shapes import draw_figures
 from gostore.viz.svg_colors import printable
@@ -77,7 +78,8 @@ def svg_of(
         width += TABLE_PX + MARGIN_PX - SIDE_PX
     if walkthrough and "table" in walkthrough["steps"][0]:
         head, more = headline_of(picture | {"caption": ""}, walkthrough)
-        picture = replayed(picture, walkthrough) | {"story": {"head": f"Replay. {head}", "more": more}}
+        head = head if "overtaken" in picture else f"Replay. {head}"
+        picture = replayed(picture, walkthrough) | {"story": {"head": head, "more": more}}
         walkthrough = None
     height = RING_PX + 2 * MARGIN_PX + 30 + (HEADLINE_PX if full else 0)
     legend, legend_px = draw_legend(picture, height)
@@ -97,40 +99,17 @@ def document(parts: Sequence[str], width: int, height: int, about: str, paper: s
     )
 
 
-def _shown_step(walkthrough: Mapping[str, Any]) -> Any:
-    steps = walkthrough["steps"]
-    last = len(steps) - 1
-    return steps[min(walkthrough.get("hop", last), last)]
-
-
 def replayed(picture: Picture, walkthrough: Mapping[str, Any]) -> Picture:
     """Return the picture with the table and the nodes' states of a replay's step, if the walkthrough is a replay."""
-    step = _shown_step(walkthrough) if walkthrough else {}
+    step = shown_step(walkthrough) if walkthrough else {}
     if "table" not in step:
         return picture
     then = step["table"]["rows"]["files"]["summary"]
-    # The history knows only whether a node was down.
-    down = {"state": "down", "look": "gone"}
-    up = {"state": "", "look": "ok"}
-    states = {name: down if cell.get("word") == "down" else up for name, cell in then.items()}
+    # The history knows only whether a node was down or paused.
+    silent = {"down": {"state": "down", "look": "gone"}, "paused": {"state": "paused", "look": "paused"}}
+    states = {name: silent.get(cell.get("word"), {"state": "", "look": "ok"}) for name, cell in then.items()}
     nodes = [node | states.get(node["id"], {}) for node in picture["nodes"]]
     return picture | {"table": step["table"], "nodes": nodes}
-
-
-def headline_of(picture: Picture, walkthrough: Mapping[str, Any] | None) -> tuple[str, str]:
-    """Return the bold part of the headline, which is the author's caption if there is one, and the rest."""
-    if walkthrough:
-        step = _shown_step(walkthrough)
-        is_step = "table" in step or walkthrough.get("hop", math.inf) < len(walkthrough["steps"])
-        head = step.get("head", walkthrough["title"])
-        more = step["caption"] if is_step else walkthrough["note"]
-    elif story := picture.get("story"):
-        head = story["head"]
-        more = story["more"]
-    else:
-        head = picture["title"]
-        more = " · ".join(picture["facts"])
-    return (picture["caption"], head) if picture.get("caption") else (head, more)
 
 
 def draw_legend(picture: Picture, top: int) -> tuple[list[str], int]:
@@ -170,7 +149,7 @@ def _moment(
     walkthrough: Mapping[str, Any] | None = None,
 ) -> str:
     """Return the SVG elements for one state of a cluster or graph: the token ring, nodes, links and heading."""
-    caption = picture["title"] if stable else " · ".join([picture["title"], *picture["facts"]])
+    caption = picture["title"] if stable else subtitle_of(picture)
     if "shape" in picture:
         parts = draw_protocol(picture, ring.get("topology"), pulses, has_motion=not stable)
     elif walkthrough and walkthrough["kind"] == "rumour":
@@ -227,7 +206,7 @@ def ring_stage(
         parts = [*_ring(ring, picture, MIDDLE, radius), *annotations.joined(ring)]
     parts += annotations.stems(ring, positions) if is_at_tokens else annotations.tokens(ring)
     parts += annotations.chunks(picture.get("chunks", ()))
-    parts += _links(picture, positions)
+    parts += _links(picture, positions, has_mesh=bool(stable or pulses or walkthrough))
     parts += _walls(picture, MIDDLE, radius, positions)
     parts += _replica_marks(mark, radius, positions) if mark else []
     parts += draw_walkthrough(walkthrough, positions) if walkthrough else draw_pulses(pulses, positions)
@@ -390,9 +369,9 @@ def _ring(ring: Mapping[str, Any], picture: Picture, middle: tuple[float, float]
     ]
 
 
-def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]]) -> list[str]:
+def _links(picture: Picture, places: Mapping[str, tuple[float, float, float]], *, has_mesh: bool) -> list[str]:
     out = []
-    if picture["mode"] == "cluster" and len(picture["nodes"]) <= 8:
+    if has_mesh and picture["mode"] == "cluster" and len(picture["nodes"]) <= 8:
         for (x1, y1, _), (x2, y2, _) in combinations(places.values(), 2):
             out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x2:.1f} {y2:.1f}" stroke="{LINE}"/>')
     for link in picture["links"]:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from gostore.core.plural import plural
 from gostore.viz.cluster.message_svg import Places
-from gostore.viz.cluster.protocol_svg import arrow_paths
+from gostore.viz.cluster.protocol_svg import arrow_paths, cross_paths, line_paths
 from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
@@ -21,6 +21,9 @@ PITCH_PX_MIN: Final = 38
 FOOT_PX: Final = 36
 """The room below the lines for the legend, and for the number of lines that are left out."""
 DOT_PX: Final = 4.5
+GAP_PX: Final = 16
+LOST_SHARE: Final = 0.7
+"""A lost message ends after this part of its way."""
 
 Line = Mapping[str, Any]
 
@@ -29,7 +32,7 @@ _SQUARE: Final = "m-4-4h8v8h-8z"
 _SHAPES: Final = {"leader": "m0-7l4 13l-11-8h14l-11 8z", "down": "m-3-3l6 6m0-6l-6 6"}
 _SYMBOLS: Final = {
     "suspect": "!", "suspected": "!", "unknown": "?", "down": "\u00d7", "not yet": "no", "decided": "self",
-    "starting": "↑", "stopped": "off",
+    "starting": "↑", "stopped": "off", "paused": "‖",
 }  # fmt: skip
 """Replace the words that are wider than their column."""
 _TROUBLES: Final = ("stale", "failed", "overwritten", "no effect", "refused", "abort", "down", "suspect", "not yet")
@@ -54,7 +57,7 @@ def draw_table(sheet: Sheet, picture: Picture, bottom: float) -> None:
 
 
 class NodeColumns:
-    """Draws lines of the table on a sheet, with a column for each of the ``nodes``."""
+    """Draws lines of the table on a sheet, with a column for each of the ``nodes``, under its name and its roles."""
 
     def __init__(self, sheet: Sheet, picture: Picture, nodes: Sequence[str], lines: Sequence[Line]) -> None:
         self._sheet = sheet
@@ -74,13 +77,19 @@ class NodeColumns:
         """Draw the lines that end above ``bottom``. The least important log entries give way first."""
         sheet = self._sheet
         self._draw_header()
-        heights = [self._strip(line).y for line in self._lines]
+        heights = [self._strip(line).y + (GAP_PX if line.get("gaps") else 0) for line in self._lines]
         kept = sorted(range(len(heights)), key=lambda number: self._lines[number].get("rank", 0))
         while kept and sheet.y + sum(heights[number] for number in kept) > bottom - FOOT_PX:
             kept.pop()
         self._terms.clear()  # A line that is left out may have had a term.
-        for number in sorted(kept):
-            strip = self._strip(self._lines[number])
+        above = None
+        for line in (self._lines[number] for number in sorted(kept)):
+            if gap := line.get("gaps", {}).get(str(above)):
+                sheet.y += GAP_PX
+                middle = sheet.left + (self._label_px + sheet.width) / 2
+                sheet.parts.append(text_at(middle, sheet.y - 3, f"({gap})", size=11, color=MUTED, anchor="middle"))
+            above = line.get("index")
+            strip = self._strip(line)
             sheet.place(strip.parts, sheet.left, 0, strip.y)
         sheet.y += 4
         if omitted := len(heights) - len(kept):
@@ -98,6 +107,8 @@ class NodeColumns:
             cell.write(name, size=12, weight=600, anchor="middle")
             cell.parts.append(_box(cell.left, cell.y + 1, cell.width, 3, f'fill="{node["color"]}"'))
             cell.y += 5
+            for role in dict.fromkeys(filter(None, (line.get("roles", {}).get(name) for line in self._lines))):
+                cell.write(role, MUTED, anchor="middle")
             if node["state"] != "online":
                 cell.write(self._fitted(node["state"]), TROUBLE, anchor="middle")
             strip.join(cell)
@@ -124,7 +135,8 @@ class NodeColumns:
             terms = line["notes"]
             line = {**line, "notes": {}} if terms.items() <= self._terms.items() else line
             self._terms |= terms
-        for node, text in (line["cells"] | line.get("brief", {})).items():
+        fits = line["kind"] == "entry" and all(text_px(text) <= self._pitch - 8 for text in line["cells"].values())
+        for node, text in (line["cells"] if fits else line["cells"] | line.get("brief", {})).items():
             if line["kind"] == "request":
                 cell = Sheet(self._label_px + 2, 2, self._sheet.width - self._label_px)
                 cell.write(f"via {node}: {text} {line['notes'][node]}", _color_of(line["look"]), 12)
@@ -132,9 +144,13 @@ class NodeColumns:
             elif node in self._xs:
                 draw = {"step": self._step, "chunk": self._copy, "shard": self._copy}.get(line["kind"], self._words)
                 strip.join(draw(line, node, text))
+        if line["kind"] == "entry":
+            empty = (x for node, x in self._xs.items() if node in line.get("absent", ()))
+            strip.parts += [text_at(x, 14, "no entry", size=11, color=MUTED, anchor="middle") for x in empty]
         strip.y += 2
         if line["kind"] == "step":
             lifelines = "".join(f"M{x:.1f} 0v{strip.y:g}" for x in self._xs.values())
+            lifelines += f"M0 0h{self._sheet.width:g}" if line["label"] else ""  # A step may have several lines.
             strip.parts.insert(0, f'<path d="{lifelines}" stroke="{LINE}"/>')
         return strip
 
@@ -165,13 +181,20 @@ class NodeColumns:
             return self._words(line, node, state)
         roles = {} if line.get("id") == "masters" else self._roles
         held = ("●", "copy") if line["kind"] == "chunk" else ("■", "follower")
-        symbol, word = {"leader": ("★", state), "missing": ("◌", state), "down": ("\u00d7", state)}.get(state, held)
-        self._legend[symbol] = roles.get(word, word)
+        others = {"leader": ("★", state), "missing": ("◌", state), "down": ("\u00d7", "unreachable")}
+        symbol, word = others.get(state, held)
+        word = roles.get(word, word)
         shape = _SHAPES.get(state, _DOT if line["kind"] == "chunk" else _SQUARE)
         looks = {"down": f'stroke="{MUTED}"', "missing": f'fill="none" stroke="{DROP}" stroke-dasharray="3 2"'}
         look = looks.get(state, f'fill="{self._nodes[node]["color"]}"')
         cell = self._cell(node)
-        cell.parts.append(f'<path d="M{self._xs[node]:.0f} 10{shape}" {look}/>')
+        x = self._xs[node]
+        if text_px(word) + 16 <= self._pitch:
+            x -= text_px(word) / 2 + 3
+            cell.parts.append(text_at(x + 10, 14, word, size=11, color=TROUBLE if state in looks else INK))
+        else:
+            self._legend[symbol] = word
+        cell.parts.append(f'<path d="M{x:.0f} 10{shape}" {look}/>')
         cell.y += 13
         if note := line.get("notes", {}).get(node):
             cell.write(note, MUTED, anchor="middle")
@@ -185,7 +208,11 @@ class NodeColumns:
         half = text_px(outcome) / 2 + 4 if outcome else 0
         source, words = line.get("arrow", (node, ""))
         if source != node and (start := self._xs.get(source)):
-            cell.parts += arrow_paths([(start + 16j, x + 16j)], half, DROP if words == "lost" else INK, 1.2)
+            if line.get("is_lost"):
+                x = start + LOST_SHARE * (x - start)
+                cell.parts += [line_paths([(start + 16j, x + 16j)], DROP, 1.2), cross_paths([x + 16j])]
+            else:
+                cell.parts += arrow_paths([(start + 16j, x + 16j)], half, INK, 1.2)
             middle = (start + x - math.copysign(half, x - start)) / 2
             cell.parts.append(text_at(middle, 11, words, size=11, color=MUTED, anchor="middle", halo=True))
         if outcome:

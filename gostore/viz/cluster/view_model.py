@@ -19,10 +19,10 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from itertools import starmap
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.plural import plural
+from gostore.core.plural import format_bytes, plural
 from gostore.viz.cluster.crowded_graphs import thin_out
 from gostore.viz.cluster.explanations import build_explanations
-from gostore.viz.cluster.headline import news_of, story_of
+from gostore.viz.cluster.headline import faults_of, news_of, story_of
 from gostore.viz.cluster.networkx_graph import circle, turn_of, width_of
 from gostore.viz.cluster.partitions import is_cut
 from gostore.viz.cluster.raft_panel import (
@@ -52,6 +52,8 @@ NODE_EDGES_MAX: Final = 4000
 """Maximum number of edges drawn for a user's graph. A drawing with more would be unreadable."""
 ASIDE: Final = 0.18
 """The spacing between two parallel edges, as a fraction of their length."""
+DEFAULT_NAME: Final = "gostore"
+"""The name of a cluster that was given none."""
 
 _DRAWN = ("color", "pos", "look", "label", "x", "y", "counters", "share")
 Picture = dict[str, Any]
@@ -86,16 +88,20 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
     moment = moment_of(snapshot, past)
     nodes = [_cluster_node(node, moment) for node in snapshot["nodes"]]
     running = about.get("running", True)
+    name = str(about.get("name", ""))
     return {
         "mode": "cluster",
         "kind": str(about.get("kind", "store")),
         "title": f"GoStore · {plural(len(nodes), 'node')}",
-        "name": str(about.get("name", "")),
+        "name": name,
+        "given_name": "" if name == DEFAULT_NAME else name,
         "facts": _headline(about),
         "uptime": format_clock(about.get("time_s", 0.0)),
         "time_s": about.get("time_s", 0.0),
         "story": story_of(moment),
         "news": news_of(moment),
+        "faults": faults_of(moment),
+        "replicas": about.get("replicas"),
         "answers": build_explanations(moment),
         "walls": walls_of(moment, nodes),
         "sides": {name: number for number, side in enumerate(moment.sides) for name in side.nodes},
@@ -112,6 +118,11 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
         "mark": None,
         "note": "",
     }
+
+
+def subtitle_of(picture: Picture) -> str:
+    """Return a line with the name that the user has given the cluster, the picture's title and its facts."""
+    return " · ".join(filter(None, [picture.get("given_name"), picture["title"], *picture["facts"]]))
 
 
 def graph_picture(
@@ -212,15 +223,6 @@ def walls_of(moment: DisplayState, nodes: Sequence[Mapping[str, Any]]) -> list[l
 
 def _turn(node: Mapping[str, Any]) -> float:
     return math.atan2(node["x"], -node["y"]) / (2 * math.pi) % 1.0
-
-
-def format_bytes(count: float) -> str:
-    """Format a number of bytes with decimal units, such as ``14 kB``."""
-    for unit in ("B", "kB", "MB", "GB"):
-        if count < 1000:
-            return f"{count:.0f} {unit}" if count >= 10 or unit == "B" else f"{count:.1f} {unit}"
-        count /= 1000
-    return f"{count:,.1f} TB"
 
 
 # -- clusters

@@ -172,6 +172,8 @@ class LiveViewController(RingMarking, Filming):
         self._unseen_since_s = 0.0
         """The cluster's time at the last update that was sent to a page."""
         self._recent_events: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._fault_events: deque[Event] = deque(maxlen=EVENTS_MAX)
+        """Kept apart, so that their many effects do not push out the faults that are still in force."""
         self._event_count = 0
         """A counter that grows with each event relevant to the "why?" explanations; it tells when to rebuild ``_past``.
         """
@@ -359,6 +361,7 @@ class LiveViewController(RingMarking, Filming):
                 self._protocol = watch
                 self._sampler = sampler
                 self._recent_events.clear()
+                self._fault_events.clear()
             self._share_clock()
             started_ms = watch.snapshot()["started_ms"]
             self._sampler.ticker.digits = 3
@@ -374,7 +377,9 @@ class LiveViewController(RingMarking, Filming):
             self._unsubscribe: Callable[[], None] = self._listen()
             for event in self._source.journal.recent(LINES_MAX, kinds=SHOWN, wait=False):
                 self._sampler.ticker.add(event)
-            self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=KINDS, wait=False))
+            effects = [kind for kind in KINDS if kind != "fault"]
+            self._recent_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=effects, wait=False))
+            self._fault_events.extend(self._source.journal.recent(EVENTS_MAX, kinds=["fault"], wait=False))
             self._event_count += 1
 
     def _listen(self) -> Callable[[], None]:
@@ -508,7 +513,7 @@ class LiveViewController(RingMarking, Filming):
         with self._counting:
             self._sampler.add(event)
             if event.kind in KINDS:
-                self._recent_events.append(event)
+                (self._fault_events if event.kind == "fault" else self._recent_events).append(event)
                 self._event_count += 1
 
     # -- in the view's threads
@@ -723,7 +728,7 @@ class LiveViewController(RingMarking, Filming):
     def _recent_past(self) -> RecentEvents:
         if self._past_event_count != self._event_count:
             with self._counting:
-                events = list(self._recent_events)
+                events = [*self._fault_events, *self._recent_events]
                 self._past_event_count = self._event_count
             self._past = RecentEvents(events, started_ms=self._snapshot.get("started_ms") or 0)
         return self._past

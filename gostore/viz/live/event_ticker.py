@@ -15,12 +15,12 @@ from typing import Any, Final
 from gostore.core.events import KINDS, Event
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.inventory_pages import is_users_container
-from gostore.core.plural import plural
+from gostore.core.plural import format_bytes, plural
 from gostore.protocol.values import short
 from gostore.viz.cluster.fault_labels import fault_words
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.recent_events import format_clock
-from gostore.viz.cluster.view_model import copies, format_bytes
+from gostore.viz.cluster.view_model import copies
 from gostore.viz.spacetime.labels import describe_diagram_event
 
 LINES_MAX: Final = 60

@@ -9,6 +9,7 @@ from typing import Any
 from gostore.core.errors import BadRequest
 from gostore.protocol.state_outline import Outline
 from gostore.testbed.user_code_cluster import UserCodeCluster
+from gostore.viz.cluster.headline_rule import choose_story
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.protocol_state.encodings import Encodings, refuse_encodings
@@ -45,6 +46,8 @@ class ServiceWatch(ProtocolWatch):
 
     def _describe_cluster(self, picture: Picture) -> None:
         picture.update(kind="protocol", request_kinds=None)
+        if picture["status"] != "stopped":
+            picture["story"] = choose_story(picture, {"state": picture["subject"] or picture["news"]})
 
 
 def watch_of(cluster: Any, arguments: Mapping[str, Any]) -> ProtocolWatch | None:

@@ -9,11 +9,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.notebook_markup import volatile
 from gostore.core.plural import plural
-from gostore.viz.cluster.page_svg import followed_lines, page_svg
+from gostore.viz.cluster.page_svg import page_svg
+from gostore.viz.cluster.still_lines import followed_lines
 from gostore.viz.cluster.view_model import Picture, copies
+from gostore.viz.saving import save
 from gostore.viz.static_image import image, live
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     import networkx as nx
 
     from gostore.viz.film.frames import Frame
@@ -34,6 +38,18 @@ class Still(str):
 
     def __repr__(self) -> str:
         return f"<Still of {self._text}>"
+
+    def save(self, path: str | Path) -> Path:
+        """Write the picture to a file, and return its path. The cluster need not run any more.
+
+        Args:
+            path: A ``.pdf``, ``.svg`` or ``.png`` file.
+
+        Raises:
+            ValueError: The file has another type.
+            OSError: The file cannot be written.
+        """
+        return save(self._svg, path)
 
     def _repr_mimebundle_(self, **_: object) -> dict[str, str]:
         # Unlike the string, the output has no placeholder, in which the live view would replace it.

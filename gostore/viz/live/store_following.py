@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
@@ -10,14 +11,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, NotSupported
 from gostore.core.events import EVENT_KEYS_MAX
-from gostore.core.hlc import stamp_wall_ms
 from gostore.testbed.view_access import has_stopped
 from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.following import Following
 from gostore.viz.live.simulated_moments import GAP_S, SimulatedMoments
 from gostore.viz.live.store_requests import send_request
+from gostore.viz.live.walkthrough import Walkthrough
 from gostore.viz.store_table.key_requests import KeyRequests
+from gostore.viz.store_table.later_events import latest_actions
 from gostore.viz.store_table.open_row import OpenRow
 from gostore.viz.store_table.replays import repair_replay, rumour_replay, transaction_replay
 from gostore.viz.store_table.service_rows import service_rows
@@ -59,6 +61,8 @@ class StoreFollowing(Following):
     _moments: SimulatedMoments | None
     _snapshots: PeriodicThread
     _ended: bool
+    _replayed: tuple[int | None, float] = (None, math.inf)
+    """The id of the latest walkthrough, and the order of the last event that belongs to it."""
 
     def follow(self, target: str, *, container: str | None = None) -> None:
         """Show a file, a key or a node in the store's table, and keep it up to date. Nothing is written.
@@ -127,6 +131,28 @@ class StoreFollowing(Following):
         if repair is None or not repair.copies:
             raise NotFound("no repair has been observed; kill a node that holds chunks, and call wait_settled()")
         self._show_replay(repair_replay(index, self.picture, repair, self._selection.text_in("files")))
+
+    def _show_walkthrough(self, walkthrough: Walkthrough) -> None:
+        index = self._index
+        if index is None or walkthrough["id"] == self._replayed[0]:
+            super()._show_walkthrough(walkthrough)
+            return
+        if walkthrough["kind"] == "write":  # It has just ended, and its own last events may still be under way.
+            self._current_index()
+            order = index.activity.history.order
+        else:
+            order = index.activity.order_of(self._rumour.arrivals[0].event) if self._rumour else walkthrough["order"]
+        self._replayed = walkthrough["id"], order
+        super()._show_walkthrough(walkthrough)
+        if self._events_since_replay(index):
+            self._draw()
+
+    def _events_since_replay(self, index: StoreIndex) -> str:
+        """Return the latest events that have followed the open walkthrough, in words, or ""."""
+        if not (walkthrough := self.walkthrough):
+            return ""
+        actions = latest_actions(index.activity, self._past, has_writes=walkthrough["kind"] != "rumour")
+        return "; ".join(words for order, words in actions if order > self._replayed[1])
 
     def _use_table(self, content: object) -> None:
         """Handle the use of one of the table's controls."""
@@ -297,11 +323,13 @@ class StoreFollowing(Following):
         is_still = clock is not None and not (clock["playing"] or clock["held"])
         self._row.note_activity(self._take_active_rows(index), time.monotonic(), is_still=is_still)
         self._has_request_changed = False
-        fault = self._past.last("fault")
-        fault_ms = stamp_wall_ms(fault.stamp) if fault else 0
-        table = live_table(index, picture, self._selection, self._row.name, self._requests, fault_ms)
+        table = live_table(index, picture, self._selection, self._row.name, self._past, self._requests)
         picture["table"] = table | {"choices": self._row.choices}
-        picture["story"] = table["rows"][table["open"]]["story"]
+        row = table["rows"][table["open"]]
+        picture.update(story=row["story"], subject=row["subject"])
+        if since := self._events_since_replay(index):
+            label = "Replay of an earlier moment:"
+            picture["overtaken"] = {"id": self._replayed[0], "label": label, "since": f"Since then: {since}."}
         if self._requests is not None and picture["status"] != "stopped":
             picture["request_kinds"] = ["get", "set 8"]
         if services := service_rows(self._snapshot, picture["table"]["columns"]):

@@ -49,7 +49,8 @@ def write_walkthrough(write: FollowedWrite, number: int) -> Walkthrough:
     """Return the walkthrough of a write, with the id ``number``."""
     steps = [
         {
-            "label": LABELS[hop.stage],
+            "label": LABELS[hop.stage] + (": {} of {}".format(*hop.quorum) if hop.quorum else ""),
+            "stage": hop.stage,
             "time": format_duration(hop.time_s),
             "caption": hop.caption,
             "arrows": [list(arrow) for arrow in hop.arrows],

@@ -39,7 +39,7 @@ from gostore.viz.live.cell_tracker import current_run
 from gostore.viz.live.controller import LiveViewController
 from gostore.viz.live.film_player import FilmPlayer
 from gostore.viz.live.recorded_view import RecordedView
-from gostore.viz.live.still import take_still, wait_for_messages
+from gostore.viz.live.still import Still, take_still, wait_for_messages
 from gostore.viz.static_image import can_be_replaced
 
 if TYPE_CHECKING:
@@ -194,7 +194,7 @@ class ClusterView(RecordedView, LiveViewController):
         self.docking = {"wanted": True, "since_s": time.time()}
         super().send_state("docking")  # also if the view is out of sight
 
-    def still(self) -> str:
+    def still(self) -> Still:
         """Return a compact picture of what the view follows now: an HTML string that a notebook displays.
 
         Its plain text states the subject and its outcome, and omits leaders, terms and times, so that nbval can compare
@@ -401,7 +401,7 @@ class GraphView(RecordedView):
         if content == {"type": "close"}:
             self.close()
 
-    def still(self) -> str:
+    def still(self) -> Still:
         """Return a picture of the graph as it is now: an HTML string that a notebook displays."""
         self.refresh()
         self._fold_later()

@@ -33,6 +33,8 @@ LABELLED_MAX: Final = 12
 FAULTS_DRAWN_MAX: Final = 300
 """Without a graph, more faulty links than this would hide the nodes, and are only counted."""
 TABLE_COLUMNS_MAX: Final = 200
+NAMED_HOLDERS_MAX: Final = 3
+"""The headline only counts the nodes of a colour if there are more."""
 
 
 class Change(NamedTuple):
@@ -281,8 +283,13 @@ class StatePicture:
             ordered = sorted(holders.items(), key=lambda item: item[0].lower() not in PROMINENT)
             summary = "".join(f"{role[0].upper()}{role[1:]}: {names_of(names)}. " for role, names in ordered[:4])
             if paths and not picture["key"]["ramp"] and picture["key"]["swatches"]:
-                counts = ", ".join(f"{short(text, 18)} ({count:,})" for text, _, count in picture["key"]["swatches"])
-                summary = f"Nodes by {name}: {counts}. "
+                parts = []
+                for text, color, count in picture["key"]["swatches"]:
+                    names = [node for node in fields if colors.get(node, GONE) == color]
+                    is_named = len(names) == count <= NAMED_HOLDERS_MAX
+                    parts.append(f"{short(text, 18)} ({names_of(names) if is_named else format(count, ',')})")
+                summary = f"Nodes by {name}: {', '.join(parts)}. "
+            picture["subject"] = summary.strip()
             picture["story"] = {**picture["story"], "more": summary + picture["story"]["more"]}
 
     def _default_color(self, choices: Mapping[str, NodeChoice], arrows: Sequence[str]) -> list[str]:

@@ -6,11 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from gostore.core.events import Event
-from gostore.core.plural import plural
+from gostore.core.plural import format_bytes, plural
 from gostore.protocol.message_labels import text_of_content
 from gostore.protocol.value_text import stable_repr
 from gostore.viz.cluster.fault_labels import fault_words
-from gostore.viz.cluster.view_model import format_bytes
 from gostore.viz.svg_colors import printable
 
 PROTOCOL: Final = "protocol"

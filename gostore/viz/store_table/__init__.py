@@ -7,5 +7,6 @@ amount of data. ``static/modules/types.d.ts`` lists the fields.
 ``rows.py`` builds each row: a summary per node, its lines, and what it draws on the ring. ``table.py`` joins the rows,
 and summarizes a large cluster. ``replays.py`` builds a table for each step of a transaction, a repair or a rumour.
 ``key_lines.py`` and ``log_lines.py`` show what each replica holds of a followed key. ``key_requests.py`` observes the
-program's requests for it, and ``request_lines.py`` shows them. ``open_row.py`` decides which row is open.
+program's requests for it, and ``request_lines.py`` shows them. ``open_row.py`` decides which row is open, and
+``later_events.py`` when news or a replay is outdated.
 """

@@ -11,8 +11,18 @@ from gostore.core.replica_reports import ReplicaReport
 from gostore.core.value_text import shorten
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import Picture
+from gostore.viz.store_table.later_events import LatestEvent
 from gostore.viz.store_table.log_lines import AlignedLogs
-from gostore.viz.store_table.rows import NAME_MAX, Groups, Line, Row, heading, key_heading, shard_line
+from gostore.viz.store_table.rows import (
+    NAME_MAX,
+    Groups,
+    Line,
+    Row,
+    heading,
+    key_heading,
+    shard_line,
+    transaction_heading,
+)
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
@@ -22,13 +32,21 @@ if TYPE_CHECKING:
 _QUOTED: Final = r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\""""
 
 
-def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed: Mapping[int, ShardReplicas]) -> Row:
-    """Return the row's ``lines``, the keys' newest values as its ``state``, and its ``news`` of any trouble."""
+def followed_keys(
+    index: StoreIndex, picture: Picture, groups: Groups, followed: Mapping[int, ShardReplicas], latest: LatestEvent
+) -> Row:
+    """Return the row's ``lines``, the keys' newest values as its ``state``, and its ``news`` with their ``cause``.
+
+    ``is_event`` tells whether the news is an event, which comes before a lasting condition such as a stale replica.
+    """
     roles = picture["consensus"]["roles"]
     has_leader = "leader" in roles
     has_log = len(followed) == 1 and has_leader
+    paused = [node["id"] for node in picture["nodes"] if node["look"] == "paused"]
     lines = []
-    news = []
+    news: list[str] = []
+    conditions = []
+    causes = []
     states = []
     shards = {shard.number: shard for shard in index.shards()}
     for shard in filter(None, map(shards.get, followed)):
@@ -36,16 +54,19 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
         replicas = followed[shard.number]
         reports = replicas.reports
         silent = {node: state for node, state in shard.copies.items() if state in ("down", UNKNOWN)}
+        silent |= {node: "paused" for node in paused if silent.get(node) == "down"}
         silent |= {node: UNKNOWN for node in replicas.unknown if node in shard.copies}
         members: Line = _members_line(shard, groups, reports) | {"is_detail": has_log or not has_leader}
         trouble = {"note": members["note"], "is_troubled": True} if members["is_troubled"] else {}
         logs = AlignedLogs(reports, roles.get("leader", ""))
-        news.append(logs.news(has_faults=has_faults))
+        position = 0 if latest.is_in(shard.number) else len(news)
+        news.insert(position, logs.news(shard.number, latest, has_faults=has_faults))
+        causes += [f"Shard {shard.number}: {members['note']}."] if trouble else []
         for number, (key, place) in enumerate(replicas.keys):
             values = _value_line(replicas, number, silent, shard.copies, has_leader=has_leader)
             lines.append(key_heading(key, place) | trouble | {"id": members["id"]})
             lines += [members, values | {"key": key, "container": place.container}]
-            news.append(_describe_stale(key, values, has_faults=has_faults))
+            conditions.append(_describe_stale(key, values, has_faults=has_faults))
             newest = {values["cells"][node] for node in reports if node not in values["notes"]}
             states.append(f"{shorten(key, NAME_MAX)} is {' or '.join(sorted(newest)) or UNKNOWN}")
         if has_log:
@@ -56,7 +77,11 @@ def followed_keys(index: StoreIndex, picture: Picture, groups: Groups, followed:
     if not has_leader:
         lines.append(heading("Any replica takes requests", "the latest timestamp wins"))
     state = f"{names_of(list(dict.fromkeys(states)), 4)}." if states else ""
-    return {"lines": lines, "state": state, "news": next(filter(None, news), "")}
+    if (write := latest.write) and (write.id or write.outcome != "commit"):
+        line = transaction_heading(write)
+        (causes if any(news) else news).append(f"{line['label']}: {line['note']}.")
+    first = next(filter(None, [*news, *conditions]), "")
+    return {"lines": lines, "state": state, "news": first, "is_event": any(news), "cause": " ".join(causes)}
 
 
 def _with_brief(line: Line, key: str | None = None) -> Line:
@@ -66,9 +91,9 @@ def _with_brief(line: Line, key: str | None = None) -> Line:
         text = whole
         if key is not None:  # Nodes of every release report an entry only in words. A quoted value stays as it is.
             name = re.escape(shorten(key))
-            omitted = rf"(?:set )?{name}(?: = |\.(?=\S+ \+?= )| (?=\+= ))|(delete|prepare|check) {name}(?=,|$)"
+            omitted = rf"(?:set )?{name}(?: (?== )|\.(?=\S+ \+?= )| (?=\+= ))|(delete|prepare|check) {name}(?=,|$)"
             text = re.sub(rf"(?:^|(?<=, ))(?:{omitted})|({_QUOTED})", r"\1\2", text)
-        if record := re.fullmatch(r"\{(?:…, )?([^{}]+)\}", text):
+        if record := re.fullmatch(r"(?:= )?\{(?:…, )?([^{}]+)\}", text):
             text = re.sub(rf"'(\w+)'(?=:)|({_QUOTED})", r"\1\2", record[1])
         brief[node] = text
     return line | {"brief": brief}
@@ -112,4 +137,4 @@ def _role_line(reports: Mapping[str, ReplicaReport], silent: Mapping[str, str], 
     cells = {**silent, **{node: roles.get(report.role, report.role) for node, report in reports.items()}}
     terms = {node: f"{'term' if report.runs else 'generation'} {report.term}" for node, report in reports.items()}
     looks = {node: "leader" for node, role in cells.items() if role == roles["leader"]}
-    return {"kind": "role", "label": "own role", "cells": cells, "notes": terms, "looks": looks}
+    return {"kind": "role", "label": "role", "cells": cells, "notes": terms, "looks": looks}

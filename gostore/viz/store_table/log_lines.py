@@ -9,8 +9,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from gostore.core.replica_reports import CONFIGURATION_WORDS, ELECTION_WORDS, ReplicaReport, ReportedEntry
+from gostore.core.replica_reports import (
+    CONFIGURATION_WORDS,
+    ELECTION_WORDS,
+    OTHER_KEYS_WORDS,
+    ReplicaReport,
+    ReportedEntry,
+)
 from gostore.viz.cluster.headline import names_of
+from gostore.viz.store_table.later_events import LatestEvent
 from gostore.viz.store_table.rows import Line
 
 INDEXES_MAX: Final = 6
@@ -54,18 +61,24 @@ class AlignedLogs:
         commands = sorted((one.position for one in self._entries.values() if one.words not in internal), reverse=True)
         urgent = [*divergence, *stuck, *followed[:1], *(lost if self._recent_loss() else [])]
         ranked = list(dict.fromkeys([*urgent, *commands[:1], *followed[1:3], *lost, *newest[:1], *commands]))
+        chosen = sorted(ranked[:INDEXES_MAX])
+        asides = {one.position for one in self._entries.values() if one.words in (*internal, OTHER_KEYS_WORDS)}
         lines = []
-        for index in sorted(ranked[:INDEXES_MAX]):
+        for index in chosen:
             line = {"kind": "entry", "label": f"log {index}", "index": index, "rank": ranked.index(index)}
+            # A renderer omits lines for lack of room, so any earlier index may end up above this one.
+            line["gaps"] = {str(above): _gap(index - above - 1) for above in chosen if above < index - 1}
+            line["is_aside"] = index in asides and index not in (*urgent, *lost)
             if (old := self._overwritten) and old.position == index:
                 cells = dict.fromkeys(self._losers(old), (self._words(old), f"term {old.term}", "overwritten"))
                 lines.append(line | _entry_cells(cells, "before"))
             cells = {node: self._cell(report, index) for node, report in self._reports.items() if index <= report.last}
+            line["absent"] = [node for node in self._reports if node not in cells]
             lines.append(line | _entry_cells(cells, "differs" if self._differs(index) else ""))
         return lines
 
-    def news(self, *, has_faults: bool) -> str:
-        """Return a sentence about a write of a followed key that is stuck, was refused or was overwritten, or ""."""
+    def news(self, shard: int, latest: LatestEvent, *, has_faults: bool) -> str:
+        """Return a sentence on a write of a followed key that is stuck, or was just refused or overwritten; or ""."""
         if entry := self._uncommitted():
             nodes = [
                 node
@@ -77,10 +90,11 @@ class AlignedLogs:
                 return f"{stored}, but a majority has committed another entry."
             if stored and has_faults:  # Without faults, every write passes through this state.
                 return f"{stored}, but not known to be committed."
-        if self._effects and (latest := self._effects[-1]).refusal:
-            return f'"{latest.words}" had no effect ({_REASONS.get(latest.refusal, latest.refusal)}).'
+        if self._effects and (last := self._effects[-1]).refusal and latest.is_in(shard):
+            return f'"{last.words}" had no effect ({_REASONS.get(last.refusal, last.refusal)}).'
         old = self._recent_loss()
-        if old and 0 <= self._committed - old.position < NEWS_ENTRIES_MAX:
+        is_recent = old and 0 <= self._committed - old.position < NEWS_ENTRIES_MAX
+        if old and is_recent and not latest.follows_overwrite(shard, old.term):
             retries = [new for new in self._effects if new.position > old.position and new.words == old.words]
             retry = f" Entry {retries[0].position} repeats it." if retries else ""
             return f'"{old.words}" was overwritten on {names_of(self._losers(old))} before it was committed.{retry}'
@@ -123,6 +137,10 @@ class AlignedLogs:
         if entry is None:
             return "not read", note, state
         return self._words(entry), note, "no effect" if state == "applied" and entry.refusal else state
+
+
+def _gap(count: int) -> str:
+    return f"{count:,} {'entry' if count == 1 else 'entries'} not shown"
 
 
 def _entry_cells(cells: Mapping[str, tuple[str, str, str]], trouble: str) -> Line:

@@ -35,8 +35,10 @@ def _step(head: str, caption: str, offset_s: float, table: Table) -> dict[str, A
     return {**texts, "table": table, "arrows": [], "roles": {}, "failed": False}
 
 
-def _replay(kind: str, steps: list[dict[str, Any]], outcome: str) -> Replay:
-    return {"kind": kind, "title": f"Replay of a {kind}", "steps": steps, "note": steps[-1]["head"], "outcome": outcome}
+def _replay(kind: str, steps: list[dict[str, Any]], outcome: str, order: float) -> Replay:
+    """Return a replay. Any event after the ``order`` has overtaken it."""
+    texts = {"title": f"Replay of a {kind}", "note": steps[-1]["head"], "outcome": outcome}
+    return {"kind": kind, "steps": steps, "order": order, **texts}
 
 
 def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transaction) -> Replay:
@@ -61,7 +63,8 @@ def transaction_replay(index: StoreIndex, picture: Picture, transaction: Transac
     for table in tables:
         table["columns"] = [node for node in table["columns"] if node in holders]
     keys = names_of(sorted(key for keys in transaction.keys.values() for key in keys) or ["no key"], 4)
-    return _replay("transaction", steps, f"the transaction on {keys}: {rows.transaction_heading(transaction)['note']}")
+    outcome = f"the transaction on {keys}: {rows.transaction_heading(transaction)['note']}"
+    return _replay("transaction", steps, outcome, transaction.steps[-1].order)
 
 
 def _participant_line(transaction: Transaction, shard: Shard, now: int, *, has_leader: bool) -> Line:
@@ -93,6 +96,7 @@ def _phase_line(transaction: Transaction, number: int, now: int) -> Line:
     line: Line = {
         "kind": "step",
         "phase": step.phase,
+        "roles": {step.node: "coordinator" if step.phase == "decide" else f"shard {step.shard}, with {keys}"},
         "label": f"{number + 1} {step.phase.capitalize()}{delay}",
         "note": f"{effect}s {keys}" if is_done else f"will {effect} {keys}",
         "is_chosen": number == now,
@@ -177,7 +181,7 @@ def repair_replay(index: StoreIndex, picture: Picture, repair: Repair, path: str
         caption = _describe_progress(index, earlier, repair, done)
         steps.append(_step(head, caption, made[max(done - 1, 0)].offset_s, step_table(moment, picture, "files", row)))
     outcome = "copies are still missing" if index.totals().short_chunks else "every chunk has all its copies"
-    return _replay("repair", steps, f"the repair: {outcome}")
+    return _replay("repair", steps, f"the repair: {outcome}", made[-1].order)
 
 
 def _describe_progress(present: StoreIndex, earlier: StoreIndex, repair: Repair, done: int) -> str:
@@ -232,12 +236,12 @@ def rumour_replay(index: StoreIndex, picture: Picture, rumour: Rumour) -> Replay
         summary: dict[str, Any] = dict.fromkeys(moment.states, UNCOUNTED)
         summary |= {node: {"count": rumour.epoch} for node in audience[:count]}
         summary |= {node: {"word": "old", "is_behind": True} for node in audience[count:]}
-        summary |= {node: {"word": "down"} for node in silent}
+        summary |= {node: {"word": "paused" if node in moment.paused else "down"} for node in silent}
         row = {"lines": lines, "ring": rows.rumour_on_ring(rumour, count), "summary": summary}
         head = rows.describe_spread(rumour, count)
         caption = f"The master, {audience[0]}, decided it. {rumour.caption(arrival) if count > 1 else ''}".strip()
         steps.append(_step(head, caption, arrival.time_s, step_table(moment, picture, "members", row)))
-    return _replay("rumour", steps, rumour_outcome(rumour))
+    return _replay("rumour", steps, rumour_outcome(rumour), index.activity.order_of(rumour.arrivals[0].event))
 
 
 def rumour_outcome(rumour: Rumour) -> str:

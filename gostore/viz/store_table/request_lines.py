@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
+from gostore.core.hlc import stamp_wall_ms
 from gostore.core.keyvalue import Path
 from gostore.core.value_text import Fields, describe_value, dotted, record_text, shorten
-from gostore.viz.cluster.recent_events import format_clock
+from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.store_table.rows import NAME_MAX, Line, Row, heading
 
@@ -20,18 +21,19 @@ SHOWN_MAX: Final = 8
 CHANGES_MAX: Final = 2
 PINNED_S: Final = 60.0
 HEADLINE_S: Final = 5.0
-"""For how long a stale read is the headline. It also stays while it is the latest request."""
+"""For how long a stale read stays the headline among later reads. A later write or fault ends that at once."""
 
 
 class RequestLines:
-    """The ``requests`` at the moment of a picture. ``started_ms`` is the wall time of the cluster's start."""
+    """The ``requests`` at the moment of a picture."""
 
     def __init__(
-        self, requests: KeyRequests, replicas: Mapping[int, ShardReplicas], picture: Picture, started_ms: float
+        self, requests: KeyRequests, replicas: Mapping[int, ShardReplicas], picture: Picture, past: RecentEvents
     ) -> None:
         self._requests = requests
         self._picture = picture
-        self._started_ms = started_ms
+        self._started_ms = past.started_ms
+        self._fault_ms = stamp_wall_ms(past.injected[-1].stamp) if past.injected else 0
         self._versions: dict[tuple[str, str], Sequence[Fields]] = {
             (place.container, key): versions
             for shard in replicas.values()
@@ -50,16 +52,33 @@ class RequestLines:
             return
         counts = [f"{self._requests.count:,} in all"]
         counts += [f"{self._requests.stale_count:,} stale"] if stale else []
+        counts += ["T: a transaction"] if any(one.transaction for one in shown) else []
         lines = [self._line(one) | {"rank": shown.index(one)} for one in sorted(shown, key=lambda one: one.number)]
         row["lines"] += [heading("This program's requests", ", ".join(counts)), *lines]
-        row["news"] = row["news"] or self._describe_overwrite(kept)
-        if stale and stale in shown:
+        writes = [one for one in kept if one.verb != "get"]
+        if writes and writes[-1].begun_ms >= self._fault_ms and not row["is_event"]:
+            before = kept[: kept.index(writes[-1]) + 1]
+            row["news"] = self._describe_overwrite(before) or self._describe_discarded(writes) or row["news"]
+        if kept and (last := kept[-1]).verb == "get" and last.error and last.begun_ms >= self._fault_ms:
+            via = "".join(f" via {node}" for node in last.operation.nodes[-1:])
+            row |= {"news": f"A read{via} has failed: {last.error}.", "cause": row["news"] or row["cause"]}
+        is_outdated = stale and (stale.begun_ms < self._fault_ms or any(one.number > stale.number for one in writes))
+        if stale and stale in shown and not is_outdated:
             self._explain(stale, row, is_latest=stale in kept[-1:])
+
+    def _describe_discarded(self, writes: Sequence[KeyRequest]) -> str:
+        """Tell of a write whose version precedes that of an earlier one, which happens under last-writer-wins."""
+        *earlier, last = writes
+        for one in () if "leader" in self._picture["consensus"]["roles"] else reversed(earlier):
+            is_comparable = one.place == last.place and one.precedes(last) and not (one.error or last.error)
+            if is_comparable and any(version < one.versions.get(shard, 0) for shard, version in last.versions.items()):
+                lost, winner = self._text(last), self._text(one)
+                return f'"{lost}" was acknowledged, but is lost: the earlier "{winner}" has a later timestamp.'
+        return ""
 
     def _describe_overwrite(self, kept: Sequence[KeyRequest]) -> str:
         """Tell of two reads and two sets. Only the program knows whether it has thereby lost an update."""
-        end = max((number for number, one in enumerate(kept, 1) if one.verb != "get"), default=0)
-        last = [one for one in kept[:end][-4:] if one.ended_after and not one.error and not one.transaction]
+        last = [one for one in kept[-4:] if one.ended_after and not one.error and not one.transaction]
         if [one.changes[0].verb if one.changes else one.verb for one in last] != ["get", "get", "set", "set"]:
             return ""
         targets = {(one.place, one.changes[0].path if one.changes else one.path) for one in last}
@@ -77,14 +96,12 @@ class RequestLines:
         is_stale = any(line["kind"] == "value" and line["notes"].get(node) == "stale" for line in row["lines"])
         if not is_latest and (self._age_s(read) >= HEADLINE_S or (row["news"] and not is_stale)):
             return
-        facts = ["is cut off"] if self._picture["sides"].get(node) else []
+        fact = "has missed that write" if is_stale else ""
         if read.operation.arguments.get("consistency") == "stale":
-            facts.append('was asked with consistency="stale"')
+            fact = 'was asked with consistency="stale"'
         elif is_stale and any(line.get("looks", {}).get(node) == "leader" for line in row["lines"]):
-            facts.append(f"still believes that it is the {self._picture['consensus']['roles']['leader']}")
-        elif is_stale:
-            facts.append("has missed that write")
-        row |= {"news": words, "cause": f"{node} {', and '.join(facts)}." if facts else ""}
+            fact = f"still believes that it is the {self._picture['consensus']['roles']['leader']}"
+        row |= {"news": words, "cause": f"{node} {fact}." if fact else ""}
 
     def _age_s(self, request: KeyRequest) -> float:
         return float(max(self._picture["time_s"] - (request.begun_ms - self._started_ms) / 1000, 0.0))
@@ -117,7 +134,7 @@ class RequestLines:
             is_committed = request.transaction and request.changes
             outcome, look = "→ committed" if is_committed else "→ ok", "answered"
         text = f"T{request.transaction} {self._text(request)}" if request.transaction else self._text(request)
-        label = format_clock((request.begun_ms - self._started_ms) / 1000, digits=2)
+        label = f"request {request.number:,}"  # Their times are often equal.
         if not (nodes := request.operation.nodes[-1:]):
             return heading(label, f"not sent: {text} {outcome}", is_troubled=look == "failed")
         cells, notes = dict.fromkeys(nodes, text), dict.fromkeys(nodes, outcome)

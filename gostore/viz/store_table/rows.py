@@ -7,15 +7,15 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from string import ascii_uppercase
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.core.events import EVENT_KEYS_MAX
 from gostore.core.health import AVAILABLE, HEALTHY, LOST, SHORT, STATES, UNKNOWN, UNREACHABLE
-from gostore.core.plural import plural
+from gostore.core.plural import format_bytes, plural
 from gostore.core.value_text import shorten
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.raft_panel import GROUPS_MAX, LEADERLESS
-from gostore.viz.cluster.view_model import copies, format_bytes
+from gostore.viz.cluster.view_model import copies
 
 if TYPE_CHECKING:
     from gostore.testbed.index import StoreIndex
@@ -47,8 +47,11 @@ def heading(label: str, note: str = "", **more: object) -> Line:
 # Files
 
 
-def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
-    """Return the file ``path`` or else the worst or newest one in full, and a line for each of the next files."""
+def files_row(index: StoreIndex, groups: Groups, path: str = "", replicas: int | None = None) -> Row:
+    """Return the file ``path`` or else the worst or newest one in full, and a line for each of the next files.
+
+    ``replicas`` is the configured number of copies.
+    """
     totals = index.totals()
     shards = index.shards()
     files = index.files(FILES_MAX)
@@ -86,12 +89,17 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "") -> Row:
         each = copies(min(list(part.copies.values()).count("held") for part in parts))
         words = f"{plural(totals.files, 'file')}, {each}{' of each' if totals.files > 1 else ''}."
     state = f"{shorten(path)}: {lines[0]['note']}." if path else ""
-    if path and first is not None and not _trouble_of(first):
+    cause = ""
+    if path and first is not None:
         state = _describe_file(first, shards[first.shard])
-    return {"lines": lines, "ring": ring, "words": words, "state": state}
+        if replicas == 1 and not first.access.is_possible:
+            cause = "This cluster is configured to keep only one copy."
+    return {"lines": lines, "ring": ring, "words": words, "state": state, "cause": cause}
 
 
 def _describe_file(file: File, header: Shard) -> str:
+    if trouble := _trouble_of(file):
+        return f"{shorten(file.path)} {trouble.predicate}."
     parts: Sequence[Shard | Chunk] = file.chunks or [header]
     holders = [[node for node, state in part.copies.items() if state == "held"] for part in parts]
     if file.chunk_count > 1:
@@ -118,23 +126,34 @@ def _worst_chunks(file: File) -> list[Chunk]:
     return sorted(file.chunks, key=_severity, reverse=True)[:CHUNKS_MAX]
 
 
-def _trouble_of(file: File) -> str:
-    """Return a warning, or "". Its part before a colon suffices for a brief line."""
+class _Trouble(NamedTuple):
+    """A file's trouble in a word or two, in a note beside its path, and as the predicate of a sentence."""
+
+    verdict: str
+    note: str
+    predicate: str
+
+
+def _trouble_of(file: File) -> _Trouble | None:
     access = file.access
     if file.health == LOST:
-        return "lost: no copy is left"
+        return _Trouble("lost", "lost: no copy is left", "is lost: no copy is left")
     if not access.is_possible:
-        return f"unreadable: {access.obstacle} is out of reach"
+        reason = f"{access.obstacle} is out of reach"
+        return _Trouble("unreadable", f"unreadable: {reason}", f"cannot be read: {reason}")
     if access.obstacle:
-        return f"may fail: reads wait for {access.obstacle}"
+        reason = f"reads wait for {access.obstacle}"
+        return _Trouble("may fail", f"may fail: {reason}", f"may be unreadable: {reason}")
     if not access.is_universal:
-        return f"readable through {names_of(access.readers, 3)}"
-    return "lacks a copy, but is readable" if file.health in SHORT else ""
+        readers = names_of(access.readers, 3)
+        return _Trouble("some nodes", f"readable through {readers}", f"is readable through {readers}")
+    short = "lacks a copy, but is readable"
+    return _Trouble("", short, short) if file.health in SHORT else None
 
 
 def _file_lines(file: File, chunks: Sequence[Chunk], header: Line) -> list[Line]:
     size = format_bytes(file.size) + ("" if file.chunk_count else ", kept in its header")
-    trouble = _trouble_of(file)
+    trouble = found.note if (found := _trouble_of(file)) else ""
     access = "readable" if file.access.is_universal else "partly readable" if file.access.is_possible else "unreadable"
     lines = [heading(file.path, trouble or size, follow=file.path, is_troubled=bool(trouble), access=access)]
     lines.append(header | {"label": "header", "note": f"in shard {file.shard}"})
@@ -152,7 +171,8 @@ def _brief_line(file: File, shard: Shard, groups: Groups) -> Line:
     """Return the line of the file's part that is worst off."""
     chunk = max(file.chunks, key=_severity, default=None)
     named = {"label": file.path, "follow": file.path, "note": ""}
-    verdict = "some nodes" if file.access.readers else _trouble_of(file).partition(":")[0]
+    trouble = _trouble_of(file)
+    verdict = trouble.verdict if trouble and not file.access.readers else "some nodes"
     warning = {} if file.access.is_universal else {"note": verdict, "is_troubled": True}
     if chunk is None or _severity(shard) > _severity(chunk):
         return shard_line(shard, groups) | named | warning
@@ -250,9 +270,9 @@ def key_names(keys: Iterable[str]) -> str:
 
 
 def key_heading(key: str, place: KeyPlace) -> Line:
-    container = shorten(place.container, NAME_MAX)
+    container = f"container {shorten(place.container, NAME_MAX)}"
     notes = {True: f"in {container}", False: f"no such key in {container}", None: "the shard does not answer"}
-    return heading(f"{key} → shard {place.shard}", notes[place.exists], is_troubled=not place.exists)
+    return heading(f"key {key} → shard {place.shard}", notes[place.exists], is_troubled=not place.exists)
 
 
 def _describe_place(key: str, line: Line) -> str:
@@ -292,9 +312,7 @@ def members_row(index: StoreIndex, groups: Groups, subjects: Sequence[str], rumo
         rumour = with_uninformed(rumour, behind)
         lines += rumour_lines(rumour, len(rumour.arrivals))
         ring = rumour_on_ring(rumour, len(rumour.arrivals))
-        is_latest = all((own.epoch or 0) <= rumour.epoch for own in index.nodes().values())
-        is_news = is_latest if node in beliefs else rumour.state == "offline"
-        told = {"news" if is_news else "state": describe_spread(rumour, len(rumour.arrivals))} if node else {}
+        told = {"state": describe_spread(rumour, len(rumour.arrivals))} if node else {}
     if masters := groups.get("masters"):
         cells = {cell["id"]: _master_state(cell) for cell in masters["cells"]}
         if beliefs:  # The leader's record of a node that has not answered may predate its restart.

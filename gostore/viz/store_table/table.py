@@ -7,9 +7,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.health import HEALTHY
-from gostore.core.hlc import stamp_wall_ms
+from gostore.viz.cluster.headline_rule import choose_story, is_calm
+from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.store_table.key_lines import followed_keys
+from gostore.viz.store_table.later_events import LatestEvent
 from gostore.viz.store_table.request_lines import RequestLines
 from gostore.viz.store_table.rows import (
     Groups,
@@ -67,66 +69,48 @@ def live_table(
     picture: Picture,
     selection: Selection,
     open_row: str,
+    past: RecentEvents,
     requests: KeyRequests | None = None,
-    fault_ms: float = 0.0,
 ) -> Table:
-    """Return the table of the present. ``fault_ms`` is the wall time of the latest injected fault."""
+    """Return the table of the present, with the headline of each row."""
     activity = index.activity
+    latest = LatestEvent(activity, past, selection.places, selection.container)
     groups = groups_of(picture)
     node = selection.text_in("members")
     rumour = activity.rumour(node or None)
     transaction = next(iter(activity.transactions(selection.places, container=selection.container)), None)
     is_stopped = picture["status"] == "stopped"
     rows = {
-        "files": files_row(index, groups, selection.text_in("files")),
+        "files": files_row(index, groups, selection.text_in("files"), picture["replicas"]),
         "database": database_row(index, groups, transaction, selection.places, is_stopped=is_stopped),
     }
     database = rows["database"]
     if selection.replicas is None:
         database["lines"].insert(1, heading("Values are hidden", "see gostore up --show-values"))
     elif selection.replicas:
-        database |= followed_keys(index, picture, groups, selection.replicas)
+        database |= followed_keys(index, picture, groups, selection.replicas, latest)
         database["key_ring"] = key_ring(database["ring"])
         if requests is not None:
-            RequestLines(requests, selection.replicas, picture, activity.started_ms).add_to(database)
+            RequestLines(requests, selection.replicas, picture, past).add_to(database)
         if transaction and (transaction.id or transaction.outcome != "commit"):
-            line = transaction_heading(transaction)
-            database["lines"].append(line)
-            database["words"] = database["state"]
-            database["state"] = f"{line['label']}: {line['note']}."
-            database["outcome"] = database["state"]
+            database["lines"].append(transaction_heading(transaction))
     wanted = _nodes_in(rows[selection.row]) if selection.row in rows else [node]
     columns = _choose_columns(picture, wanted)
     rows["members"] = members_row(index, groups, _order_subjects(picture, columns), rumour, node)
     rows["files"]["replay"] = "repair" if activity.repair() else ""
     rows["database"]["replay"] = "transaction" if transaction else ""
     rows["members"]["replay"] = "rumour" if rumour else ""
-    is_calm = all(look in ("ok", "busy") for look, _ in picture["chips"]) and not picture["links"]
-    is_calm &= not is_stopped and all(shard.health == HEALTHY for shard in index.shards())
-    # The news is whatever came last: a fault, or the request or rumour that is followed.
-    news_ms = requests.latest[-1].begun_ms if requests and requests.latest else fault_ms
-    if node and rumour:
-        news_ms = stamp_wall_ms(rumour.arrivals[0].event.stamp)
+    if node and (rumour is None or latest.follows(rumour.arrivals[0].event)):
+        own = next((one["state"] for one in picture["nodes"] if one["id"] == node), "no member")
+        rows["members"]["state"] = f"{node} is {own}."
+    mark = picture["mark"] or {}
     for row in rows.values():
-        row["story"] = _story(row, picture, is_calm=is_calm, is_latest=news_ms >= fault_ms and not is_stopped)
-    state = {"open": open_row, "selection": selection.text, "is_calm": is_calm, "sides": picture["sides"]}
-    return _table(index.nodes(), picture, rows, columns) | state
-
-
-def _story(row: Row, picture: Picture, *, is_calm: bool, is_latest: bool) -> dict[str, str]:
-    """Return the headline while a row is open. What is followed comes first, unless the cluster has the news."""
-    news = row.get("news")
-    cluster: dict[str, str] = picture["story"]
-    if news and (is_calm or is_latest):
-        context = cluster["more"] if picture["news"] in news else picture["news"]
-        outcome = row.get("outcome", "")
-        context = outcome if outcome and is_calm else f"{outcome} {context}".strip()
-        return {"head": news, "more": row.get("cause") or context}
-    if not is_calm:
-        return cluster | {"more": news or cluster["more"]}
-    if row.get("state"):
-        return {"head": row["state"], "more": row["words"] or cluster["head"]}
-    return cluster | {"more": row["words"] or cluster["more"]}
+        subject = {"state": f"{mark['words']}."} if mark.get("is_key") else row
+        row["subject"] = subject.get("news") or subject.get("state", "")
+        row["story"] = choose_story(picture, subject)
+    is_healthy = not is_stopped and all(shard.health == HEALTHY for shard in index.shards())
+    state = {"open": open_row, "selection": selection.text, "is_calm": is_healthy and is_calm(picture)}
+    return _table(index.nodes(), picture, rows, columns) | state | {"sides": picture["sides"]}
 
 
 def key_ring(ring: Mapping[str, Any]) -> dict[str, Any]:
@@ -136,7 +120,8 @@ def key_ring(ring: Mapping[str, Any]) -> dict[str, Any]:
 
 def step_table(moment: Moment, picture: Picture, name: str, row: Row) -> Table:
     """Return the table for one step of a replay, in which only the open row has lines."""
-    nodes = [{"id": node, "look": "gone" if state == "down" else "ok"} for node, state in moment.states.items()]
+    looks = {node: "gone" if state == "down" else "ok" for node, state in moment.states.items()}
+    nodes = [{"id": node, "look": "paused" if node in moment.paused else look} for node, look in looks.items()]
     past = picture | {"nodes": nodes}
     return _table(moment.nodes, past, {name: row}, _choose_columns(past, _nodes_in(row))) | {"open": name}
 
@@ -170,7 +155,7 @@ def _summaries(nodes: Mapping[str, NodeSummary], picture: Picture) -> dict[str, 
         node = nodes.get(name)
         if node is None or not node.is_up:
             for summary in summaries.values():
-                summary[name] = {"word": "down" if shown["look"] in ("gone", "paused") else "?"}
+                summary[name] = {"word": {"gone": "down", "paused": "paused"}.get(shown["look"], "?")}
             continue
         summaries["files"][name] = {"count": node.chunks, "missing": node.chunks_missing}
         summaries["database"][name] = {"count": node.shards, "missing": node.shards_missing}

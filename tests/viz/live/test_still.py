@@ -208,3 +208,16 @@ def test_a_colour_scale_recovers_from_a_spike_but_shows_convergence():
         for loads, scale in [((5.0, 2000.0), "5 to 2000"), ((0.1, 0.9), "0.1 to 0.9"), ((0.5, 0.501), "0.1 to 0.9")]:
             nx.set_node_attributes(view.graph, dict(enumerate(loads)), "color")
             check(view, "a graph: 2 vertices, 0 edges", f"vertices: {scale}")
+
+
+def test_a_still_saves_its_own_moment_after_the_cluster_has_stopped(tmp_path):
+    with gs.simulate(3, seed=1, db={"shards": 1}) as cluster, closing(cluster.view()) as view:
+        cluster.db.create_container_sync("bank")
+        cluster.db.set_sync("bank", "bob", 7001)
+        view.follow("bob")
+        still = view.still()
+        cluster.db.set_sync("bank", "bob", 9002)
+    assert printed_texts(still.save(tmp_path / "bob.svg").read_text()).startswith("bob is 7001.")
+    assert still.save(tmp_path / "bob.pdf").read_bytes().startswith(b"%PDF")
+    with pytest.raises(ValueError, match="use a name that ends in"):
+        still.save(tmp_path / "bob.gif")

@@ -52,12 +52,12 @@ def test_a_lookup_takes_no_time_and_sends_nothing(view):
 
 def test_a_followed_key_is_found_once_it_is_written(view):
     view.follow("n1", container="bank")
-    assert lines(view.picture, "heading")[0]["note"] == "no such key in bank"
+    assert lines(view.picture, "heading")[0]["note"] == "no such key in container bank"
     view.cluster.db.set_sync("bank", "n1", 1)
     view.step(0.2)
     place = view.cluster.locate_sync("n1", container="bank")
     shard = lines(view.picture, "shard")[0]
-    assert lines(view.picture, "heading")[0]["note"] == "in bank"
+    assert lines(view.picture, "heading")[0]["note"] == "in container bank"
     assert (shard["id"], nodes_with(shard, "leader")) == (f"shard {place['shard']}", {place["leader"]})
     assert nodes_with(shard, "held", "leader") == set(place["holders"])
 

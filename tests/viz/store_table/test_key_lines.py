@@ -79,7 +79,7 @@ def test_the_write_of_a_cut_off_leader_is_stored_and_then_overwritten(policy, le
         for value in (4, 5):
             cluster.db.set_sync("demo", "x", value)
         advance(view)
-        assert [line["brief"][old] for line in lines(view, "entry") if line["rank"] < 3] == ["3", "4", "5"]
+        assert [line["brief"][old] for line in lines(view, "entry") if line["rank"] < 3] == ["= 3", "= 4", "= 5"]
         assert view.picture["story"]["head"] == "x is 5."
 
 
@@ -115,7 +115,7 @@ def test_a_conflict_is_an_entry_without_effect():
         advance(view)
         assert log_of(view, "n1")[-2:] == [("set x = 5", "applied"), ("set x = 3", "no effect")]
         assert lines(view, "heading")[-1]["note"] == "aborted"
-        assert view.picture["story"]["more"] == "Transaction on x: aborted."
+        assert view.picture["story"]["more"] == "Transaction on x: aborted. Now x is 5."
 
 
 def test_each_transaction_of_a_batch_has_its_own_effect_even_beside_malformed_ones():
@@ -167,7 +167,7 @@ def test_a_deleted_key_stays_in_its_container():
         advance(view)
         assert [line["container"] for line in lines(view, "value")] == ["demo"]
         assert log_of(view, "n1")[-1] == ("delete x", "applied")
-        assert view.picture["story"] == {"head": "x is absent.", "more": "Three nodes, all healthy."}
+        assert view.picture["story"] == {"head": "x is absent.", "more": ""}
 
 
 def test_the_headline_names_a_write_that_waits_for_paused_followers():
@@ -254,11 +254,11 @@ def test_a_leaderless_replica_is_stale_also_if_the_key_is_followed_after_the_fau
 @pytest.mark.parametrize(
     ("verb", "arguments", "brief"),
     [
-        ("set", [20], "20"),
-        ("set", ["a, set x = 1"], "'a, set x = 1'"),
+        ("set", [20], "= 20"),
+        ("set", ["a, set x = 1"], "= 'a, set x = 1'"),
         ("set", [{"balance": 70}], "balance: 70"),
         ("set", [70, "balance"], "balance = 70"),
-        ("set", ["words remain whole, however lengthy the sentence"], "'words remain whole,… sentence'"),
+        ("set", ["words remain whole, however lengthy the sentence"], "= 'words remain whole,… sentence'"),
         ("add", [1, "balance"], "balance += 1"),
         ("delete", [], "delete"),
     ],
@@ -281,7 +281,7 @@ def test_a_followed_join_is_the_news_although_another_node_is_down():
         cluster.add_node_sync()
         cluster.wait_settled_sync()
         view.follow("n5")
-        assert view.picture["story"] == {"head": "4 of 4 know that n5 is up.", "more": "n4 is down."}
+        assert view.picture["story"] == {"head": "4 of 4 know that n5 is up.", "more": "n4 was killed."}
 
 
 def account(balance):

@@ -68,7 +68,7 @@ def test_a_lecturer_produces_a_stale_read_from_the_view():
         assert requests(view) == [(other, "set 31 → ok"), (old, "get → 30, stale")]
         story = view.picture["story"]
         assert story["head"] == f'A stale read: {old} answered 30 after "set 31" was acknowledged.'
-        assert story["more"] == f"{old} is cut off, and still believes that it is the primary."
+        assert story["more"].startswith(f"{old} still believes that it is the primary. Network partition: {old} is cut")
         still = ElementTree.fromstring(page_svg(view._shot().frame, is_compact=True))
         assert f"via {old}: get → 30, stale" in still.itertext()
         send(view, old, "set bob 8", 3.5)
@@ -230,10 +230,10 @@ def test_a_lost_update_is_shown_whole_and_is_the_news_until_a_fault_follows():
         cluster.db.get_sync("bank", "bob")
         assert texts(view) == ["set 100 → ok", "get → 100", "get → 100", "set 70 → ok", "set 20 → ok", "get → 20"]
         news = 'Two reads answered 100, then "set 20" overwrote "set 70".'
-        assert view.picture["story"] == {"head": news, "more": "Three nodes, all healthy."}
+        assert view.picture["story"] == {"head": news, "more": "Now bob is 20."}
         view.step(0.1)
         cluster.faults.kill_sync(follower)
-        assert row(view)["story"] == {"head": f"{follower} is down.", "more": news}
+        assert row(view)["story"] == {"head": "bob is 20.", "more": f"{follower} was killed."}
 
 
 def test_a_page_neither_sends_nor_shows_requests():

@@ -16,7 +16,7 @@ const ENTRIES_MIN = 3;
 const REQUESTS = { least: 4, wanted: 6 }; // a lost update, and with the write before it and the read after it
 /** @type {Record<string, string>} */
 const SYMBOLS = {
-  unknown: "·", up: "✓", suspect: "?", down: "×", joining: "+", leaving: "−",
+  unknown: "·", up: "✓", suspect: "?", down: "×", paused: "‖", joining: "+", leaving: "−",
   "not yet": "no", decided: "self", "former replica": "former",
 };
 /** @type {Record<string, string>} */
@@ -176,8 +176,8 @@ export class StoreTable {
     }
     kept = foremost(kept, "request", Math.max(roomFor(kept.filter(({ kind }) => kind !== "request")), REQUESTS.least));
     return kept.map((line, row) => {
-      const skipsIndexes = (line.index ?? 0) > (kept[row - 1]?.index ?? Infinity) + 1;
-      return skipsIndexes && !line.note ? { ...line, note: "↑ gap" } : line;
+      const followsGap = line.gaps?.[kept[row - 1]?.index ?? ""];
+      return followsGap ? { ...line, note: `↑ gap ${line.note ?? ""}`.trim() } : line;
     });
   }
 
@@ -415,7 +415,8 @@ export class StoreTable {
         if (!this.nodes.has(node)) continue;
         if (kind === "belief" && this.isNarrow) entries.set(`${this.shorten(state)} ${state}`, []);
         if (kind !== "chunk" && kind !== "shard") continue;
-        const word = KEY_WORDS[`${kind} ${state}`] ?? state;
+        const isPaused = state === "down" && this.row?.summary[node]?.word === "paused";
+        const word = isPaused ? "paused" : (KEY_WORDS[`${kind} ${state}`] ?? state);
         entries.set(roles?.[word] ?? word, [kind, state]);
         if (notes[node]?.startsWith("−")) entries.set(this.isNarrow ? "□ lags" : "□ −n: entries not yet applied", []);
       }

@@ -136,6 +136,12 @@ export interface TableLine {
   /** Without room for all log entries or requests, those with the highest ranks are left out. */
   rank?: number;
   index?: number;
+  /** What is omitted above this log entry, by the index of the entry that is shown above it. */
+  gaps?: Record<string, string>;
+  /** Whether a still omits this log entry, because it is not about the followed keys. */
+  is_aside?: boolean;
+  /** The replicas that lack this value or log entry. */
+  absent?: string[];
   /** The node from which a step's message comes, and the message. */
   arrow?: [source: string, message: string];
 }

@@ -486,7 +486,7 @@ class View {
     put(this.root, { "data-timed": Boolean(picture.story) });
     this.root.dataset.kind = picture.kind ?? "store";
     put(this.root, { "data-narrated": "chapter" in picture, "data-captioned": Boolean(picture.caption), "data-marked": Boolean(picture.is_marked) });
-    say(this.title, picture.title);
+    say(this.title, [picture.given_name, picture.title].filter(Boolean).join(" · "));
     put(this.title, { title: picture.name });
     const notices = picture.mode === "graph" ? [picture.note] : [];
     this.showFacts([...picture.facts, ...notices, picture.uptime ? `${picture.clock || this.recorded ? "time" : "up"} ${picture.uptime}` : ""].filter(Boolean));
@@ -519,10 +519,12 @@ class View {
   // consequences, which would give away the answer.
   storyOf(picture) {
     const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict[data-skipped=false] button:enabled"));
-    if (this.store.step) return { head: this.store.step.head, more: this.store.step.caption };
+    const past = picture.overtaken?.id === this.walk.data?.id ? picture.overtaken : undefined;
+    const replayed = (head, more) => (past ? { head: `${past.label} ${head}`, more: `${past.since} ${more}` } : { head, more: `${more} ${picture.faults ?? ""}`.trim() });
+    if (this.store.step) return replayed(this.store.step.head, this.store.step.caption);
     if (picture.mode === "graph" && this.isReplaying()) return { head: this.walk.data.title, more: this.walk.data.steps[this.walk.index].caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
-    if (picture.table && this.walk.data && !isAsked) return { head: this.walk.data.title, more: picture.news };
+    if (picture.table && this.walk.data && !isAsked) return replayed(this.walk.data.title, "");
     return isAsked ? { head: picture.news, more: "" } : (picture.table?.rows[this.store.clicked]?.story ?? picture.story ?? { head: "", more: "" });
   }
 

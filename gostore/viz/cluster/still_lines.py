@@ -1,0 +1,90 @@
+"""Chooses the columns and the lines that a still draws of the store's table, or of a followed write."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import takewhile
+from typing import Any, Final
+
+from gostore.viz.cluster.view_model import Picture
+
+Line = dict[str, Any]
+
+_MESSAGES: Final = {
+    ("request", "request"): "write",
+    ("lookup", "request"): "read",
+    ("prepare", "copy"): "announce",
+    ("chunks", "copy"): "chunks",
+    ("stored", "reply"): "stored",
+    ("leader", "request"): "commit this",
+    ("replicate", "copy"): "the change",
+    ("majority", "reply"): "stored",
+    ("reply", "reply"): "committed",
+    ("acknowledgement", "reply"): "ok",
+}
+"""The words on the arrows of a write, by the stage and the kind of arrow."""
+
+
+def followed_lines(picture: Picture) -> list[Picture]:
+    """Return the lines of the store's table that are about the followed file, keys or node, or of a replay."""
+    table = picture.get("table", {"selection": ""})
+    # A replay's table has no selection. The marker of a key is newer than the selection.
+    if table.get("selection") == "" or ("selection" in table and picture["mark"] and picture["mark"].get("is_key")):
+        return []
+    lines = table["rows"][table["open"]]["lines"]
+    if table["open"] != "files" or not lines:
+        return [line for line in lines if line["kind"] != "belief" or line.get("is_chosen", True)]
+    path = lines[0]["label"]
+    return [lines[0], *takewhile(lambda line: line["kind"] != "heading" or line.get("follow") == path, lines[1:])]
+
+
+def essential_lines(picture: Picture, replay: Mapping[str, Any]) -> tuple[list[str], list[Line]]:
+    """Return the columns and the :func:`followed_lines` that are not beside the point of the headline."""
+    table = picture["table"]
+    columns = table["rows"][table["open"]].get("columns") or table["columns"]
+    lines = followed_lines(picture)
+    if replay.get("kind") == "repair":
+        copies = replay["steps"][0]["table"]["rows"]["files"]["ring"]["arrows"]
+        # The replay ends with the last chunk, while the header's shard may still have been recovering.
+        chunks = [line for line in lines[1:] if line["kind"] != "shard"]
+        arrows = [_message(a, b, words or "other files") | {"label": "repair"} for a, b, words in copies]
+        path = {"kind": "heading", "label": lines[0]["label"], "note": "other files are not shown"}
+        return columns, [path, *chunks, *arrows]
+    if len(steps := [line for line in lines if line["kind"] == "step"]) > 1:
+        has_locks = any(step["phase"] == "prepare" for step in steps)
+        title = {"kind": "heading", "label": "Two-phase commit" if has_locks else "Validation of the reads"}
+        return [node for node in columns if any(node in step["cells"] for step in steps)], [title, *steps]
+    if table["open"] == "files" and any(line["kind"] == "chunk" for line in lines):
+        # The header has other holders than the chunks, and matters only if it is in trouble.
+        return columns, [line for line in lines if line["kind"] != "shard" or _explains_trouble(line, lines)]
+    lines = [line for line in lines if not line.get("is_aside") and line.get("id") != "masters"]
+    terms = {term for line in lines if line["kind"] in ("role", "entry") for term in line["notes"].values()}
+    if len(terms) == 1:  # Terms matter only where they differ.
+        lines = [line | {"notes": {}} if line["kind"] in ("role", "entry") else line for line in lines]
+    return columns, lines
+
+
+def _explains_trouble(header: Line, lines: Sequence[Line]) -> bool:
+    """Return whether a file's header is in trouble, or is the only part of the file that is short of a copy."""
+    are_chunks_whole = all(set(line["cells"].values()) == {"held"} for line in lines if line["kind"] == "chunk")
+    return bool(header["is_troubled"] or (lines[0]["is_troubled"] and are_chunks_whole))
+
+
+def write_lines(steps: Sequence[Mapping[str, Any]]) -> tuple[list[str], list[Line]]:
+    """Return the columns and the lines of a followed write, with a line for each message."""
+    lines = []
+    for number, step in enumerate(steps, 1):
+        arrows = [
+            _message(a, b, _MESSAGES.get((step["stage"], kind), kind)) | {"is_lost": kind == "lost"}
+            for a, b, kind in step["arrows"]
+            if a != b
+        ]
+        cells = dict.fromkeys(step["roles"], "itself") if step["stage"] == "leader" else step["roles"]
+        first, *others = arrows or [{"kind": "step", "cells": cells}]
+        lines += [first | {"label": f"{number} {step['label']}", "roles": step["roles"]}, *others]
+    ends = (end for step in steps for arrow in step["arrows"] for end in arrow[:2])
+    return list(dict.fromkeys(ends)), lines
+
+
+def _message(source: str, target: str, words: str) -> Line:
+    return {"kind": "step", "label": "", "cells": {target: ""}, "arrow": [source, words]}
