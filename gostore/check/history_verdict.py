@@ -6,7 +6,6 @@ The checkers import this module for the base class of their results. So neither 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from copy import copy
 from dataclasses import dataclass, field, replace
@@ -114,10 +113,5 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
         return CheckResult("not", text, MultilineText(result.text()), time_s, about=about, links=links, **common)
     if reason := why_history_inconclusive(history, result):
         return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
-    size = plural(len(history), "operation") if is_lock else _size_of(result)
+    size = plural(len(history), "operation") if is_lock else "; ".join(filter(None, result._scope()))
     return CheckResult(verdict, f"({size})", **common)
-
-
-def _size_of(result: HistoryResult) -> str:
-    """Return what the first line of a checker's text says after its verdict, without nested parentheses."""
-    return re.sub(r" \((.*?)\)(?=;|$)", r"; \1", result.text().partition(": ")[2], count=1)

@@ -111,15 +111,20 @@ class Consistency:
             "counterexample": needed,
         }
 
-    def text(self) -> str:
-        """Return the verdict as text, with the counterexample if there is one."""
+    def _scope(self) -> tuple[str, ...]:
+        """Return the size of the history, its data model and any remarks, in words."""
         counts = self.counts()
-        label = {HOLDS: self.name, VIOLATED: f"not {self.name}"}.get(self.outcome, "unknown")
         size = f"{_count(len(self.operations), 'operation')} of {_count(counts['clients'], 'client')}"
         model = self.model if self.initial is MODELS_OWN else f"{self.model}, initially {show_value(self.initial)}"
         untested = self.why_untested()
-        remarks = "".join(f"; {remark}" for remark in (self.remark, untested and f"but {untested}") if remark)
-        first = f"{label}: {size} on {_count(counts['keys'], 'key')} ({model}){remarks}"
+        remarks = filter(None, (self.remark, untested and f"but {untested}"))
+        return f"{size} on {_count(counts['keys'], 'key')}", model, *remarks
+
+    def text(self) -> str:
+        """Return the verdict as text, with the counterexample if there is one."""
+        label = {HOLDS: self.name, VIOLATED: f"not {self.name}"}.get(self.outcome, "unknown")
+        size, model, *remarks = self._scope()
+        first = "; ".join([f"{label}: {size} ({model})", *remarks])
         return first if self.violation is None else f"{first}\n{self.violation.text()}"
 
     __str__ = text

@@ -84,6 +84,13 @@ class Linearizability(HistoryVerdict):
         return {"keys": len(self.keys), "steps": self.steps, "keys_not": bad, "initial": first}
 
     @deep_values
+    def _scope(self) -> tuple[str, str]:
+        """Return the size of the history and its data model, in words."""
+        keys = "1 key" if len(self.keys) == 1 else f"{len(self.keys)} keys"
+        model = self.model if self.initial is MODELS_OWN else f"{self.model}, initially {show_value(self.initial)}"
+        return f"{self.operations} operations on {keys}", model
+
+    @deep_values
     def text(self) -> str:
         """Return the verdict as text, with an explanation for each key that is not linearizable or is undecided."""
         labels = {
@@ -92,11 +99,8 @@ class Linearizability(HistoryVerdict):
             Linearizable.UNKNOWN: "unknown",
         }
         unexplained = sum(key.verdict is Linearizable.NOT and key.counterexample is None for key in self.keys)
-        model = self.model
-        if self.initial is not MODELS_OWN:
-            model += f", initially {show_value(self.initial)}"
-        keys = "1 key" if len(self.keys) == 1 else f"{len(self.keys)} keys"
-        lines = [f"{labels[self.verdict]}: {self.operations} operations on {keys} ({model})"]
+        size, model = self._scope()
+        lines = [f"{labels[self.verdict]}: {size} ({model})"]
         for key in self.keys:
             if key.counterexample is not None:
                 lines.append(key.counterexample.text())

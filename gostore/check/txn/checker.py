@@ -184,12 +184,18 @@ class Serializability(HistoryVerdict, TransactionCheckResult):
         return {"dependencies": self.edges, "anomalies": anomalies, "initial": first}
 
     @deep_values
+    def _scope(self) -> tuple[str, str]:
+        """Return the size of the history in words, and its data model if that has a given initial value."""
+        model = "" if self.initial is MODELS_OWN else f"registers, initially {show_value(self.initial)}"
+        return f"{self.transactions} transactions, {self.edges} dependencies", model
+
+    @deep_values
     def text(self) -> str:
         """Return the verdict as text, with the anomalies and their cycles, and the reasons for an unknown result."""
         level = self.level or Serializable.SERIALIZABLE.value
         label = {Serializable.NOT: f"not {level}", Serializable.SERIALIZABLE: level}.get(self.verdict, "unknown")
-        first = "" if self.initial is MODELS_OWN else f" (registers, initially {show_value(self.initial)})"
-        lines = [f"{label}: {self.transactions} transactions, {self.edges} dependencies{first}"]
+        size, model = self._scope()
+        lines = [f"{label}: {size} ({model})" if model else f"{label}: {size}"]
         for anomaly in self.anomalies[:SHOWN_MAX]:
             lines.append(f"{anomaly.name}, so this is not {anomaly.breaks}:")
             lines += [f"  {line}" for line in anomaly.text.splitlines()]

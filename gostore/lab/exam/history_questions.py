@@ -27,7 +27,7 @@ _OPERATIONS_BY_CLIENT: Final = (3, 2, 2)
 _CLIENTS: Final = ("A", "B", "C")
 
 _TEXT: Final = (
-    "Three clients read and write the registers x and y, which start at 0. Each bar is an operation, from its "
+    "{clients} read and write the registers x and y, which start at 0. Each bar is an operation, from its "
     "invocation to its return.",
     "Causal consistency means here that each client can put all writes and its own reads into one order that explains "
     "these reads and respects causality. Different clients may use different orders.",
@@ -48,7 +48,8 @@ def draw_register_history(rng: Random) -> Question:
         *_explain(operations, level),
         points=2,
     )
-    return Question("Consistency models", _TEXT, _figure_of(operations), (part,))
+    text = _TEXT[0].format(clients="Three clients"), _TEXT[1]
+    return Question("Consistency models", text, _figure_of(operations), (part,))
 
 
 def draw_short_histories(rng: Random) -> Question:
@@ -64,7 +65,7 @@ def draw_short_histories(rng: Random) -> Question:
         "Which histories are sequentially consistent, but not linearizable?",
         "Which are causally consistent, but not sequentially consistent?",
     )
-    text = _TEXT[0].replace("Three clients", "Each case is a history in which two clients"), _TEXT[1]
+    text = _TEXT[0].format(clients="Each case is a history in which two clients"), _TEXT[1]
     return Question("Consistency of histories", text, cases.figure(), parts)
 
 

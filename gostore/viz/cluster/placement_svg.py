@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from gostore.cluster.ring import TOKENS, Placement, arcs_of
-from gostore.core.plural import plural
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.svg import svg_of
-from gostore.viz.cluster.view_model import cluster_picture, ring_of
+from gostore.viz.cluster.view_model import cluster_picture, ring_of, title_of
 
 
 def placement_svg(placement: Placement) -> str:
@@ -17,7 +16,7 @@ def placement_svg(placement: Placement) -> str:
     ranges = [[f"{arc.start:016x}", f"{arc.end % TOKENS:016x}", list(map(str, arc.owners))] for arc in arcs]
     graph = ClusterGraph({"name": "", "nodes": nodes, "arcs": ranges})
     picture = cluster_picture(graph)
-    picture["title"] = f"{type(placement).__name__} · {plural(len(nodes), 'node')}"
+    picture["title"] = title_of(type(placement).__name__, nodes)
     for node, (_, data) in zip(picture["nodes"], graph.nodes(), strict=True):
         node["state"] = f"{100 * data['share']:.0f} %"
     return svg_of(picture, ring_of(graph), stable=True)

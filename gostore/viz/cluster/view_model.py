@@ -15,7 +15,7 @@ import math
 import numbers
 import re
 from collections import Counter
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence, Sized
 from itertools import starmap
 from typing import TYPE_CHECKING, Any, Final
 
@@ -75,6 +75,11 @@ def ring_of(graph: nx.DiGraph | ClusterGraph) -> dict[str, Any]:
     return ring
 
 
+def title_of(subject: str, nodes: Sized) -> str:
+    """Return the title of a picture, such as "Raft · 5 nodes"."""
+    return f"{subject} · {plural(len(nodes), 'node')}"
+
+
 def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None = None) -> Picture:
     """Build the view model of a cluster's graph (:func:`gostore.viz.cluster.networkx_graph.graph_of`), without traffic
     or gauges.
@@ -92,7 +97,7 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
     return {
         "mode": "cluster",
         "kind": str(about.get("kind", "store")),
-        "title": f"GoStore · {plural(len(nodes), 'node')}",
+        "title": title_of("GoStore", nodes),
         "name": name,
         "given_name": "" if name == DEFAULT_NAME else name,
         "facts": _headline(about),

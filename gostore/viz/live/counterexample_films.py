@@ -15,7 +15,7 @@ from gostore.protocol.values import short
 from gostore.recordings.recorder import timer_of
 from gostore.testbed.state_history import StateChange
 from gostore.viz.cluster.node_names import labelled_story
-from gostore.viz.cluster.view_model import Picture
+from gostore.viz.cluster.view_model import Picture, title_of
 from gostore.viz.film.captions import Position
 from gostore.viz.film.frames import Film
 from gostore.viz.live.protocol_watch import FLIGHTS_MAX, ProtocolWatch
@@ -109,12 +109,12 @@ def film_counterexample(
         picture["motion"] = picture["motion"] | {"flights": flights, "dots": [], "timers": {}}
         picture["motion"]["time_s"] -= BEFORE_NEXT_STEP_S
         picture |= {
+            "title": title_of(name, picture["nodes"]),
             "uptime": "",
             "is_finished": False,
             "is_routine": False,
             "actor": next((row.node for row in rows), ""),
         }
-        picture["title"] = picture["title"].replace(cluster.protocol, name, 1)
         note = notes[step]
         picture["story"] = (
             _noted(_story(run, rows, changes), note) if step else {"head": "The nodes start.", "more": ""}

@@ -41,7 +41,7 @@ def load_strip(snapshot: Mapping[str, Any]) -> dict[str, Any] | None:
 
 
 def _chart(name: str, unit: str, values: list[float | None]) -> dict[str, Any]:
-    def text(value: float | None) -> str:
+    def text(value: float | None, unit: str = unit) -> str:
         return "none" if value is None else f"{value:,.{1 if 0 < value < 1 else 0}f}{unit}"
 
     peak = max(filter(None, values), default=0.0)
@@ -49,6 +49,6 @@ def _chart(name: str, unit: str, values: list[float | None]) -> dict[str, Any]:
         "name": name,
         "latest": text(values[-1] if values else None),
         "peak": text(peak),
-        "top": text(peak).removesuffix(unit) if peak else "",
+        "top": text(peak, "") if peak else "",
         "bars": [max(4, round(100 * value / peak)) if value else 0 for value in values],  # The least one is visible.
     }

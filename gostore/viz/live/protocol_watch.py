@@ -46,7 +46,7 @@ from gostore.testbed.user_code_cluster import UserCodeCluster
 from gostore.viz.cluster.fault_labels import weight_text
 from gostore.viz.cluster.node_names import labelled_story, labels_in, with_labels
 from gostore.viz.cluster.partitions import running_nodes
-from gostore.viz.cluster.view_model import Picture
+from gostore.viz.cluster.view_model import Picture, title_of
 from gostore.viz.film.frames import FINISHED, Setting
 from gostore.viz.messages.fields import join_fields
 from gostore.viz.protocol_state.attribute_choice import matches
@@ -587,7 +587,7 @@ class ProtocolWatch:
         return f", as from cluster.ask({', '.join(map(repr, (node, *requests[0])))})."
 
     def _describe_cluster(self, picture: Picture) -> None:
-        picture["title"] = picture["title"].replace("GoStore", self.cluster.protocol, 1)
+        picture["title"] = title_of(self.cluster.protocol, picture["nodes"])
         picture["request_kinds"] = self._kinds
         if self.cluster.channels == "synchronous":
             picture["facts"].append(f"round {self.cluster.rounds}")
