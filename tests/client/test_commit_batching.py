@@ -43,7 +43,7 @@ async def outcomes(*coroutines: Any) -> list[Any]:
     return await asyncio.gather(*coroutines, return_exceptions=True)
 
 
-def test_what_is_committed_in_one_turn_shares_a_request(cluster: SimCluster) -> None:
+def test_commits_in_one_iteration_of_the_loop_share_a_request(cluster: SimCluster) -> None:
     async def scenario() -> None:
         store = store_of(cluster, "n2")
         before = await requests(cluster, "n2")
@@ -56,7 +56,7 @@ def test_what_is_committed_in_one_turn_shares_a_request(cluster: SimCluster) -> 
     cluster.run(scenario())
 
 
-def test_each_has_its_own_outcome(cluster: SimCluster) -> None:
+def test_each_commit_of_a_batch_has_its_own_outcome(cluster: SimCluster) -> None:
     async def scenario() -> None:
         store = store_of(cluster)
         (version,) = (await store.commit((), put("old"))).versions.values()
@@ -88,7 +88,7 @@ def test_each_has_its_own_outcome(cluster: SimCluster) -> None:
     cluster.run(scenario())
 
 
-def test_what_comes_together_is_one_entry_unless_an_object_would_be_written_twice() -> None:
+def test_a_batch_is_one_log_entry_unless_it_writes_an_object_twice() -> None:
     with gs.simulate(3, seed=2, db={"shards": 1}) as cluster:
 
         async def scenario() -> None:
@@ -114,7 +114,7 @@ def test_what_comes_together_is_one_entry_unless_an_object_would_be_written_twic
         cluster.run(scenario())
 
 
-def test_what_cannot_be_sent_spoils_nothing(cluster: SimCluster) -> None:
+def test_a_commit_that_cannot_be_sent_does_not_fail_its_batch(cluster: SimCluster) -> None:
     async def scenario() -> None:
         store = store_of(cluster)
         first, wrong, last = await outcomes(
@@ -130,7 +130,7 @@ def test_what_cannot_be_sent_spoils_nothing(cluster: SimCluster) -> None:
     cluster.run(scenario())
 
 
-def test_who_gives_up_takes_nobody_with_it(cluster: SimCluster) -> None:
+def test_a_cancelled_commit_does_not_cancel_its_batch(cluster: SimCluster) -> None:
     async def scenario() -> None:
         store = store_of(cluster)
         tasks = [asyncio.create_task(store.commit((), put(f"k{number}"))) for number in range(5)]
@@ -156,7 +156,7 @@ def test_a_request_id_is_applied_once_in_a_batch_too(cluster: SimCluster) -> Non
     cluster.run(scenario())
 
 
-def test_a_container_that_was_made_anew_is_looked_up_again(cluster: SimCluster) -> None:
+def test_a_recreated_container_is_looked_up_again(cluster: SimCluster) -> None:
     async def scenario() -> None:
         stores = [store_of(cluster, name) for name in ("n1", "n2", "n3")]
         for store in stores:
@@ -171,7 +171,7 @@ def test_a_container_that_was_made_anew_is_looked_up_again(cluster: SimCluster) 
     cluster.run(scenario())
 
 
-def test_who_waits_for_a_lock_keeps_nobody_waiting() -> None:
+def test_a_commit_that_waits_for_a_lock_does_not_delay_its_batch() -> None:
     """A transaction across shards holds its locks while a participant is cut off; the others of a batch pass it."""
     with gs.simulate(3, seed=5, db={"shards": SHARDS}) as cluster:
 
@@ -204,7 +204,7 @@ def test_who_waits_for_a_lock_keeps_nobody_waiting() -> None:
 
 
 @pytest.mark.parametrize("replication", ["primary_backup", "quorum"])
-def test_a_policy_that_takes_one_at_a_time_takes_batches(replication: str) -> None:
+def test_batches_work_under_a_policy_that_commits_one_at_a_time(replication: str) -> None:
     with gs.simulate(3, seed=2, db={"shards": 2, "replication": replication}) as cluster:
 
         async def scenario() -> None:
@@ -229,7 +229,7 @@ def test_batches_are_bounded(cluster: SimCluster) -> None:
     cluster.run(scenario())
 
 
-def test_what_became_of_one_alone_is_found_out_alone() -> None:
+def test_a_failed_or_indefinite_commit_of_a_batch_is_retried_separately() -> None:
     """One of a batch is lost with the lead, of another nobody knows: both go on alone, under their own ids."""
     with gs.simulate(3, seed=3, db={"shards": 1}) as cluster:
 
@@ -260,7 +260,7 @@ def test_what_became_of_one_alone_is_found_out_alone() -> None:
 
 
 @pytest.mark.parametrize("when", ["before it is sent", "while it is on its way"])
-def test_nobody_waits_for_a_connection_that_was_closed(cluster: SimCluster, when: str) -> None:
+def test_closing_the_connection_fails_the_waiting_commits(cluster: SimCluster, when: str) -> None:
     async def scenario() -> None:
         connection, store = cluster._connected(), store_of(cluster)
         tasks = [asyncio.create_task(store.commit((), put(f"k{number}"))) for number in range(3)]
@@ -276,7 +276,9 @@ def test_nobody_waits_for_a_connection_that_was_closed(cluster: SimCluster, when
     cluster.run(scenario())
 
 
-def test_one_who_repeats_a_request_himself_says_so(cluster: SimCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_commit_that_the_caller_marks_as_repeated_fails_indefinitely(
+    cluster: SimCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def scenario() -> None:
         store, request = store_of(cluster), RequestId("me", 1)
         first = await store.commit((), [Write("add", "a", "k", 1)], request_id=request)
@@ -297,7 +299,7 @@ def test_one_who_repeats_a_request_himself_says_so(cluster: SimCluster, monkeypa
 
 
 @pytest.mark.parametrize("function", ["commit", "commits"])
-def test_what_may_have_committed_is_not_refused_for_a_lock(cluster: SimCluster, function: str) -> None:
+def test_a_retry_that_may_have_committed_is_not_refused_for_a_lock(cluster: SimCluster, function: str) -> None:
     """A definite refusal would say that nothing happened (swarm faults, seed 951)."""
 
     async def scenario() -> None:
@@ -323,7 +325,7 @@ def test_what_may_have_committed_is_not_refused_for_a_lock(cluster: SimCluster, 
 
 @pytest.mark.parametrize("function", ["commit", "commits"])
 @pytest.mark.parametrize("writes", [None, 7, ["x"], [["set", 1, 2, [], b"1"]], [[[], {}, None]]])
-def test_what_cannot_be_read_under_the_id_of_a_commit_stops_no_node(function: str, writes: Any) -> None:
+def test_malformed_writes_under_the_id_of_an_earlier_commit_stop_no_node(function: str, writes: Any) -> None:
     """From a node with a mistake: the outcome is that of the commit, and of these writes nothing can be told."""
     with gs.simulate(1, seed=3, db={"shards": 1}) as cluster:
 
@@ -343,7 +345,7 @@ def test_what_cannot_be_read_under_the_id_of_a_commit_stops_no_node(function: st
         assert cluster.nodes["n1"].life.alive
 
 
-def test_a_doubt_of_an_attempt_before_is_not_forgotten() -> None:
+def test_an_indefinite_first_attempt_is_remembered_when_the_retry_fails() -> None:
     """Nobody knows what became of the first attempt; the second one surely fails for one of the two."""
     with gs.simulate(3, seed=3, db={"shards": 1}) as cluster:
 

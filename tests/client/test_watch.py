@@ -40,7 +40,7 @@ def world() -> Iterator[Testbed]:
         ({"key": "k", "timeout_s": 0}, "timeout_s must be .*got 0"),
     ],
 )
-def test_what_makes_no_sense_is_refused_at_once(world: Testbed, what: dict[str, Any], says: str) -> None:
+def test_invalid_arguments_are_refused_at_once(world: Testbed, what: dict[str, Any], says: str) -> None:
     with pytest.raises(BadRequest, match=says):
         world.db.watch("t", **what)
 
@@ -57,7 +57,7 @@ def test_what_makes_no_sense_is_refused_at_once(world: Testbed, what: dict[str, 
         ("t", {"prefix": "", "since": {0: 0, 1: 0, 2: 0, 3: 1 << 40}}, BadRequest, "is only at version"),
     ],
 )
-def test_what_cannot_be_watched_is_refused_when_it_begins(
+def test_an_invalid_target_is_refused_when_the_watch_begins(
     world: Testbed, container: str, what: dict[str, Any], error: type[GoStoreError], says: str
 ) -> None:
     watch = world.db.watch(container, **what)
@@ -87,7 +87,7 @@ def test_a_watch_begins_when_its_block_is_entered(world: Testbed) -> None:
         watch.open_sync()
 
 
-def test_a_watch_goes_on_from_a_version_or_a_position(world: Testbed) -> None:
+def test_a_watch_resumes_from_a_version_or_a_position(world: Testbed) -> None:
     db = world.db
     versions = [db.set_sync("t", "d/since", number) for number in range(5)]
     with db.watch("t", key="d/since", since=versions[1]) as watch:
@@ -158,7 +158,7 @@ def test_a_wait_that_is_cancelled_loses_nothing(world: Testbed) -> None:
     assert asyncio.run(interrupted(world, "t", 30)) == list(range(30))
 
 
-def test_closing_ends_whoever_waits(world: Testbed) -> None:
+def test_closing_a_watch_ends_its_waiting_reader(world: Testbed) -> None:
     async def cell() -> None:
         watch = await world.db.watch("t", key="d/close").open()
 
@@ -182,7 +182,7 @@ def test_closing_ends_whoever_waits(world: Testbed) -> None:
     asyncio.run(cell())
 
 
-def test_what_a_new_leader_does_not_know_is_never_skipped() -> None:
+def test_a_position_beyond_the_log_raises_compacted() -> None:
     """A position that the log does not reach, as after a loss of everything: told, and not waited for in silence."""
     with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
         cluster.db.create_container_sync("t")
@@ -195,7 +195,7 @@ def test_what_a_new_leader_does_not_know_is_never_skipped() -> None:
                 next(watch)
 
 
-def test_where_no_order_is_final_there_are_no_watches() -> None:
+def test_a_policy_without_a_final_order_refuses_watches() -> None:
     with gs.simulate(3, seed=1, db={"shards": 1, "replication": "quorum"}) as cluster:
         cluster.db.create_container_sync("t")
         with pytest.raises(NotSupported, match="no log with a final order"):
@@ -223,7 +223,7 @@ def test_a_notebook_watches(cluster: Testbed) -> None:
 
 
 @pytest.mark.processes
-def test_leaders_die_while_somebody_watches() -> None:
+def test_a_watch_misses_no_change_when_leaders_crash() -> None:
     with gs.launch(3, db={"shards": 2}) as cluster:
         cluster.db.create_container_sync("t")
         place: Any = cluster

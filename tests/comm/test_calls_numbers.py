@@ -57,7 +57,7 @@ def test_no_wait_is_longer_than_the_deadline() -> None:
     assert conversation.calls == {}
 
 
-def test_a_callee_at_work_costs_no_attempt_and_puts_the_next_one_off() -> None:
+def test_a_working_callee_postpones_the_next_attempt_without_using_one() -> None:
     core, conversation = linked()
     call, _ = core.start(conversation, 0.0, 50.0, attempts=1)
     core.sent(call)
@@ -72,7 +72,7 @@ def test_a_callee_at_work_costs_no_attempt_and_puts_the_next_one_off() -> None:
     assert (passive.attempts_left, passive.due_s) == (LIMITS.attempts_max, 9.0)
 
 
-def test_one_who_was_heard_just_now_needs_no_hello() -> None:
+def test_a_callee_that_was_heard_recently_needs_no_hello() -> None:
     for idle_s, expected in ((0.0, calls.SEND), (2.999, calls.SEND), (3.0, calls.HELLO), (1e9, calls.HELLO)):
         core, conversation = linked(now_s=10.0)
         assert core.start(conversation, 10.0 + idle_s, 1e10)[1] == expected
@@ -102,7 +102,7 @@ def test_one_hello_at_a_time_under_one_id_until_it_is_answered() -> None:
     assert again not in (0, hello_id), "an answered hello is over: the next may come at once"
 
 
-def test_numbers_are_given_once_and_count_from_one() -> None:
+def test_call_ids_are_unique_and_start_at_one() -> None:
     core, conversation = Caller(LIMITS, Steady()), CalleeState("b")
     assert core.acknowledged_below(conversation) == 1
     ids = [core.new_id(), core.start(conversation, 0.0, 1.0)[0].id, core.greeting(conversation, 0.0), core.new_id()]
@@ -125,7 +125,7 @@ def test_an_answer_ends_the_call_that_was_sent_and_no_other() -> None:
     assert (len(core), core.next_due_s(), call.done) == (0, None, True)
 
 
-def test_a_peer_that_restarted_takes_with_it_what_was_sent() -> None:
+def test_a_restart_of_the_callee_ends_the_calls_that_were_sent() -> None:
     core, conversation = linked()
     sent, _ = core.start(conversation, 0.0, 5.0)
     core.sent(sent)
@@ -171,7 +171,7 @@ def test_bounds_of_calls_are_what_the_constants_say() -> None:
             core.end(call)
 
 
-def test_what_is_to_be_done_has_one_number_each() -> None:
+def test_the_codes_of_actions_and_verdicts_are_distinct() -> None:
     actions = (calls.WAIT, calls.SEND, calls.HELLO, calls.TIMEOUT)
     verdicts = (calls.RUN, calls.WORKING, calls.RESEND, calls.DROP, calls.REFUSE, calls.FORGOTTEN, calls.UNSEEN)
     assert len(dict.fromkeys((*actions, *verdicts))) == 11
@@ -209,7 +209,7 @@ def test_answers_are_kept_up_to_their_number_in_the_order_of_completion() -> Non
     assert callee._cache.size_bytes == 4
 
 
-def test_what_is_acknowledged_is_released_and_never_run_again() -> None:
+def test_an_acknowledged_call_is_released_and_never_run_again() -> None:
     callee, session = answering()
     for request_id in (3, 1, 2):
         ask(callee, session, request_id, size_bytes=10)
@@ -225,7 +225,7 @@ def test_what_is_acknowledged_is_released_and_never_run_again() -> None:
     assert callee.request(session, session.number, 4, 5) == calls.DROP
 
 
-def test_as_many_run_at_a_time_as_are_kept() -> None:
+def test_running_calls_have_the_same_limit_as_cached_answers() -> None:
     callee, session = answering(kept_max=2)
     number = session.number
     assert [callee.request(session, number, n, 0) for n in (1, 2, 3)] == [calls.RUN, calls.RUN, calls.DROP]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ast
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
 Definition = tuple[str, str]
@@ -88,8 +88,15 @@ def find_edited_tests(earlier: Path, later: Path) -> set[str]:
 
 
 def changed_names(before: dict[str, list[ast.stmt]], after: dict[str, list[ast.stmt]]) -> Iterator[str]:
+    """Yield the names whose statements differ or are gone. A test that was only renamed has not changed."""
+
+    def dump(name: str, statements: Iterable[ast.stmt]) -> str:
+        return "".join(map(ast.dump, statements)).replace(f"name={name!r}", "", 1)
+
+    added = {dump(name, after[name]) for name in after.keys() - before.keys() if name.startswith("test")}
     for name in {*before, IMPLICIT}:
-        if [*map(ast.dump, before.get(name, ()))] != [*map(ast.dump, after.get(name, ()))]:
+        old = dump(name, before.get(name, ()))
+        if old != dump(name, after.get(name, ())) and not (name.startswith("test") and old in added):
             yield name
 
 

@@ -38,7 +38,8 @@ def write_tree(root, files):
     ("file", "old", "new", "edited"),
     [
         ("tests/test_it.py", "== 1", "== 2", "test_value"),
-        ("tests/test_it.py", "test_value", "test_renamed", "test_value"),
+        ("tests/test_it.py", "test_value", "test_renamed", ""),
+        ("tests/test_it.py", "test_value", "disabled", "test_value"),
         ("tests/test_it.py", "# not zero", "\ndef test_added(): pass", ""),
         ("tests/test_it.py", "import product", "import product\npytestmark = []", "test_limit test_size test_value"),
         ("tests/support/helpers.py", "5", "6", "test_limit"),

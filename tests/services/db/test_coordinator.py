@@ -131,7 +131,7 @@ def run(scenario: Callable[[Env], Awaitable[None]]) -> None:
         assert not node.env.tasks.failed
 
 
-def test_what_is_too_large_for_another_shard_is_not_to_be_tried_again() -> None:
+def test_a_part_that_is_too_large_for_a_participant_fails_without_a_retry() -> None:
     async def scenario(env: Env) -> None:
         async def answer(number: int, function: str, args: list[Any]) -> Any:
             if function == "prepare":
@@ -145,7 +145,7 @@ def test_what_is_too_large_for_another_shard_is_not_to_be_tried_again() -> None:
 
 
 @pytest.mark.parametrize("looks", [0, 1])
-def test_a_lead_that_is_lost_and_won_while_a_decision_is_told_ends_what_it_began(looks: int) -> None:
+def test_a_reelected_coordinator_finishes_sending_its_decision(looks: int) -> None:
     """The one that tells it has given up, or does so in this moment; whoever begins again must not rely on it."""
 
     async def scenario(env: Env) -> None:
@@ -170,7 +170,7 @@ def test_a_lead_that_is_lost_and_won_while_a_decision_is_told_ends_what_it_began
     run(scenario)
 
 
-def test_who_was_told_already_is_not_told_again() -> None:
+def test_a_participant_that_has_the_decision_does_not_get_it_again() -> None:
     async def scenario(env: Env) -> None:
         told: list[int] = []
 
@@ -194,7 +194,7 @@ def test_who_was_told_already_is_not_told_again() -> None:
     run(scenario)
 
 
-def test_a_coordinator_that_does_not_answer_delays_no_other_doubt() -> None:
+def test_a_silent_coordinator_delays_no_other_transaction_in_doubt() -> None:
     """Neither those of the same round, nor those that come later."""
 
     async def scenario(env: Env) -> None:
@@ -274,7 +274,7 @@ def test_an_abort_that_a_predecessor_left_is_forgotten_too() -> None:
     run(scenario)
 
 
-def test_a_shard_that_does_not_answer_is_told_by_one_task_until_it_does() -> None:
+def test_a_bounded_number_of_tasks_resend_decisions_to_a_silent_shard() -> None:
     async def scenario(env: Env) -> None:
         other = Other()
         other.hears = False
@@ -298,7 +298,7 @@ def test_a_shard_that_does_not_answer_is_told_by_one_task_until_it_does() -> Non
     run(scenario)
 
 
-def test_more_than_so_many_transactions_that_have_not_ended_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_transactions_beyond_the_limit_of_unfinished_ones_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(coordinator, "COORDINATED_MAX", 5)
 
     async def scenario(env: Env) -> None:
@@ -323,7 +323,7 @@ def test_more_than_so_many_transactions_that_have_not_ended_are_refused(monkeypa
     run(scenario)
 
 
-def test_only_who_serves_refuses_more_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_primary_enforces_the_limit_of_unfinished_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
     """Another replica holds them as well, but must say that it does not serve."""
     monkeypatch.setattr(coordinator, "COORDINATED_MAX", 1)
 
@@ -339,7 +339,7 @@ def test_only_who_serves_refuses_more_transactions(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.parametrize("commit", [True, False])
-def test_what_could_not_be_forgotten_is_forgotten_later(commit: bool) -> None:
+def test_a_failure_to_forget_a_decision_is_retried(commit: bool) -> None:
     async def scenario(env: Env) -> None:
         other = Other()
         other.votes = commit
@@ -377,7 +377,7 @@ def test_what_could_not_be_forgotten_is_forgotten_later(commit: bool) -> None:
     run(scenario)
 
 
-def test_a_decision_that_was_forgotten_though_nobody_was_told_so_is_not_forgotten_twice() -> None:
+def test_a_decision_that_was_forgotten_without_an_acknowledgement_is_not_forgotten_twice() -> None:
     async def scenario(env: Env) -> None:
         shard = Shard(env, Other().answer)
         attempts: list[str] = []
@@ -398,7 +398,7 @@ def test_a_decision_that_was_forgotten_though_nobody_was_told_so_is_not_forgotte
     run(scenario)
 
 
-def test_a_caller_does_not_wait_for_a_coordinator_that_serves_no_more() -> None:
+def test_a_caller_does_not_wait_for_a_deposed_coordinator() -> None:
     """It committed; whoever serves next tells the others."""
 
     async def scenario(env: Env) -> None:

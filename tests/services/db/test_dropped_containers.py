@@ -62,7 +62,7 @@ class Shard:
         return PointRead(ADMITTED, DROPS, self.machine.store.version(ADMITTED, DROPS)).to_wire()
 
 
-def test_a_shard_that_has_forgotten_takes_for_alive_only_what_is_admitted() -> None:
+def test_a_shard_that_has_forgotten_old_drops_accepts_only_admitted_containers() -> None:
     shard = Shard()
     assert shard.set("old@1")[0] == shard.set("live@1")[0] == "ok"
     for one in ("old@1", "x@1"):
@@ -94,7 +94,7 @@ def test_a_shard_that_has_forgotten_takes_for_alive_only_what_is_admitted() -> N
     assert len(shard.machine.store.rows(ADMITTED)) == 1
 
 
-def test_an_admission_of_before_a_drop_is_refused() -> None:
+def test_an_admission_that_predates_a_drop_is_refused() -> None:
     shard = Shard()
     before = shard.drops()
     shard.drop("t@1")
@@ -104,7 +104,7 @@ def test_an_admission_of_before_a_drop_is_refused() -> None:
     assert shard.set("t@1") == ["dropped", "t@1"]
 
 
-def test_what_earlier_releases_logged_means_what_it_meant() -> None:
+def test_the_log_entries_of_earlier_releases_keep_their_meaning() -> None:
     """Replicas of which one replays a log, and another begins with its old snapshot, must agree."""
     shard = Shard()
     for one in range(KEPT + 1):
@@ -117,7 +117,7 @@ def test_what_earlier_releases_logged_means_what_it_meant() -> None:
 
 
 @pytest.mark.parametrize("replication", POLICIES)
-def test_a_node_that_heard_of_nothing_finds_the_container_that_is_there_now(replication: str) -> None:
+def test_a_node_that_missed_a_drop_finds_the_recreated_container(replication: str) -> None:
     async def scenario(cluster: Cluster) -> None:
         db = await begin(cluster)
         other = cluster.services["n1"].database
@@ -153,7 +153,7 @@ def test_a_node_that_heard_of_nothing_finds_the_container_that_is_there_now(repl
     play(scenario, replication=replication, shards=2)
 
 
-def test_a_stale_read_that_is_refused_asks_who_knows(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stale_read_succeeds_at_a_replica_that_has_missed_an_admission(monkeypatch: pytest.MonkeyPatch) -> None:
     """The replica at the node may be the last to hear that the container was admitted."""
 
     async def scenario(cluster: Cluster) -> None:
@@ -171,7 +171,7 @@ def test_a_stale_read_that_is_refused_asks_who_knows(monkeypatch: pytest.MonkeyP
     play(scenario, shards=1)
 
 
-def test_a_container_that_is_alive_stays_so_at_every_node() -> None:
+def test_an_existing_container_stays_usable_at_every_node() -> None:
     """Also where nothing of it is, so that the shard never heard of it."""
 
     async def scenario(cluster: Cluster) -> None:
@@ -212,7 +212,7 @@ def test_a_transaction_that_one_of_its_shards_does_not_admit_is_not_refused_for_
     play(scenario, shards=2)
 
 
-def test_a_container_that_is_dropped_while_it_is_admitted_stays_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_container_that_is_dropped_during_its_admission_stays_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario(cluster: Cluster) -> None:
         db = await begin(cluster)
         await cluster.db("n1").commit([], [put("k", "old")])
@@ -247,7 +247,7 @@ def test_a_container_that_is_dropped_while_it_is_admitted_stays_so(monkeypatch: 
     play(scenario, shards=1)
 
 
-def test_a_failure_to_admit_is_definite_of_a_read_only(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_admission_is_definite_only_for_a_read(monkeypatch: pytest.MonkeyPatch) -> None:
     """A write that was refused may still arrive a second time, when somebody else has admitted the container."""
 
     async def scenario(cluster: Cluster) -> None:
@@ -272,7 +272,7 @@ def test_a_failure_to_admit_is_definite_of_a_read_only(monkeypatch: pytest.Monke
 # watches
 
 
-def test_a_watch_goes_on_when_its_shards_forget() -> None:
+def test_a_watch_continues_when_its_shards_forget_old_drops() -> None:
     with gs.simulate(3, seed=2, db={"shards": 2}) as cluster:
         db = cluster.db
 
@@ -309,7 +309,7 @@ def test_a_watch_goes_on_when_its_shards_forget() -> None:
 # the containers of the system
 
 
-def test_clients_read_the_containers_of_the_system_and_do_not_write_there() -> None:
+def test_system_containers_are_read_only_for_clients() -> None:
     async def scenario(cluster: Cluster) -> None:
         db = await begin(cluster)
         evil = Write("set", ".containers", "evil", 1)
@@ -337,7 +337,7 @@ def test_clients_read_the_containers_of_the_system_and_do_not_write_there() -> N
     play(scenario)
 
 
-def test_an_answer_that_is_too_large_tells_of_a_read_that_nothing_happened() -> None:
+def test_a_read_whose_reply_is_too_large_fails_definitely() -> None:
     settings = {"comm": {"message_size_bytes_max": 256 * KIB}, "db": {"shards": 1, "value_size_bytes_max": 64 * KIB}}
     with gs.simulate(3, seed=1, **settings) as cluster:
         db = cluster.db
@@ -351,7 +351,7 @@ def test_an_answer_that_is_too_large_tells_of_a_read_that_nothing_happened() -> 
             assert len(db.scan_sync("t", limit=3, via=node)) == 3
 
 
-def test_also_when_it_is_too_large_on_its_way_to_the_node(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_read_whose_reply_is_too_large_between_nodes_fails_definitely(monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario(cluster: Cluster) -> None:
         db = await begin(cluster)
 

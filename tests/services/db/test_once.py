@@ -31,7 +31,7 @@ class Requests(ShardLog):
         return int(self.value(key) or 0)
 
 
-def test_a_client_says_what_it_waits_for() -> None:
+def test_a_request_id_carries_the_oldest_pending_sequence_number() -> None:
     ids = RequestIds("me")
     first, second, third = ids.new(), ids.new(), ids.new()
     assert [one.settled_below for one in (first, second, third)] == [1, 1, 1]
@@ -47,14 +47,14 @@ def test_a_client_says_what_it_waits_for() -> None:
 
 
 @pytest.mark.parametrize("wire", [["me", 3, 4], ["me", 3, -1], ["", 3], ["me", 3, 1, 1], ["me", "3"]])
-def test_what_is_no_request_id(wire: list[Any]) -> None:
+def test_a_malformed_request_id_is_refused(wire: list[Any]) -> None:
     with pytest.raises(BadRequest, match="request_id"):
         RequestId.from_wire(wire)
     assert RequestId.from_wire(["me", 3]) == RequestId("me", 3)
     assert RequestId.from_wire(RequestId("me", 3, 2).to_wire()) == RequestId("me", 3, 2)
 
 
-def test_the_first_attempt_that_comes_last_is_not_executed() -> None:
+def test_a_first_attempt_that_arrives_after_its_retry_is_not_executed() -> None:
     log = Requests()
     assert log.ask(["me", 1, True, 1])[0] == "ok"  # the second attempt, by another node
     for sequence in range(2, 10):
@@ -63,14 +63,14 @@ def test_the_first_attempt_that_comes_last_is_not_executed() -> None:
     assert log.count() == 9
 
 
-def test_what_was_given_up_is_not_executed_when_it_comes() -> None:
+def test_an_abandoned_request_that_arrives_late_is_not_executed() -> None:
     log = Requests()
     assert log.ask(["me", 2, False, 2])[0] == "ok"
     assert log.ask(["me", 1, False, 1]) == ["forgotten"]
     assert log.count() == 1
 
 
-def test_what_is_waited_for_may_be_overtaken(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pending_request_may_be_overtaken_by_later_ones(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machine_module, "SESSION_OUTCOMES_MAX", 4)
     log = Requests()
     for sequence in range(2, 50):
@@ -81,7 +81,7 @@ def test_what_is_waited_for_may_be_overtaken(monkeypatch: pytest.MonkeyPatch) ->
     assert log.count() == 49
 
 
-def test_only_what_is_waited_for_is_remembered() -> None:
+def test_only_the_outcomes_of_pending_requests_are_kept() -> None:
     log = Requests()
     for sequence in range(1, 1000):
         log.ask(["me", sequence, False, max(sequence - 5, 1)])
@@ -152,7 +152,7 @@ def test_the_log_of_the_first_version_is_replayed_as_it_was() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1])
-def test_a_node_that_stood_still_executes_nothing_a_second_time(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_paused_node_executes_no_request_twice_when_it_resumes(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """It reads requests from its socket which others have served meanwhile; and much has been done since."""
     monkeypatch.setattr(machine_module, "SESSION_OUTCOMES_MAX", 16)
 
@@ -228,7 +228,7 @@ def test_an_old_request_does_not_reach_a_container_made_again(fault: str, before
 @pytest.mark.parametrize(
     "request_", [[], ["me"], ["me", 1], [[], 1, False], ["me", "1", False], ["me", 1, False, "1"], 7]
 )
-def test_what_is_no_request_id_in_the_log_is_refused_by_all_replicas(request_: Any) -> None:
+def test_a_malformed_request_id_in_the_log_is_refused_by_all_replicas(request_: Any) -> None:
     log = Requests()
     assert log.ask(request_)[:2] == ["error", "bad_request"]
     assert log.count() == 0

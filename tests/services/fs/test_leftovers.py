@@ -55,7 +55,7 @@ class Lost:
 
 
 @pytest.mark.parametrize("happens", [True, False])
-def test_a_commit_in_doubt_is_settled_for_ever(kit: SimpleNamespace, happens: bool) -> None:
+def test_a_commit_with_an_unknown_outcome_cannot_take_effect_after_sealing(kit: SimpleNamespace, happens: bool) -> None:
     """Whatever comes to the log later under its request id: it happened before, or it never will."""
 
     async def main() -> None:
@@ -81,7 +81,7 @@ def test_a_commit_in_doubt_is_settled_for_ever(kit: SimpleNamespace, happens: bo
     kit.run(main)
 
 
-def test_a_commit_whose_caller_went_away_is_settled_too(kit: SimpleNamespace) -> None:
+def test_the_commit_of_a_cancelled_caller_is_sealed(kit: SimpleNamespace) -> None:
     async def main() -> None:
         kv, env, sealed = kit.FakeKeyValue(), kit.make_env("n1"), asyncio.Event()
         await kv.create_container("c")
@@ -105,7 +105,7 @@ def test_a_commit_whose_caller_went_away_is_settled_too(kit: SimpleNamespace) ->
     kit.run(main)
 
 
-def test_sealing_goes_on_until_db_answers_but_not_for_too_many(
+def test_sealing_retries_until_db_answers_for_a_bounded_number_of_commits(
     kit: SimpleNamespace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:
@@ -218,7 +218,7 @@ async def stall(cluster: Any, data: bytes) -> tuple[str, Any]:
     return slow, go_on
 
 
-def test_a_chunk_whose_disk_stalls_while_its_file_is_deleted_is_kept_in_mind(kit: SimpleNamespace) -> None:
+def test_a_chunk_whose_disk_stalls_while_its_file_is_deleted_is_collected_later(kit: SimpleNamespace) -> None:
     """Its writer went on with a majority (swarm faults, seed 237)."""
 
     async def main() -> None:
@@ -253,7 +253,7 @@ def test_a_chunk_that_arrives_when_all_collections_gave_up_is_collected_after_al
     kit.run(main)
 
 
-def test_a_wish_ends_the_pause_between_attempts(kit: SimpleNamespace) -> None:
+def test_a_request_for_a_collection_ends_the_backoff(kit: SimpleNamespace) -> None:
     """One node cannot be reached; what is deleted meanwhile, and what then can be, does not wait for eight attempts."""
 
     async def main() -> None:
@@ -283,7 +283,7 @@ def test_a_wish_ends_the_pause_between_attempts(kit: SimpleNamespace) -> None:
     kit.run(main)
 
 
-def test_a_writer_that_died_and_is_back_before_a_view_shows_it_is_cleaned_up_after(kit: SimpleNamespace) -> None:
+def test_the_garbage_of_a_writer_that_restarts_unnoticed_is_collected(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster() as cluster:
             data = next(
@@ -346,9 +346,7 @@ def test_a_chunk_that_is_stored_while_an_owner_comes_online_gets_its_copy_there(
 
 
 @pytest.mark.parametrize("comes_back", ["never", "later", "in one step"])
-def test_what_was_collected_while_a_node_was_away_does_not_come_back_with_it(
-    kit: SimpleNamespace, comes_back: str
-) -> None:
+def test_a_returning_node_does_not_restore_collected_chunks(kit: SimpleNamespace, comes_back: str) -> None:
     """It was not told that it is away; when it learns so, it hands its copies over, and may hold nothing by the time it
     is online again (swarm faults, seed 3040). Or it never learns that it was away, and just repairs."""
 
@@ -432,7 +430,7 @@ def test_a_copy_that_moves_between_two_lists_of_a_collection_is_collected_by_the
     kit.run(main)
 
 
-def test_a_view_that_changes_in_the_midst_of_a_batch_leaves_no_chunk_of_it_behind(kit: SimpleNamespace) -> None:
+def test_a_view_change_during_a_batch_leaves_no_chunk_misplaced(kit: SimpleNamespace) -> None:
     """The owners were chosen before; some of the puts were sent, and some not, when there was one more."""
 
     async def main() -> None:
@@ -457,7 +455,7 @@ def test_a_view_that_changes_in_the_midst_of_a_batch_leaves_no_chunk_of_it_behin
     kit.run(main)
 
 
-def test_a_collection_that_fails_gives_no_more_work_than_one_that_does_not(kit: SimpleNamespace) -> None:
+def test_failing_collections_keep_to_their_share_of_the_time(kit: SimpleNamespace) -> None:
     """However many wishes there are, at most a fifth of the (virtual) time goes into it."""
 
     async def main() -> None:
@@ -567,7 +565,7 @@ def test_an_outage_during_a_collection_does_not_put_the_next_one_off(kit: Simple
     kit.run(main)
 
 
-def test_whoever_stopped_waiting_for_a_put_collects_again_when_no_older_request_is_waited_for(
+def test_an_abandoned_put_causes_a_collection_once_no_older_request_is_pending(
     kit: SimpleNamespace,
 ) -> None:
     """While one is, its node cannot be told that nobody waits for the put."""
@@ -617,7 +615,7 @@ def test_a_slow_transfer_restarts_the_wait_for_a_put_that_was_abandoned_meanwhil
 
 @pytest.mark.slow
 @pytest.mark.parametrize("deleted", [1, 5])
-def test_what_was_deleted_before_a_long_outage_is_collected_after_it(deleted: int) -> None:
+def test_files_deleted_before_a_long_outage_are_collected_after_it(deleted: int) -> None:
     """Nobody is expelled, and nobody comes back: no change of the view asks for a collection."""
 
     async def main(cluster: Any) -> None:
@@ -652,7 +650,7 @@ def test_what_was_deleted_before_a_long_outage_is_collected_after_it(deleted: in
         cluster.run(main(cluster))
 
 
-def test_a_put_that_comes_out_of_a_cut_connection_after_its_file_is_deleted_is_not_stored() -> None:
+def test_a_put_that_a_partition_delays_until_its_file_is_deleted_is_not_stored() -> None:
     """Its writer had stopped waiting; it lay in a buffer of TCP all the time."""
 
     async def main(cluster: Any) -> None:

@@ -105,7 +105,7 @@ def test_a_master_that_is_cut_off_is_replaced_and_expels_nobody(seed: int, way: 
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_master_that_sleeps_while_another_is_elected_wakes_as_none(seed: int) -> None:
+def test_a_paused_master_steps_down_if_another_was_elected(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
         old = cluster.services["n1"]
@@ -121,7 +121,7 @@ def test_a_master_that_sleeps_while_another_is_elected_wakes_as_none(seed: int) 
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_power_cut_of_all_and_the_group_comes_back_by_itself(seed: int) -> None:
+def test_the_masters_group_recovers_from_a_power_failure_of_all_nodes(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
         before = max(cls.view.epoch for cls in cluster.services.values())
@@ -136,7 +136,7 @@ def test_a_power_cut_of_all_and_the_group_comes_back_by_itself(seed: int) -> Non
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_an_idle_cluster_says_nothing_about_its_masters(seed: int) -> None:
+def test_the_masters_group_of_an_idle_cluster_sends_no_messages(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
         before = [cls.group.statistics() for cls in cluster.services.values()]
@@ -188,7 +188,7 @@ def test_a_last_call_that_failed_is_repeated_although_something_wakes_the_leader
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_who_is_found_dead_during_a_last_call_gets_the_next_one(seed: int) -> None:
+def test_a_node_that_is_found_dead_during_a_last_call_gets_the_next_one(seed: int) -> None:
     """The first goes to n4, which answers when n5 has been found dead: nothing has to be decided after it."""
     with World(seed) as world:
         cluster = settled_cluster(world)
@@ -224,7 +224,7 @@ def hold_a_last_call(world: World, cluster: Cluster) -> Barriers:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_who_answers_right_after_a_last_call_is_not_expelled(seed: int) -> None:
+def test_a_node_that_answers_right_after_a_last_call_is_not_expelled(seed: int) -> None:
     with World(seed) as world:
         cluster = settled_cluster(world)
         before = set(cluster.histories)
@@ -257,7 +257,7 @@ the seeds 8, 22, 26 and 37 had epochs that were numbered twice, by two masters."
 
 @pytest.mark.slow_except("1", "2")
 @pytest.mark.parametrize("seed", SEEDS)
-def test_after_any_faults_all_meet_again_in_one_view(seed: int) -> None:
+def test_all_nodes_converge_on_one_view_after_any_faults(seed: int) -> None:
     assert run(seed).forks == 0
 
 

@@ -108,7 +108,7 @@ def test_a_first_node_that_lost_its_disk_hears_of_its_cluster_in_time(nodes: int
 
 
 @pytest.mark.parametrize(("master", "profile"), [(True, "fast"), (False, "fast"), (False, "lan")])
-def test_who_was_offline_before_the_others_restarted_is_called_as_well(master: bool, profile: str) -> None:
+def test_a_node_that_was_offline_before_the_others_restarted_is_contacted_too(master: bool, profile: str) -> None:
     """Also by those who are left when there is no majority."""
     with simulate(4, seed=1, cls={"expect": 1, "profile": profile}, db={"shards": 2}) as cluster:
 
@@ -157,7 +157,7 @@ def test_restarts_do_not_keep_a_cluster_alive_that_was_founded_by_mistake() -> N
 
 
 @pytest.mark.parametrize("adopted", [False, True])
-def test_a_cluster_in_which_nobody_was_online_yet_is_another_one_as_well(adopted: bool) -> None:
+def test_a_cluster_without_online_members_yet_counts_as_a_separate_cluster(adopted: bool) -> None:
     """``adopted``: the first node was stopped by an earlier release, which wrote the other view into its directory."""
     with simulate(3, seed=1, cls={"expect": 3}, db={"shards": 4}) as cluster:
 
@@ -180,7 +180,7 @@ def test_a_cluster_in_which_nobody_was_online_yet_is_another_one_as_well(adopted
         cluster.run(asyncio.wait_for(scenario(), 120.0))
 
 
-def test_who_joined_a_cluster_founded_by_mistake_is_taken_along() -> None:
+def test_a_node_that_joined_a_cluster_founded_by_mistake_moves_to_the_former_one() -> None:
     """Nobody was online in it, so nothing is lost."""
     with simulate(3, seed=1, cls={"expect": 3, "expect_timeout_s": 60.0}, db={"shards": 4}) as cluster:
 

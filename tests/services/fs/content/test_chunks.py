@@ -48,7 +48,7 @@ def holder(kit: SimpleNamespace) -> tuple[LocalChunks, Any]:
     return LocalChunks(kit.make_env("n1"), blobs, lambda: 5), blobs
 
 
-def test_what_was_promised_after_the_mark_is_kept(kit: SimpleNamespace) -> None:
+def test_a_chunk_that_was_promised_after_a_collections_mark_is_not_removed(kit: SimpleNamespace) -> None:
     async def main() -> None:
         held, _ = holder(kit)
         assert not held.pin(KEY)
@@ -67,7 +67,7 @@ def test_what_was_promised_after_the_mark_is_kept(kit: SimpleNamespace) -> None:
     asyncio.run(main())
 
 
-def test_what_is_being_stored_is_told_to_those_who_ask_for_it(kit: SimpleNamespace) -> None:
+def test_a_listing_includes_arriving_chunks_on_request(kit: SimpleNamespace) -> None:
     async def main() -> None:
         held, blobs = holder(kit)
         assert await held.put(KEY, DATA)
@@ -141,7 +141,7 @@ def test_a_chunk_that_is_being_removed_is_gone_and_a_put_brings_it_back(kit: Sim
     asyncio.run(main())
 
 
-def test_damage_is_told(kit: SimpleNamespace) -> None:
+def test_a_corrupt_chunk_raises_and_is_reported(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster(nodes=1) as cluster:
             node = cluster.nodes["n1"]
@@ -156,7 +156,7 @@ def test_damage_is_told(kit: SimpleNamespace) -> None:
     kit.run(main)
 
 
-def test_functions_between_holders_check_what_they_are_given(kit: SimpleNamespace) -> None:
+def test_the_remote_functions_for_chunks_validate_their_arguments(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster(nodes=2) as cluster:
             call = cluster.nodes["n1"].endpoint.call
@@ -227,7 +227,7 @@ def test_a_write_waits_for_no_owner_that_is_suspected(kit: SimpleNamespace) -> N
     kit.run(main)
 
 
-def test_keys() -> None:
+def test_a_malformed_chunk_key_is_refused() -> None:
     assert checked_key(KEY) == KEY
     for wrong in (KEY[:-1], KEY.upper(), "", 7, None):
         with pytest.raises(BadRequest):

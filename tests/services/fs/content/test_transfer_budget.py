@@ -26,7 +26,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("small")
-def test_places_are_given_in_turn_and_none_is_lost_with_who_gave_up(kit: SimpleNamespace) -> None:
+def test_places_are_granted_in_order_and_a_cancelled_waiter_leaks_none(kit: SimpleNamespace) -> None:
     async def main() -> None:
         room, rng, served = TransferBudget(CHUNK), random.Random(1), []
 

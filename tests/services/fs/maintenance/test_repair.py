@@ -49,7 +49,7 @@ def exact(cluster: Any) -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_after_a_loss_all_copies_come_back_and_reads_go_on(kit: SimpleNamespace, seed: int) -> None:
+def test_the_copies_of_a_lost_node_are_restored_while_reads_succeed(kit: SimpleNamespace, seed: int) -> None:
     async def main() -> None:
         async with kit.Cluster(seed) as cluster:
             contents = await fill(cluster)
@@ -69,7 +69,7 @@ def test_after_a_loss_all_copies_come_back_and_reads_go_on(kit: SimpleNamespace,
 
 @pytest.mark.slow_except("0", "1", "2", "3")
 @pytest.mark.parametrize("seed", range(8))
-def test_nodes_come_and_go_and_copies_follow(kit: SimpleNamespace, seed: int) -> None:
+def test_copies_move_when_nodes_join_and_leave(kit: SimpleNamespace, seed: int) -> None:
     async def main() -> None:
         async with kit.Cluster(seed) as cluster:
             contents = await fill(cluster)
@@ -131,7 +131,7 @@ def test_views_that_arrive_late_and_in_pieces_lose_nothing(kit: SimpleNamespace,
 
 @pytest.mark.slow_except("0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11")
 @pytest.mark.parametrize("seed", then_sweep(range(15), 30))
-def test_a_node_that_comes_back_does_not_bring_back_what_was_deleted(kit: SimpleNamespace, seed: int) -> None:
+def test_a_returning_node_does_not_restore_deleted_chunks(kit: SimpleNamespace, seed: int) -> None:
     """Its repair copies old chunks to their owners while its collection finds that nothing references them."""
 
     async def main() -> None:
@@ -155,7 +155,7 @@ def test_a_node_that_comes_back_does_not_bring_back_what_was_deleted(kit: Simple
     kit.run(main)
 
 
-def test_what_a_dead_writer_left_is_collected_without_anybody_asking(kit: SimpleNamespace) -> None:
+def test_the_chunks_of_a_crashed_writer_are_collected_automatically(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster() as cluster:
             upload = await cluster.ask("n2", "begin", "/f")
@@ -258,7 +258,7 @@ def test_a_writer_with_an_old_view_has_its_chunks_moved(kit: SimpleNamespace) ->
     kit.run(main)
 
 
-def test_a_surplus_copy_goes_only_when_the_owner_has_one(kit: SimpleNamespace) -> None:
+def test_a_surplus_copy_is_deleted_only_after_the_owner_has_a_copy(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster(nodes=2) as cluster:
             data = blob(4096)
@@ -284,7 +284,7 @@ def test_a_surplus_copy_goes_only_when_the_owner_has_one(kit: SimpleNamespace) -
     kit.run(main)
 
 
-def test_nodes_that_take_each_other_for_the_owner_do_not_both_let_go(kit: SimpleNamespace) -> None:
+def test_nodes_that_take_each_other_for_the_owner_do_not_both_delete_their_copies(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster(nodes=2) as cluster:
             data = blob(4096)
@@ -359,7 +359,7 @@ def test_a_copy_that_a_writer_could_not_make_is_made_soon(kit: SimpleNamespace) 
     kit.run(main)
 
 
-def test_a_chunk_that_only_a_stranger_holds_is_found(kit: SimpleNamespace) -> None:
+def test_a_chunk_that_none_of_its_owners_holds_is_found(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster() as cluster:
             data = blob(4096)
@@ -377,7 +377,7 @@ def test_a_chunk_that_only_a_stranger_holds_is_found(kit: SimpleNamespace) -> No
     kit.run(main)
 
 
-def test_a_reader_believes_no_bytes_that_do_not_match(kit: SimpleNamespace) -> None:
+def test_a_reader_rejects_bytes_with_a_wrong_hash(kit: SimpleNamespace) -> None:
     """The holder read them rightly, and they were damaged later."""
 
     async def main() -> None:
@@ -424,7 +424,7 @@ def test_a_chunk_that_is_being_copied_is_not_collected_so_that_its_copy_is_seen(
     kit.run(main)
 
 
-def test_events_tell_of_a_repair(kit: SimpleNamespace) -> None:
+def test_a_repair_publishes_events(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster() as cluster:
             await fill(cluster)
@@ -485,9 +485,7 @@ def test_many_jobs_need_few_tasks(kit: SimpleNamespace) -> None:
 
 @pytest.mark.parametrize("size", [4096, PIN_FIRST_BYTES + 1])
 @pytest.mark.parametrize("met", [True, False])
-def test_what_is_damaged_everywhere_is_whole_when_it_is_written_again(
-    kit: SimpleNamespace, size: int, met: bool
-) -> None:
+def test_writing_a_chunk_again_repairs_all_its_corrupt_copies(kit: SimpleNamespace, size: int, met: bool) -> None:
     """``met``: somebody has read the damaged copies before."""
 
     async def main() -> None:
@@ -598,7 +596,7 @@ def test_a_damaged_copy_of_an_owner_does_not_count(kit: SimpleNamespace, old: bo
     kit.run(main)
 
 
-def test_a_leaving_node_is_not_kept_by_a_file_that_is_lost(kit: SimpleNamespace) -> None:
+def test_a_lost_file_does_not_keep_a_node_from_leaving(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster(nodes=4) as cluster:
             key = (await cluster.ask("n1", "write", "/f", data=blob(4096)))["chunks"][0][0]
@@ -618,7 +616,7 @@ def test_a_leaving_node_is_not_kept_by_a_file_that_is_lost(kit: SimpleNamespace)
     kit.run(main)
 
 
-def test_a_flush_waits_for_a_member_that_is_about_to_come(kit: SimpleNamespace) -> None:
+def test_a_flush_waits_for_a_joining_member(kit: SimpleNamespace) -> None:
     """Its disk may be new: until it is online, it is no owner that could lack a copy."""
 
     async def main() -> None:
@@ -653,7 +651,7 @@ def test_a_lost_file_is_named_with_its_directories_and_versions(kit: SimpleNames
     kit.run(main)
 
 
-def test_what_a_member_that_is_away_may_have_is_not_lost(kit: SimpleNamespace) -> None:
+def test_a_chunk_that_an_offline_member_may_hold_is_not_reported_lost(kit: SimpleNamespace) -> None:
     async def main() -> None:
         async with kit.Cluster(nodes=3) as cluster:
             data = blob(4096)

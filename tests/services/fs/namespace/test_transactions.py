@@ -27,7 +27,7 @@ class Doubtful:
         return CommitResult({0: 7})
 
 
-def test_a_repeat_says_that_it_is_one(kit: SimpleNamespace) -> None:
+def test_a_retried_commit_is_marked_as_a_retry(kit: SimpleNamespace) -> None:
     """So that db refuses it for nothing but what stands in its log."""
 
     async def main() -> None:
@@ -40,7 +40,7 @@ def test_a_repeat_says_that_it_is_one(kit: SimpleNamespace) -> None:
     asyncio.run(main())
 
 
-def test_a_doubt_outlives_what_comes_after_it(kit: SimpleNamespace) -> None:
+def test_an_indefinite_error_is_not_replaced_by_a_later_definite_one(kit: SimpleNamespace) -> None:
     async def main() -> None:
         kv: Any = Doubtful(Timeout("the first"), *(Unavailable("nobody leads") for _ in range(COMMIT_REPEATS_MAX)))
         with pytest.raises(Timeout, match="the first"):

@@ -69,7 +69,7 @@ def test_missing_parents_appear_up_to_the_root(kit: SimpleNamespace) -> None:
     asyncio.run(main())
 
 
-def test_versions_count_and_a_new_file_is_another_one(kit: SimpleNamespace) -> None:
+def test_versions_increase_and_a_recreated_file_gets_a_new_etag(kit: SimpleNamespace) -> None:
     async def main() -> None:
         tree = tree_on(kit, kit.FakeKeyValue())
         first, second = await put(tree, "/f", "1"), await put(tree, "/f", "2")
@@ -112,7 +112,7 @@ def test_files_and_directories_are_not_mixed_up(kit: SimpleNamespace) -> None:
     asyncio.run(main())
 
 
-def test_recursive_removal_takes_pages_and_levels(kit: SimpleNamespace) -> None:
+def test_a_recursive_removal_covers_several_pages_and_levels(kit: SimpleNamespace) -> None:
     async def main() -> None:
         kv = kit.FakeKeyValue()
         tree = tree_on(kit, kv)
@@ -142,7 +142,7 @@ def test_a_deep_tree_is_removed_without_recursion(kit: SimpleNamespace) -> None:
     asyncio.run(main())
 
 
-def test_a_removal_passes_changes_on_its_way(kit: SimpleNamespace) -> None:
+def test_a_recursive_removal_also_removes_files_that_are_created_meanwhile(kit: SimpleNamespace) -> None:
     """Each of the first transactions meets a new file below; the walk begins anew, and takes it too."""
 
     async def main() -> None:
@@ -169,7 +169,7 @@ def test_a_removal_passes_changes_on_its_way(kit: SimpleNamespace) -> None:
     asyncio.run(main())
 
 
-def test_two_removals_of_one_tree_share_it(kit: SimpleNamespace) -> None:
+def test_concurrent_removals_of_a_tree_count_each_entry_once(kit: SimpleNamespace) -> None:
     async def main() -> None:
         kv = kit.FakeKeyValue()
         trees = [tree_on(kit, kv, f"n{number}") for number in range(2)]
@@ -257,7 +257,7 @@ def test_directories_made_in_a_directory_that_is_being_removed(kit: SimpleNamesp
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_a_plain_removal_never_takes_an_acknowledged_file(kit: SimpleNamespace, seed: int) -> None:
+def test_a_nonrecursive_removal_never_deletes_an_acknowledged_file(kit: SimpleNamespace, seed: int) -> None:
     async def main() -> None:
         kv = kit.FakeKeyValue(seed)
         trees = [tree_on(kit, kv, f"n{number}", seed) for number in range(2)]
@@ -292,7 +292,7 @@ def test_two_writers_of_one_file_make_two_versions(kit: SimpleNamespace, seed: i
     asyncio.run(main())
 
 
-def test_a_name_that_never_rests_ends_in_a_conflict(kit: SimpleNamespace) -> None:
+def test_a_write_whose_every_commit_conflicts_raises_conflict(kit: SimpleNamespace) -> None:
     async def main() -> None:
         kv = kit.FakeKeyValue()
         tree = tree_on(kit, kv)
@@ -331,7 +331,7 @@ def test_an_unknown_outcome_is_repeated_and_applied_once(kit: SimpleNamespace, a
     asyncio.run(main())
 
 
-def test_a_repeat_that_did_nothing_leaves_the_doubt(kit: SimpleNamespace) -> None:
+def test_an_error_stays_indefinite_after_a_retry_without_effect(kit: SimpleNamespace) -> None:
     async def main() -> None:
         kv = kit.FakeKeyValue()
         tree = tree_on(kit, kv)
