@@ -70,6 +70,8 @@ def test_pytest_loads_and_calls_tests_from_its_private_package():
 
 
 REPLACING_CONFTEST = """
+import pytest
+
 def pytest_runtest_call(item):
     def compare_outputs(new, saved, **options):
         assert saved == item.cell.outputs
@@ -84,7 +86,11 @@ def pytest_runtest_call(item):
         item.parent.sanitize_patterns["new"] = "old"
         assert item.sanitize("new") == "old"
         assert "traceback" in item.parent.skip_compare
-        reply = item.parent.kernel.kc.execute("", silent=True, user_expressions={"x": "x"}, reply=True, timeout=100)
+        with pytest.raises(Exception, match="no comparison"):
+            item.raise_cell_error("no comparison", "traceback")
+        kernel, timeout_s = item.parent.kernel, item.config.option.nbval_cell_timeout
+        assert kernel.is_alive() and kernel.language in (None, "python")
+        reply = kernel.kc.execute("", silent=True, user_expressions={"x": "x"}, reply=True, timeout=timeout_s)
         return reply["content"]["user_expressions"]["x"]["data"]["text/plain"] == "5"
 
     item.compare_outputs = compare_outputs
