@@ -6,7 +6,8 @@ any source of a view, such as a recorded journal, which never stops.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from gostore.testbed.cluster_state import ClusterState
 
@@ -14,6 +15,16 @@ from gostore.testbed.cluster_state import ClusterState
 def has_stopped(source: object) -> bool:
     """Return whether a cluster was stopped. One that has not started yet was not."""
     return isinstance(source, ClusterState) and source._stopped
+
+
+def is_running(source: object) -> bool:
+    """Return whether a cluster has started, and has not stopped."""
+    return isinstance(source, ClusterState) and source._running
+
+
+def run_sync(cluster: ClusterState, coroutine: Coroutine[Any, Any, None]) -> None:
+    """Run a coroutine on the cluster's event loop, and wait for its end."""
+    cluster._runner.run_sync(coroutine)
 
 
 def has_index(source: object) -> bool:

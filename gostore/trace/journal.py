@@ -571,3 +571,8 @@ def _check_kinds(kinds: Iterable[str] | None) -> frozenset[str] | None:
         if kind not in KINDS:
             raise BadRequest(f"event kind {kind!r} does not exist; existing kinds: {', '.join(sorted(KINDS))}")
     return wanted or None
+
+
+def has_noted_events(journal: Journal) -> bool:
+    """Return whether a journal's events vary between runs, and are noted for nbval (:mod:`gostore.core.varying`)."""
+    return is_noted(journal._runner)

@@ -25,6 +25,7 @@ from gostore.client.files import FsHandle
 from gostore.core.errors import GoStoreError
 from gostore.core.varying import NOTES, TOKEN, NotedDictionary, fingerprint
 from gostore.testbed import Testbed
+from gostore.testbed.view_access import is_running, run_sync
 
 EXCERPT_ITEMS_MIN: Final = 5
 """A dictionary that shares fewer items with a report, and lacks others, may be the user's own."""
@@ -89,8 +90,8 @@ def comparable_outputs(saved: str, new: str) -> tuple[str, str]:
     saved, new = _excuse_values(*_excuse_fields(saved, new))
     if saved != new and re.search(r"[0-9a-f]{13}", new):  # This may be a file's time or ETag.
         for cluster in list(NOTES.clusters):
-            if isinstance(cluster, Testbed) and cluster._running:
-                cluster._runner.run_sync(_note_headers(cluster.fs))
+            if isinstance(cluster, Testbed) and is_running(cluster):
+                run_sync(cluster, _note_headers(cluster.fs))
         saved, new = _excuse_values(saved, new)
     return saved, new
 

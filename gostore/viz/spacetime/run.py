@@ -9,10 +9,10 @@ from functools import cached_property
 from typing import Any
 
 from gostore.core.events import Event
-from gostore.core.varying import is_noted
 from gostore.protocol.values import unpack, unpack_foreign
 from gostore.testbed.state_history import StateChange, StateHistory
 from gostore.trace import Causality, Journal
+from gostore.trace.journal import has_noted_events
 from gostore.viz.cluster.node_names import shown_names
 from gostore.viz.spacetime.bands import injected_faults
 from gostore.viz.spacetime.timeline import NO_STEP, Row, build_timeline
@@ -79,7 +79,7 @@ class Run:
         self.is_complete = not (journal.sampled or journal.forgotten)
         self.owner = journal.owner()
         self._cluster = cluster  # a real cluster has the input logs, so it must live as long as this run
-        self.is_noted = is_noted(journal._runner)
+        self.is_noted = has_noted_events(journal)
         self.is_real = cluster is not None and cluster.backend != "simulation"
         if self.branch is None and cluster is not None:
             self.branch = cluster.take_over
