@@ -32,6 +32,7 @@ class ProcessFaults(TransportFaults):
     def __init__(self, cluster: ProcessClusterBase) -> None:
         super().__init__(cluster, cluster._answers)
         self._cluster = cluster
+        self._paused_after_end: set[str] = set()
 
     def _why_not(self, kind: str) -> str:
         instead = f" ({_INSTEAD[kind]})" if kind in _INSTEAD else ""
@@ -40,6 +41,10 @@ class ProcessFaults(TransportFaults):
     def _check(self, word: str, name: str) -> None:
         life = self._cluster.process_state(name)
         fits = {"kill": life.alive, "pause": life is ProcessState.RUNNING, "resume": life is ProcessState.PAUSED}
+        if self._cluster._has_lost_directory(name):
+            # The node ends itself when it notices the loss. The caller cannot know whether that has happened yet.
+            is_paused = name in self._paused_after_end
+            fits = {"kill": True, "pause": not is_paused, "resume": is_paused}
         if not fits.get(word, True):
             raise BadRequest(f"{word} is not possible: {name} {self._cluster.why_ended(name)}")
 
@@ -47,13 +52,19 @@ class ProcessFaults(TransportFaults):
         await self._cluster._kill_node(name)
 
     async def _restart(self, name: str) -> None:
+        self._paused_after_end.discard(name)
         await self._cluster._restart_node(name)
 
     async def _lose_disk(self, name: str) -> None:
         await self._cluster._lose_disk(name)
 
     async def _pause(self, name: str) -> None:
-        await self._cluster._pause_node(name)
+        if self._cluster._has_lost_directory(name):
+            self._paused_after_end.add(name)
+        else:
+            await self._cluster._pause_node(name)
 
     async def _resume(self, name: str) -> None:
-        await self._cluster._resume_node(name)
+        self._paused_after_end.discard(name)
+        if not self._cluster._has_lost_directory(name):
+            await self._cluster._resume_node(name)

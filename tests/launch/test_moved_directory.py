@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.client import connection
-from gostore.core.errors import ConfigError, GoStoreError
+from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.env import real_env
 
 
@@ -61,3 +61,17 @@ def test_a_cluster_stops_in_a_renamed_folder_and_goes_on_when_it_is_back(tmp_pat
         (tmp_path / "moved").rename(folder)
         cluster.nodes["n1"].restart_sync()
         assert cluster.fs.read_sync("/before") == bytes(100_000)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_faults_accept_a_node_that_has_ended_because_its_directory_was_deleted(tmp_path, monkeypatch):
+    with gs.launch(1, path=tmp_path / "data", db={"shards": 1}) as cluster:
+        monkeypatch.setattr(connection, "TIMEOUT_S", 10)
+        shutil.rmtree(tmp_path / "data" / "n1")
+        with pytest.raises(GoStoreError, match="moved or deleted"):
+            cluster.fs.write_sync("/after", bytes(200_000))
+        for inject in (cluster.faults.pause_sync, cluster.faults.resume_sync, cluster.faults.kill_sync):
+            inject("n1")
+            with pytest.raises(BadRequest, match="is not possible"):
+                inject("n1")
