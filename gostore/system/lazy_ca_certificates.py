@@ -53,3 +53,5 @@ def defer_certificate_loading() -> Iterator[None]:
     finally:
         ssl.SSLContext.load_default_certs = load  # type: ignore[method-assign]
         ssl.SSLContext.set_default_verify_paths = set_paths  # type: ignore[method-assign]
+        if set_paths is super(ssl.SSLContext, ssl.SSLContext).set_default_verify_paths:
+            del ssl.SSLContext.set_default_verify_paths  # The class had only inherited it.

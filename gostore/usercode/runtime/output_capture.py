@@ -4,8 +4,8 @@ Simulated nodes share the streams and loggers of the user's program, so both are
 running. A context variable names it for the tasks of a service. Setting one for each of a protocol's short callbacks
 would slow simulations down, so that node is looked up on the call stack, and only when something is written.
 
-Other threads and tasks keep their ordinary output. The streams are replaced only while nodes run; the two hooks in
-``logging.Logger`` stay, and have no effect outside a node's code.
+Other threads and tasks keep their ordinary output. The streams and two methods of ``logging.Logger`` are replaced only
+while nodes run.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import functools
 import logging
 import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from types import FrameType, SimpleNamespace
@@ -47,7 +47,6 @@ class NodeOutput:
     def __init__(self, note: Callable[[str], None]) -> None:
         self._note = note
         self._unfinished = ""
-        _hook_logging()
 
     def write(self, text: str) -> int:
         *lines, rest = (self._unfinished + text).split("\n")
@@ -128,27 +127,38 @@ class RoutedStream:
 
 
 class _StreamRouting:
-    """Replaces the standard streams for as long as any thread is inside it."""
+    """Replaces the standard streams and the methods of loggers for as long as any thread is inside it."""
 
     def __init__(self) -> None:
         self._streams = {name: RoutedStream() for name in _STREAMS}
         self._lock = threading.Lock()
+        self._logger_hooks: Mapping[str, Any] = {}
         self.users = 0
 
     def __enter__(self) -> None:
         with self._lock:
             self.users += 1
+            if self.users > 1:
+                return
             for name, stream in self._streams.items():
-                if self.users == 1 and getattr(sys, name) is not stream:
+                if getattr(sys, name) is not stream:
                     stream.original = getattr(sys, name)
                     setattr(sys, name, stream)
+            self._logger_hooks = _logger_hooks(logging.Logger.isEnabledFor, logging.Logger.callHandlers)
+            for name, hook in self._logger_hooks.items():
+                setattr(logging.Logger, name, hook)
 
     def __exit__(self, *_: object) -> None:
         with self._lock:
             self.users -= 1
+            if self.users:
+                return
             for name, stream in self._streams.items():
-                if not self.users and getattr(sys, name) is stream:
+                if getattr(sys, name) is stream:
                     setattr(sys, name, stream.original)
+            for name, hook in self._logger_hooks.items():
+                if getattr(logging.Logger, name) is hook:
+                    setattr(logging.Logger, name, hook.__wrapped__)
 
     def is_console(self, stream: object) -> bool:
         originals = [routed.original for routed in self._streams.values()]
@@ -171,15 +181,14 @@ def _with_ancestors(logger: logging.Logger | None) -> Iterator[logging.Logger]:
         logger = logger.parent
 
 
-@functools.cache
-def _hook_logging() -> None:
-    """Send a node's log records to its output instead of the console, from the level INFO on, as in a node's process.
+@functools.lru_cache(maxsize=1)
+def _logger_hooks(is_enabled_for: Callable[..., bool], call_handlers: Callable[..., None]) -> Mapping[str, Any]:
+    """Return methods that send a node's log records to its output instead of the console, from the level INFO on.
 
     A handler on the root logger could do neither without changing the logging of the user's program.
     """
-    is_enabled_for = logging.Logger.isEnabledFor
-    call_handlers = logging.Logger.callHandlers
 
+    @functools.wraps(is_enabled_for)
     def is_enabled_on_node(self: logging.Logger, level: int) -> bool:
         if is_enabled_for(self, level):
             return True
@@ -187,6 +196,7 @@ def _hook_logging() -> None:
             return False
         return not any(logger.level for logger in _with_ancestors(self) if logger is not logging.root)
 
+    @functools.wraps(call_handlers)
     def call_handlers_on_node(self: logging.Logger, record: logging.LogRecord) -> None:
         output = _output_for(self)
         if output is None:
@@ -201,5 +211,4 @@ def _hook_logging() -> None:
             if not logger.propagate:
                 break
 
-    logging.Logger.isEnabledFor = is_enabled_on_node  # type: ignore[method-assign]
-    logging.Logger.callHandlers = call_handlers_on_node  # type: ignore[method-assign]
+    return {"isEnabledFor": is_enabled_on_node, "callHandlers": call_handlers_on_node}
