@@ -57,6 +57,10 @@ CORRECTED: dict[str, Change] = {
         "(('IsADirectory', False), True)",
         ManualQuote("docs/reference/api-store.md", "If it is true, the call has had no effect, and never will."),
     ),
+    "post3904/searches/successive_dates": Change(
+        "('holds', True)",
+        Disproof("no time passes between two readings of datetime.now()", "time passes, as in a real program"),
+    ),
 }
 """The programs whose stored result was wrong, each with the evidence. A result that is merely better is a break."""
 

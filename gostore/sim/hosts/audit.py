@@ -28,6 +28,7 @@ from gostore.sim.hosts.files import DEVICES, FIRST_DESCRIPTOR
 from gostore.sim.hosts.modules import responsible_process
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process
 from gostore.sim.machines.determinism_guard import forbid
+from gostore.system.original_functions import find_original
 
 SQLITE_VFS: Final = "gostore"
 
@@ -141,9 +142,11 @@ def refusals() -> Iterator[Replacement]:
                     importlib.import_module(module), name, f"{module}.{name} is not simulated; use sockets and hosts"
                 )
     # The guard refuses it too, but not during an import.
-    yield _refusal(subprocess.Popen, "__init__", "subprocess.Popen cannot start another process; run it as a host")
+    popen = find_original(subprocess, "Popen")
+    yield _refusal(popen, "__init__", "subprocess.Popen cannot start another process; run it as a host")
+    real_socket = find_original(socket, "socket")
     for name in ("send", "sendall", "recv", "recv_into", "recvfrom", "_accept", "listen", "shutdown"):
-        yield _refusal(socket.socket, name, f"socket.{name} would use a real socket; create the socket on the host")
+        yield _refusal(real_socket, name, f"socket.{name} would use a real socket; create the socket on the host")
     for kind, name in (("epoll", "register"), ("kqueue", "control")):
         yield _refusal(getattr(select, kind, None), name, f"select.{kind} is not simulated; use the module selectors")
     for stream in (io.FileIO, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper):

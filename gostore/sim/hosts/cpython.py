@@ -101,6 +101,7 @@ def _address(function: Any) -> int:
 
 def _builtin_fields(function: Any) -> Any:
     """Return ``m_ml``, ``m_self``, ``m_module``, ``m_weakreflist`` and ``vectorcall`` of a built-in function."""
+    _require(issubclass(type(function), BuiltinFunctionType), f"objects of the type {type(function).__name__}")
     fields = _object_words(function, 5)
     has_size = BuiltinFunctionType.__basicsize__ == object.__basicsize__ + ctypes.sizeof(fields)
     _require(has_size and fields[1] == id(function.__self__), "built-in functions")
@@ -127,9 +128,10 @@ def unpatched(function: Function) -> Function:
 
 
 def can_redirect(function: object) -> bool:
-    if isinstance(function, FunctionType):
+    """Return whether :func:`redirection` accepts this object. A mock would deceive ``isinstance``."""
+    if type(function) is FunctionType:
         return function.__closure__ is None
-    return isinstance(function, BuiltinFunctionType | MethodType)
+    return issubclass(type(function), BuiltinFunctionType | MethodType)
 
 
 def redirection(function: Function, target: Function) -> Patch:
@@ -177,7 +179,7 @@ def _builtin_redirection(function: Function, target: Function) -> Patch:
 
 def _method_redirection(method: MethodType, target: Function) -> Patch:
     fields = _object_words(method, 1)
-    _require(fields[0] == id(method.__func__), "methods")
+    _require(type(method) is MethodType and fields[0] == id(method.__func__), "methods")
 
     @functools.wraps(method.__func__)
     def call(_: object, /, *args: Any, **options: Any) -> Any:
@@ -212,8 +214,14 @@ def class_method_redirection(method: Any, target: Function, on_error: Callable[[
     if definition.flags & _METH_FASTCALL:
         parameters += [ctypes.c_ssize_t, _WORD]
     callback = ctypes.PYFUNCTYPE(_WORD, *parameters)(call)
-    write = functools.partial(setattr, definition, "function")
-    return Patch(functools.partial(write, _address(callback)), functools.partial(write, definition.function), callback)
+    address = _address(callback)
+    saved: list[int] = []
+
+    def apply() -> None:
+        saved.append(definition.function)  # time-machine changes the same pointer while it travels.
+        definition.function = address
+
+    return Patch(apply, lambda: setattr(definition, "function", saved.pop()), callback)
 
 
 def assignment(owner: Any, name: str, value: object) -> Patch:

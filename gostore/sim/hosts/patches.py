@@ -11,7 +11,7 @@ A fault search borrows the redirected clocks and random functions for its test, 
 from __future__ import annotations
 
 import functools
-import os
+import random
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -35,6 +35,7 @@ from gostore.sim.hosts.cpython import Function, Patch, assignment, can_redirect,
 from gostore.sim.hosts.libraries import extensions, numpy_support, process_pool, set_order, worker_pools
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, real_thread_id
 from gostore.sim.machines import determinism_guard
+from gostore.system.original_functions import find_original
 
 _GUARDED: Final = {(owner, name): new for owner, name, new in determinism_guard._PATCHES}
 _SIMULATED: Final = (event_loop, file_objects, finalizers, main_thread, modules, output, selector, socket_objects)
@@ -89,9 +90,7 @@ def _find_reader(module: ModuleType) -> Any:
 def _patches_for(replacement: Replacement, find_process: FindProcess) -> Iterator[Patch]:
     owner, name, simulated = replacement
     guard = _GUARDED.get((owner, name))
-    function = getattr(guard, "__wrapped__", None) or getattr(owner, name, None)
-    if owner is os:  # a test may have mocked the name at this moment
-        function = getattr(sys.modules[os.name], name, function)
+    function = find_original(owner, name)
     if function is None:
         return  # this system or version lacks it
     if isinstance(owner, ModuleType) and can_redirect(function):
@@ -102,6 +101,8 @@ def _patches_for(replacement: Replacement, find_process: FindProcess) -> Iterato
         if (owner, name) in sources.LENT:
             find_reader = functools.partial(_find_reader, owner)
             _lent_patches.append(redirection(function, _dispatcher(simulated, otherwise, find_reader)))
+            if owner is random:  # networkx calls the methods of the generator behind the module's functions.
+                _lent_patches.append(assignment(vars(random)["_inst"], name, function))
         else:
             yield redirection(function, _dispatcher(simulated, otherwise, find_process))
         return

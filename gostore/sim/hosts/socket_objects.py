@@ -18,12 +18,13 @@ from gostore.sim.hosts.tcp import TcpEnd, os_error
 from gostore.sim.machines.determinism_guard import forbid
 from gostore.sim.machines.net import ANY, LOOPBACK
 from gostore.sim.machines.sockets import SocketAddress
+from gostore.system.original_functions import find_original
 
 _NONBLOCK: Final = getattr(socket, "SOCK_NONBLOCK", 0)
 _TYPE_FLAGS: Final = _NONBLOCK | getattr(socket, "SOCK_CLOEXEC", 0)
 _DONTWAIT: Final = getattr(socket, "MSG_DONTWAIT", 0)
 _KNOWN_FLAGS: Final = int(socket.MSG_PEEK | socket.MSG_WAITALL | _DONTWAIT | getattr(socket, "MSG_NOSIGNAL", 0))
-_Socket: Final[Any] = socket.socket  # its stubs overload most methods
+_Socket: Final[Any] = find_original(socket, "socket")
 
 
 class _Defaults:
@@ -245,7 +246,7 @@ class HostSocket(_Socket):  # type: ignore[misc]
 def _new_socket(process: HostProcess, cls: Any, *args: Any, **options: Any) -> Any:
     if cls.__module__ == "ssl":
         forbid("SSLContext.wrap_socket gives OpenSSL a real socket; use TLS through asyncio, or turn it off")
-    if cls is socket.socket:
+    if cls is _Socket:
         cls = HostSocket
     elif not issubclass(cls, HostSocket):
         cls = type(cls.__name__, (cls, HostSocket), {})
@@ -297,7 +298,7 @@ def replacements() -> Iterator[Replacement | Patch]:
     if sys.platform == "emscripten":  # it lacks these options of Linux, which asyncio sets
         yield assignment(socket, "SO_REUSEADDR", 2)
         yield assignment(socket, "SO_REUSEPORT", 15)
-    yield Replacement(socket.socket, "__new__", _new_socket)
+    yield Replacement(_Socket, "__new__", _new_socket)
     yield Replacement(socket, "socketpair", _socket_pair)
     yield Replacement(socket, "dup", _duplicate)
     yield Replacement(socket, "fromfd", _from_descriptor)

@@ -16,6 +16,7 @@ from typing import Any, Final
 from gostore.sim.hosts.cpython import Function, Patch, assignment, class_method_redirection
 from gostore.sim.hosts.process import HostProcess, Replacement, current_process, report_callback_error
 from gostore.sim.machines import determinism_guard
+from gostore.system.original_functions import find_original
 from gostore.usercode.module_origin import is_library, is_standard_library
 from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS, STEADY_CLOCKS, TIME_CONVERTERS
 
@@ -24,13 +25,14 @@ LENT: Final = {
     *((time, name) for name in (*TIME_CONVERTERS, "asctime", "strftime")),
     *((random, name) for name in RANDOM_FUNCTIONS),
     (os, "urandom"),
+    (uuid, "uuid1"),
 }
 """The functions that a fault search borrows. Without the CPU clocks, a test can still measure its own cost."""
 
 
 def _wall_s(process: HostProcess) -> float:
     process.count_clock_reading()
-    return process.wall_s()
+    return process.wall_s() + process.scheduler.readings.ahead_s(process.scheduler)
 
 
 def _monotonic_s(process: HostProcess) -> float:
@@ -59,11 +61,17 @@ def _strftime(process: HostProcess, template: str, moment: Any = None) -> Any:
     return time.strftime(template, time.localtime()) if moment is None else NotImplemented
 
 
-# These go through time.time(), so they are right on real threads too.
+# These go through the redirected time.time(), so they are right on real threads too.
+
+
+def _date_s() -> float:
+    if (process := current_process()) is not None:  # A host's time.time() cannot tell how it was imported.
+        process.scheduler.readings.count(process.scheduler)
+    return float(find_original(time, "time")())
 
 
 def _now(cls: type[datetime.datetime], tz: datetime.tzinfo | None = None) -> datetime.datetime:
-    return cls.fromtimestamp(time.time(), tz)
+    return cls.fromtimestamp(_date_s(), tz)
 
 
 def _utcnow(cls: type[datetime.datetime]) -> datetime.datetime:
@@ -71,7 +79,7 @@ def _utcnow(cls: type[datetime.datetime]) -> datetime.datetime:
 
 
 def _today(cls: type[datetime.date]) -> datetime.date:
-    return cls.fromtimestamp(time.time())
+    return cls.fromtimestamp(_date_s())
 
 
 def _seed(process: HostProcess, generator: random.Random, a: Any = None, version: int = 2) -> None:
@@ -81,7 +89,9 @@ def _seed(process: HostProcess, generator: random.Random, a: Any = None, version
 def _uuid1(process: HostProcess, node: int | None = None, clock_seq: int | None = None) -> uuid.UUID:
     wall_s = _wall_s(process)
     sequence = int.from_bytes(process.entropy(2)) if clock_seq is None else clock_seq
-    return determinism_guard.time_based_uuid(wall_s, sequence, uuid.getnode() if node is None else node)
+    if node is None:  # Outside a host, getnode() would ask the operating system.
+        node = uuid.getnode() if process is current_process() else int.from_bytes(process.entropy(6))
+    return determinism_guard.time_based_uuid(wall_s, sequence, node)
 
 
 def _of_generator(name: str) -> Function:
@@ -89,10 +99,11 @@ def _of_generator(name: str) -> Function:
 
 
 def datetime_patches() -> Iterator[Patch]:
-    yield class_method_redirection(datetime.datetime.now, _now, report_callback_error)
-    yield class_method_redirection(datetime.datetime.utcnow, _utcnow, report_callback_error)
-    yield class_method_redirection(datetime.date.today, _today, report_callback_error)
-    yield assignment(datetime.datetime, "now", classmethod(_now))  # so that a wrong argument raises the usual error
+    moment = find_original(datetime, "datetime")
+    yield class_method_redirection(moment.now, _now, report_callback_error)
+    yield class_method_redirection(moment.utcnow, _utcnow, report_callback_error)
+    yield class_method_redirection(find_original(datetime, "date").today, _today, report_callback_error)
+    yield assignment(moment, "now", classmethod(_now))  # so that a wrong argument raises the usual error
 
 
 def replacements() -> Iterator[Replacement | Patch]:
@@ -110,8 +121,8 @@ def replacements() -> Iterator[Replacement | Patch]:
     yield Replacement(os, "urandom", lambda process, size: process.entropy(size))
     yield Replacement(os, "getrandom", lambda process, size, flags=0: process.entropy(size))
     yield Replacement(sys.modules.get("ssl"), "RAND_bytes", lambda process, size: process.entropy(size))
-    yield assignment(random, "_urandom", os.urandom)
-    yield Replacement(random.Random, "seed", _seed)
+    yield assignment(random, "_urandom", find_original(os, "urandom"))
+    yield Replacement(find_original(random, "Random"), "seed", _seed)
     yield from (Replacement(random, name, _of_generator(name)) for name in RANDOM_FUNCTIONS)
     yield Replacement(uuid, "uuid1", _uuid1)
     yield Replacement(uuid, "getnode", lambda process: process.host.index)

@@ -25,6 +25,7 @@ from gostore.sim.hosts.libraries.worker_pools import note_waiting, refuse_dead_w
 from gostore.sim.hosts.process import HostProcess, HostThread, Kernel, Replacement
 from gostore.sim.machines.determinism_guard import forbid
 from gostore.sim.machines.errors import DeterminismError
+from gostore.system.original_functions import find_original
 
 REAL_WAIT_S: Final = 5.0
 """The longest real time for which a host waits for a lock that a real thread holds."""
@@ -254,9 +255,8 @@ def replacements() -> Iterator[Replacement | Patch]:
     yield Replacement(queue.SimpleQueue, "put", _put)
     yield Replacement(queue.SimpleQueue, "put_nowait", _put)
     yield Replacement(queue.SimpleQueue, "get", _get)
-    yield Replacement(threading.Thread, "start", _start)
-    yield Replacement(threading.Thread, "join", _join)
-    yield Replacement(threading.Thread, "is_alive", _is_alive)
+    for name, method in (("start", _start), ("join", _join), ("is_alive", _is_alive)):
+        yield Replacement(find_original(threading, "Thread"), name, method)
     yield Replacement(_thread, "start_new_thread", _start_function)
     yield Replacement(_thread, "get_ident", lambda process: process.thread.ident)
     yield Replacement(_thread, "get_native_id", lambda process: process.thread.ident)

@@ -31,6 +31,7 @@ from gostore.sim.hosts.threads import release_locks_of_dead
 from gostore.sim.machines import determinism_guard, finalizer_suppression
 from gostore.sim.machines.loop import SimTask
 from gostore.sim.machines.world import SimNode, World
+from gostore.usercode.runtime.nondeterministic_functions import UUID_STATE
 
 ABANDONED_WAIT_S: Final = 5.0
 """How long the garbage collector waits for the carrier thread to free a simulation that nobody has closed."""
@@ -38,9 +39,7 @@ ABANDONED_WAIT_S: Final = 5.0
 _PROCESS_STATE: Final = (
     (asyncio.events, "_event_loop_policy"),
     (platform, "_uname_cache"),
-    (uuid, "_last_timestamp_v6"),
-    (uuid, "_last_timestamp_v7"),
-    (uuid, "_last_counter_v7"),
+    *((uuid, name) for name in UUID_STATE),
 )
 """The globals of the standard library that are None in a new process."""
 

@@ -41,6 +41,7 @@ from threading import get_ident
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from gostore.sim.machines.errors import DeterminismError
+from gostore.system.original_functions import find_original
 from gostore.usercode.runtime.nondeterministic_functions import RANDOM_FUNCTIONS, STEADY_CLOCKS, TIME_CONVERTERS
 
 if TYPE_CHECKING:
@@ -158,19 +159,17 @@ def _virtual_time(real: Callable[[], Any], convert: Callable[[Scheduler], Any]) 
     return patched
 
 
-def _defaults_to_now(real: Callable[..., Any], position: int) -> Callable[..., Any]:
-    """Wrap a ``time`` function so that, in a simulation, its argument at ``position`` defaults to the virtual time."""
+def _defaults_to_now(real: Callable[..., Any], name: str, wall_s: Callable[[Scheduler], float]) -> Callable[..., Any]:
+    """Wrap a ``time`` function so that, in a simulation, its last argument defaults to the virtual time."""
+    position = 1 if name == "strftime" else 0
 
     @functools.wraps(real)
     def patched(*args: Any) -> Any:
         world = _worlds.get(get_ident())
         if world is None or (len(args) > position and args[position] is not None):
             return real(*args)
-        if real is _real_strftime:
-            return real(*args, time.localtime(world.wall_s()))
-        if real is _real_asctime:
-            return real(time.localtime(world.wall_s()))
-        return real(world.wall_s())
+        now_s = wall_s(world)
+        return real(*args[:position], now_s if name in TIME_CONVERTERS else time.localtime(now_s))
 
     return patched
 
@@ -230,10 +229,8 @@ def _seed(self: random.Random, a: Any = None, version: int = 2) -> None:
     _real_seed(self, a, version)
 
 
-_real_new_socket = socket.socket.__new__
-_real_seed = random.Random.seed
-_real_strftime = time.strftime
-_real_asctime = time.asctime
+_real_new_socket = find_original(socket, "socket").__new__
+_real_seed = find_original(find_original(random, "Random"), "seed")
 
 _UUID_EPOCH = 0x01B21DD213814000  # the Unix epoch in a time-based UUID
 
@@ -246,42 +243,42 @@ _PROCESSES = "simulated code cannot start another process"
 def _patches() -> list[tuple[Any, str, Any]]:
     """Return all patches of the guard, each as (owner, name of the attribute, replacement)."""
 
-    def seconds(world: Scheduler) -> float:
-        return world.now
+    def wall_s(world: Scheduler) -> float:
+        return world.wall_s() + world.readings.ahead_s(world)
 
-    def nanoseconds(world: Scheduler) -> int:
-        return round(world.now * 1e9)
+    def steady_s(world: Scheduler) -> float:
+        return world.now + world.readings.ahead_s(world)
+
+    def in_nanoseconds(clock: Callable[[Scheduler], float]) -> Callable[[Scheduler], int]:
+        return lambda world: round(clock(world) * 1e9)
+
+    def patch(owner: Any, name: str, wrap: Callable[..., Any], *args: Any) -> None:
+        if (real := find_original(owner, name)) is not None:  # Python in the browser has no thread_time, for example.
+            patches.append((owner, name, wrap(real, *args)))
 
     patches: list[tuple[Any, str, Any]] = [
-        (time, "time", _virtual_time(time.time, lambda world: world.wall_s())),
-        (time, "time_ns", _virtual_time(time.time_ns, lambda world: round(world.wall_s() * 1e9))),
-        (time, "sleep", _forbidden(time.sleep, "time.sleep blocks the whole simulation; use asyncio.sleep")),
-        *((time, name, _defaults_to_now(getattr(time, name), 0)) for name in TIME_CONVERTERS),
-        (time, "asctime", _defaults_to_now(time.asctime, 0)),
-        (time, "strftime", _defaults_to_now(time.strftime, 1)),
-        (os, "urandom", _forbidden(os.urandom, _ENTROPY, _seeded_bytes)),
-        (random, "_urandom", _forbidden(os.urandom, _ENTROPY, _seeded_bytes)),
-        (uuid, "uuid1", _forbidden(uuid.uuid1, _ENTROPY, _seeded_uuid1)),
-        (threading.Thread, "start", _forbidden(threading.Thread.start, _THREADS)),
-        (_thread, "start_new_thread", _forbidden(_thread.start_new_thread, _THREADS)),
-        (subprocess.Popen, "__init__", _forbidden(subprocess.Popen.__init__, _PROCESSES)),
-        (random.Random, "seed", _seed),
-        (socket.socket, "__new__", staticmethod(_new_socket)),
+        (find_original(random, "Random"), "seed", _seed),
+        (find_original(socket, "socket"), "__new__", staticmethod(_new_socket)),
+        (random, "_urandom", _forbidden(find_original(os, "urandom"), _ENTROPY, _seeded_bytes)),
     ]
-    for clock in STEADY_CLOCKS:
-        if hasattr(time, clock):  # Python in the browser has no thread_time
-            patches.append((time, clock, _virtual_time(getattr(time, clock), seconds)))
-            patches.append((time, f"{clock}_ns", _virtual_time(getattr(time, f"{clock}_ns"), nanoseconds)))
+    for name, clock in {"time": wall_s, **dict.fromkeys(STEADY_CLOCKS, steady_s)}.items():
+        patch(time, name, _virtual_time, clock)
+        patch(time, f"{name}_ns", _virtual_time, in_nanoseconds(clock))
+    for name in (*TIME_CONVERTERS, "asctime", "strftime"):
+        patch(time, name, _defaults_to_now, name, wall_s)
+    patch(time, "sleep", _forbidden, "time.sleep blocks the whole simulation; use asyncio.sleep")
+    patch(os, "urandom", _forbidden, _ENTROPY, _seeded_bytes)
+    patch(uuid, "uuid1", _forbidden, _ENTROPY, _seeded_uuid1)
+    patch(find_original(threading, "Thread"), "start", _forbidden, _THREADS)
+    patch(_thread, "start_new_thread", _forbidden, _THREADS)
+    patch(find_original(subprocess, "Popen"), "__init__", _forbidden, _PROCESSES)
     for name, what in (("getrandom", _ENTROPY), ("fork", _PROCESSES), ("posix_spawn", _PROCESSES)):
-        if hasattr(os, name):
-            patches.append((os, name, _forbidden(getattr(os, name), what)))
+        patch(os, name, _forbidden, what)
     for name in ("socketpair", "fromfd", "getaddrinfo", "gethostbyname", "gethostbyaddr", "getnameinfo"):
-        what = f"socket.{name} calls the operating system; use the event loop's methods"
-        patches.append((socket, name, _forbidden(getattr(socket, name), what)))
+        patch(socket, name, _forbidden, f"socket.{name} calls the operating system; use the event loop's methods")
     for name in RANDOM_FUNCTIONS:
         what = f"random.{name} uses the generator that the whole process shares; {_SEEDED}"
-        seeded = functools.partial(_seeded_draw, name)
-        patches.append((random, name, _forbidden(getattr(random, name), what, seeded)))
+        patch(random, name, _forbidden, what, functools.partial(_seeded_draw, name))
     return patches
 
 

@@ -38,6 +38,7 @@ from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Any
 
 from gostore.sim.machines import determinism_guard
+from gostore.sim.machines.clock_readings import ClockReadings
 from gostore.sim.machines.errors import BreakpointReached, SimulationError, seed_time_suffix
 from gostore.sim.machines.trace import Trace
 from gostore.usercode.runtime import virtual_time
@@ -98,6 +99,7 @@ class Scheduler:
         "on_uncaught",
         "pause_at",
         "predicate",
+        "readings",
         "running",
         "seed",
         "seq",
@@ -129,6 +131,7 @@ class Scheduler:
         self.on_uncaught: Callable[[str, BaseException], None] | None = None  # gets a node's name and its error
         self.around: Callable[[], AbstractContextManager[None]] = nullcontext  # entered inside the determinism guard
         self.user_random: determinism_guard.UserRandom | None = None  # without it, `random` and `uuid` are forbidden
+        self.readings = ClockReadings()
         self.cancelled = 0
         self.heap: list[Entry] = []
         self._library_random: random.Random | None = None

@@ -1,7 +1,9 @@
 """The clocks and random numbers of a fault search's test, however the test has imported them.
 
 The determinism guard replaces attributes of modules, which misses ``from time import time`` and ``datetime.now()``.
-Simulated hosts redirect the function objects themselves, so the search borrows their patches.
+Simulated hosts redirect the function objects themselves, so the search borrows their patches. The readings that these
+patches answer take time (:mod:`gostore.sim.machines.clock_readings`). Those of ``time.time()`` take none, so that they
+keep the values of released seeds.
 """
 
 from __future__ import annotations
@@ -11,8 +13,10 @@ import os
 import random
 import sys
 import time
+import uuid
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from contextvars import ContextVar
 from types import ModuleType
 from typing import Final
 
@@ -20,8 +24,12 @@ from gostore.core.errors import NotSupported
 from gostore.sim.machines.determinism_guard import current_scheduler
 from gostore.sim.machines.scheduler import Scheduler
 from gostore.usercode.module_origin import imported
+from gostore.usercode.runtime.nondeterministic_functions import UUID_STATE
 
 REAL_CLOCKS: Final = "Note: on this Python, datetime.now() and `from time import ...` read the real clock."
+
+_NAMED_CLOCKS: Final = [name + unit for name in ("time", "monotonic", "perf_counter") for unit in ("", "_ns")]
+_IS_READ_BY_NAME: Final = ContextVar("is read by name", default=False)
 
 
 @functools.cache
@@ -38,9 +46,10 @@ class ProgramSources:
     """Has the members of a host's process that :mod:`gostore.sim.hosts.sources` reads."""
 
     def __init__(self, scheduler: Scheduler) -> None:
-        self._scheduler = scheduler
+        self.scheduler = scheduler
         self._redirect = find_redirection()
         self.wall_s = scheduler.wall_s
+        self._uuid_state = {name: None for name in UUID_STATE if hasattr(uuid, name)}
         self.rng = scheduler.user_random
         self.entropy = scheduler.rng("entropy of the test").randbytes
         # NumPy would import this module on first use, which is too late to redirect its global generator.
@@ -54,34 +63,54 @@ class ProgramSources:
         return self._numpy_generator
 
     def time(self) -> float:
-        return self._scheduler.now
+        return self.scheduler.now + self.scheduler.readings.ahead_s(self.scheduler)
 
     def count_clock_reading(self) -> None:
-        """Do nothing, because a reading takes time only on a host."""
+        if not _IS_READ_BY_NAME.get():
+            self.scheduler.readings.count(self.scheduler)
 
     def serves(self, module: ModuleType) -> bool:
         """Return whether a call of this module is the test's. That is not so while the guard is suspended."""
-        expected = self._scheduler if self._scheduler.running else None
-        modules = (time,) if self.rng is None else (time, random, os, self.numpy_random)
+        expected = self.scheduler if self.scheduler.running else None
+        modules = (time,) if self.rng is None else (time, random, os, uuid, self.numpy_random)
         return current_scheduler() is expected and module in modules
 
     @contextmanager
     def installed(self) -> Iterator[None]:
         """Answer this thread's calls within a block."""
-        if self._redirect is not None:
-            with self._redirect(self):
-                yield
-            return
         self._swap_global_state()
         try:
-            yield
+            with nullcontext() if self._redirect is None else self._redirect(self):
+                yield
         finally:
             self._swap_global_state()
 
+    @contextmanager
+    def installed_after_run(self) -> Iterator[None]:
+        """Answer the calls of a plain check, where no guard tells ``time.time()`` from an imported ``time()``."""
+        with self.installed(), ExitStack() as undo:
+            for name in _NAMED_CLOCKS:
+                clock = getattr(time, name)
+                undo.callback(setattr, time, name, clock)
+                setattr(time, name, functools.wraps(clock)(functools.partial(_read_by_name, clock)))
+            yield
+
     def _swap_global_state(self) -> None:
-        """Without redirection, only the state of the process's generator reaches the names that were bound earlier."""
-        if self.rng is not None:
+        """Exchange the state that the standard library keeps in global variables with that of the run."""
+        for name, value in self._uuid_state.items():
+            self._uuid_state[name] = getattr(uuid, name)
+            setattr(uuid, name, value)
+        # Without redirection, only the state of the process's generator reaches the names that were bound earlier.
+        if self._redirect is None and self.rng is not None:
             generator = vars(random)["_inst"]
             state = generator.getstate()
             generator.setstate(self.rng.getstate())
             random.Random.setstate(self.rng, state)
+
+
+def _read_by_name(clock: Callable[[], float]) -> float:
+    token = _IS_READ_BY_NAME.set(True)
+    try:
+        return clock()
+    finally:
+        _IS_READ_BY_NAME.reset(token)

@@ -94,6 +94,7 @@ class TrialRunner:
     def run(self, seed: int | str, schedule: Schedule) -> Trial:
         """Run the workload on a new cluster under the faults of ``schedule``, and return the judged run."""
         cluster = self._create(seed=seed)
+        cluster.sim.scheduler.readings.test_machine = cluster.sim.net.client
         trial = Trial(seed, list(schedule), cluster)
         watchers = self._watch(trial)
         if isinstance(cluster, SimProtocolCluster):
@@ -260,7 +261,7 @@ class TrialRunner:
         """Evaluate ``check`` on the healed cluster, and record its result in ``trial``."""
         # A plain function runs outside the simulation. So does a model's checker, which needs the real time.
         is_plain = callable(self._check) and self._final_functions
-        with ProgramSources(trial.cluster.sim.scheduler).installed() if is_plain else nullcontext():
+        with ProgramSources(trial.cluster.sim.scheduler).installed_after_run() if is_plain else nullcontext():
             result = self._evaluate_check(trial.cluster)
         if isinstance(result, Verdict):
             self._take_verdict(trial, result)

@@ -12,8 +12,6 @@ Three installers replace these functions, each for another kind of code:
 This module lists the groups of functions that all three replace. A function that needs a replacement of its own, such
 as ``time.sleep`` or ``os.urandom``, is named in each installer. Only the first two replace ``time.clock_gettime`` and
 ``datetime.now``.
-
-Each installer imports this module first, so the functions and code objects that it holds are the originals.
 """
 
 from __future__ import annotations
@@ -22,11 +20,13 @@ import random
 import time
 from typing import Final
 
+from gostore.system.original_functions import find_original
+
 STEADY_CLOCKS: Final = ("monotonic", "perf_counter", "process_time", "thread_time")
 """The clocks of ``time`` that never jump. Each has a twin with the suffix ``_ns``. A browser lacks ``thread_time``."""
 
 NANOSECOND_CLOCKS: Final = tuple(
-    getattr(time, f"{name}_ns") for name in ("time", "clock_gettime", *STEADY_CLOCKS) if hasattr(time, f"{name}_ns")
+    filter(None, (find_original(time, f"{name}_ns") for name in ("time", "clock_gettime", *STEADY_CLOCKS)))
 )
 """The functions of ``time`` that return an integer number of nanoseconds."""
 
@@ -36,5 +36,8 @@ TIME_CONVERTERS: Final = ("gmtime", "localtime", "ctime")
 RANDOM_FUNCTIONS: Final = tuple(name for name in random.__all__ if name[0].islower())
 """The functions of ``random``, which are methods of one generator that the whole process shares."""
 
-RANDOM_SEED_CODE: Final = random.Random.seed.__code__
+UUID_STATE: Final = ("_last_timestamp_v6", "_last_timestamp_v7", "_last_counter_v7")
+"""The globals by which ``uuid`` keeps its values in order, from Python 3.14 on. They are None in a new process."""
+
+RANDOM_SEED_CODE: Final = find_original(find_original(random, "Random"), "seed").__code__
 """The code of the method that seeds a generator."""

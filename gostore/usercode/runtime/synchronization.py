@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, Final, NoReturn
 
+from gostore.system.original_functions import find_original
 from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 
 
@@ -111,7 +112,8 @@ class _Unstartable:
         raise RuntimeError("a node cannot start a thread: use me.timer(name, seconds) for its work")
 
 
-def _proxies(mixin: type, *originals: type) -> dict[str, Any]:
+def _proxies(mixin: type, module: object, *names: str) -> dict[str, Any]:
+    originals = [find_original(module, name) for name in names]
     return {cls.__name__: ProxyClassMeta("", (mixin, cls), {}, of=cls) for cls in originals}
 
 
@@ -119,15 +121,15 @@ _LOCKS: Final[dict[str, Any]] = {
     "Lock": Lock,
     "RLock": RLock,
     "Condition": _Condition,
-    **_proxies(_WithCondition, threading.Event, threading.Barrier),
-    **_proxies(_Semaphore, threading.Semaphore, threading.BoundedSemaphore),
+    **_proxies(_WithCondition, threading, "Event", "Barrier"),
+    **_proxies(_Semaphore, threading, "Semaphore", "BoundedSemaphore"),
 }
 
 THREADING: Final = ProxyModule(
-    threading, allocate_lock=Lock, lock=Lock, **_LOCKS, **_proxies(_Unstartable, threading.Thread, threading.Timer)
+    threading, allocate_lock=Lock, lock=Lock, **_LOCKS, **_proxies(_Unstartable, threading, "Thread", "Timer")
 )
 QUEUE: Final = ProxyModule(
     queue,
-    **_proxies(_Queue, queue.Queue, queue.LifoQueue, queue.PriorityQueue),
+    **_proxies(_Queue, queue, "Queue", "LifoQueue", "PriorityQueue"),
     SimpleQueue=type("SimpleQueue", (_Queue,), {"__module__": "queue"}),
 )

@@ -14,6 +14,7 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Final
 
+from gostore.system.original_functions import find_original
 from gostore.usercode.runtime.nondeterministic_functions import STEADY_CLOCKS, TIME_CONVERTERS
 from gostore.usercode.runtime.proxies import ProxyClassMeta, ProxyModule
 
@@ -22,7 +23,7 @@ EPOCH_S: Final = 1_767_225_600.0
 
 _REALTIME: Final[int] = getattr(_time, "CLOCK_REALTIME", 0)  # Windows lacks the constant
 
-_PYTHONS: Final = {name: vars(_time)[name] for name in (*TIME_CONVERTERS, "asctime", "strftime")}
+_PYTHONS: Final = {name: find_original(_time, name) for name in (*TIME_CONVERTERS, "asctime", "strftime")}
 """The original functions of ``time``, saved at import because the functions below may be patched in over them."""
 
 
@@ -145,20 +146,21 @@ def datetime_module(clock: Clock) -> ModuleType:
             return float(through(_time.time))
         return clock.begun_s + clock.wall_s()
 
-    class Date(_datetime.date, metaclass=ProxyClassMeta, of=_datetime.date):
+    date = find_original(_datetime, "date")
+    datetime = find_original(_datetime, "datetime")
+
+    class Date(date, metaclass=ProxyClassMeta, of=date):  # type: ignore[misc, valid-type]  # the base is dynamic
         def __new__(cls, *args: Any, **options: Any) -> Any:
-            return _datetime.date(*args, **options) if cls is Date else super().__new__(cls, *args, **options)
+            return date(*args, **options) if cls is Date else super().__new__(cls, *args, **options)
 
         @classmethod
         def today(cls) -> Any:
             return cls.fromtimestamp(now_s())
 
-    class Datetime(_datetime.datetime, metaclass=ProxyClassMeta, of=_datetime.datetime):
+    class Datetime(datetime, metaclass=ProxyClassMeta, of=datetime):  # type: ignore[misc, valid-type]
         # Instances belong to the standard class, so they can be pickled and compared anywhere.
         def __new__(cls, *args: Any, **options: Any) -> Any:
-            if cls is Datetime:
-                return _datetime.datetime(*args, **options)  # noqa: DTZ001 - the caller chooses the time zone
-            return super().__new__(cls, *args, **options)
+            return datetime(*args, **options) if cls is Datetime else super().__new__(cls, *args, **options)
 
         @classmethod
         def now(cls, tz: _datetime.tzinfo | None = None) -> Any:

@@ -29,8 +29,8 @@ def _generator_replacements(random: Any) -> Iterator[Replacement]:
         method = getattr(random.RandomState, name)
         # Most functions of the module are bound methods. The others, and libraries such as SciPy, use the object.
         yield Replacement(random.RandomState, name, partial(draw, method))
-        if getattr(getattr(random, name), "__self__", None) is shared:
-            yield Replacement(random, name, partial(draw_shared, method))
+        if getattr(getattr(random.mtrand, name), "__self__", None) is shared:  # A test may have mocked `random`'s name.
+            yield Replacement(random.mtrand, name, partial(draw_shared, method))
 
 
 def replacements(module: str, library: Any) -> Iterator[Replacement]:
