@@ -25,6 +25,10 @@ _interrupted_process: dict[int, str] = {}
 """Maps the id of this process to the kind of work that was interrupted. A child that it forks later has another id."""
 
 
+class InterruptedExit(SystemExit, KeyboardInterrupt):
+    """Ends a script without a traceback, and also reaches its ``except KeyboardInterrupt``."""
+
+
 def note_interrupt(work: str = "sweep") -> None:
     """If a script has called this work, let it start no more of that kind, and exit with :data:`EXIT_STATUS`."""
     if _is_called_by_script():
@@ -38,7 +42,7 @@ def exit_if_interrupted(work: str = "sweep") -> None:
     if earlier is not None and work in (earlier, "sweep"):
         further = "further one" if work == earlier else work
         print(f"An earlier {earlier} was interrupted, so this script starts no {further}.", file=sys.stderr)
-        raise SystemExit(EXIT_STATUS)
+        raise (InterruptedExit if earlier == "search" else SystemExit)(EXIT_STATUS)
 
 
 def _is_called_by_script() -> bool:

@@ -1,4 +1,4 @@
-"""Ends the runs of a fault search early: after an interrupt, and in a loop of refused calls.
+"""Ends the runs of a fault search early: after an interrupt or a timeout, and in a loop of refused calls.
 
 An exception alone does not end a run, because a loop of retries may catch it. The scheduler therefore raises it,
 between two callbacks. That also keeps it out of the code that installs and removes the simulator's patches.
@@ -11,8 +11,9 @@ import signal
 import threading
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
-from types import FrameType
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from types import FrameType, TracebackType
 from typing import Any, Final
 
 from gostore.check import check as check_run
@@ -29,49 +30,66 @@ REFUSALS_MAX: Final = 100_000
 
 
 class SearchInterrupts:
-    """The interrupts of one search. A second one is raised wherever it strikes."""
+    """The interrupts of one search: Ctrl-C, and the exceptions of the caller's signal handlers, such as a timeout's.
+
+    Each ends its run with ``KeyboardInterrupt``, which neither a node nor the test takes for a failure of its own.
+    A second one is raised wherever it strikes.
+    """
 
     def __init__(self, entry: Callable[..., Any]) -> None:
         self.has_occurred = False
         self._entry = entry.__code__  # The frames above this function belong to a run.
         self._scheduler: Scheduler | None = None
+        self._handler_error: BaseException | None = None
 
     @contextmanager
     def handled(self) -> Iterator[None]:
-        """Record an interrupt within a block, which then ends quietly in the present run or the next."""
-        previous = signal.getsignal(signal.SIGINT)
-        can_handle = callable(previous) and threading.current_thread() is threading.main_thread()
+        """Let an interrupt end a block in the present run or the next: quietly, or with the exception of a handler."""
+        is_main_thread = threading.current_thread() is threading.main_thread()
+        with ExitStack() as handlers:
+            try:
+                for number in signal.valid_signals() if is_main_thread else ():
+                    if callable(previous := signal.getsignal(number)):
+                        handler = partial(self._handle, previous)
+                        handlers.callback(_restore_handler, number, handler, previous)
+                        signal.signal(number, handler)
+                yield
+            except KeyboardInterrupt:
+                self.has_occurred = True
+        if self._handler_error is not None:
+            raise self._handler_error
 
-        def handle(number: int, frame: FrameType | None) -> None:
-            is_repeated = self.has_occurred
-            self.has_occurred = True
-            if self._scheduler is not None:
-                self._scheduler.fail(KeyboardInterrupt())
-            with suppress(KeyboardInterrupt):
-                assert callable(previous)
-                previous(number, frame)  # For example, asyncio cancels its main task.
-            if is_repeated or self._may_be_stuck(frame):
-                raise KeyboardInterrupt
-
+    def _handle(self, previous: Callable[..., object], number: int, frame: FrameType | None) -> None:
         try:
-            if can_handle:
-                signal.signal(signal.SIGINT, handle)
-            yield
+            with determinism_guard.suspended():
+                previous(number, frame)  # For example, asyncio cancels its main task.
         except KeyboardInterrupt:
-            self.has_occurred = True
-        finally:
-            if can_handle:
-                signal.signal(signal.SIGINT, previous)
+            pass
+        except BaseException as error:
+            self._handler_error = self._handler_error or self._with_frames_of_run(error, frame)
+        else:
+            if number != signal.SIGINT:
+                return
+        is_repeated = self.has_occurred
+        self.has_occurred = True
+        if self._scheduler is not None:
+            self._scheduler.fail(KeyboardInterrupt())
+        # The user can press Ctrl-C again if the end of a run is stuck, but a timeout comes only once.
+        may_raise = self._scheduler is not None or self._handler_error is not None
+        if is_repeated or (may_raise and any(map(_may_be_stuck, self._frames_of_run(frame)))):
+            raise KeyboardInterrupt
 
-    def _may_be_stuck(self, top: FrameType | None) -> bool:
-        """Return whether a run is in the user's code or in a checker, or waits for the thread of its hosts."""
-        is_foreign = False
-        for frame, _ in traceback.walk_stack(top):
-            if frame.f_code is self._entry:
-                return is_foreign and self._scheduler is not None
-            is_waiting = frame.f_code is threading.Event.wait.__code__
-            is_foreign |= is_waiting or is_user_frame(frame) or frame.f_code is check_run.__code__
-        return False
+    def _frames_of_run(self, top: FrameType | None) -> list[FrameType]:
+        """Return the frames of the present run, the innermost first, or none between two runs."""
+        frames = [frame for frame, _ in traceback.walk_stack(top)]
+        return next((frames[:depth] for depth, frame in enumerate(frames) if frame.f_code is self._entry), [])
+
+    def _with_frames_of_run(self, error: BaseException, top: FrameType | None) -> BaseException:
+        """Let the traceback of a handler's exception show where the signal has struck."""
+        for frame in self._frames_of_run(top):
+            line = frame.f_lineno or frame.f_code.co_firstlineno
+            error.__traceback__ = TracebackType(error.__traceback__, frame, frame.f_lasti, line)
+        return error
 
     @contextmanager
     def running(self, scheduler: Scheduler) -> Iterator[None]:
@@ -86,6 +104,16 @@ class SearchInterrupts:
             if self.has_occurred:
                 scheduler.failure = None
                 raise KeyboardInterrupt
+
+
+def _may_be_stuck(frame: FrameType) -> bool:
+    """Return whether a frame is the user's code or a checker, or waits for the thread of the hosts."""
+    return is_user_frame(frame) or frame.f_code in (threading.Event.wait.__code__, check_run.__code__)
+
+
+def _restore_handler(number: int, own: object, previous: Callable[..., object]) -> None:
+    if signal.getsignal(number) is own:  # The test may have installed another one.
+        signal.signal(number, previous)
 
 
 class _Forever(asyncio.Future[None]):
