@@ -5,7 +5,8 @@ takes effect if its reply is lost, and takes effect *late* if its request is del
 
 In a schedule, such a fault is a :class:`~gostore.faults.Step` whose times count from its call, as in
 ``Step(0, 0.3, "call_timeout", {"function": "acquire", "call": "db.set", "number": 2})``. The address has no line
-number, so that it survives edits of the program.
+number, so that it survives edits of the program. A fault ends within its call's timeout. With the further argument
+``"pause": True``, a slow call stands for a pause of its caller, which no timeout limits.
 
 A shard rejects a request once it has seen a later one of the same connection, and so does a service's node. A late
 write therefore arrives before its connection's next write to the same key, file or node. It also precedes any further
@@ -77,15 +78,16 @@ def is_call_fault(step: object) -> bool:
     return word in CALL_FAULTS
 
 
-def fault_at(call: Call, word: str, lasting_s: float) -> Step:
+def fault_at(call: Call, word: str, lasting_s: float, **further: bool) -> Step:
     """Return the step that injects a fault at this call."""
-    return Step(0, lasting_s, word, {"function": call.function, "call": call.name, "number": call.number})
+    return Step(0, lasting_s, word, {"function": call.function, "call": call.name, "number": call.number, **further})
 
 
 def _address(step: Step) -> tuple[str, str, int]:
     match step:
-        case Step(0, _, _, {"function": str(function), "call": str(name), "number": int(number), **rest}) if not rest:
-            return function, name, number
+        case Step(0, _, _, {"function": str(function), "call": str(name), "number": int(number), **rest}):
+            if not rest or (step.word, rest) == (SLOW, {"pause": True}):
+                return function, name, number
     example = Step(0, 0.3, step.word, {"function": "workload", "call": "db.set", "number": 1})
     raise BadRequest(f"{step!r:.200}: a fault at a call is written like {example!r}")
 
@@ -95,10 +97,22 @@ class _CallAddress(dict[str, Any]):
 
     node = ""
 
+    def __new__(cls, *items: Any) -> Any:
+        # `dataclasses.asdict` copies a dictionary by calling its class, and YAML accepts only a plain one.
+        return dict(*items) if items else super().__new__(cls)
+
     def __missing__(self, key: str) -> str:
         if key != "node":
             raise KeyError(key)
         return self.node
+
+
+class Stall(NamedTuple):
+    """The time for which a fault holds a call, and keeps its process from renewing leases."""
+
+    process: str
+    began_s: float
+    until_s: float
 
 
 class _LateWrite(NamedTuple):
@@ -135,6 +149,8 @@ class CallFaults:
         self.begun: list[Step] = []
         self.injected: list[tuple[Call, str]] = []
         """The calls that have had a fault, each with its kind."""
+        self.stalls: dict[tuple[str, str, int], Stall] = {}
+        """The stall of each call that has had one, by the call's address."""
         self.is_active = False
         self._cluster = cluster
         self._log = log
@@ -147,8 +163,9 @@ class CallFaults:
         """Let a fault at a call name the service's node, or else the workload's machine. Other steps are unchanged."""
         if not (isinstance(step, Step) and is_call_fault(step)):
             return step
-        address = _CallAddress(step.arguments)
-        calls = (call for call, _ in self.injected if (call.function, call.name, call.number) == _address(step))
+        address = _CallAddress()
+        address.update(step.arguments)
+        calls = (call for call, _ in self.injected if call.address == _address(step))
         address.node = next((call.crashing_node for call in calls), "") or self._cluster.sim.net.client
         return replace(step, arguments=address)
 
@@ -177,7 +194,7 @@ class CallFaults:
             return await send()
         call.possible_faults = self._possible_faults(call, operation)
         call.faults_before = len(self.begun)
-        step = self.planned.get((call.function, call.name, call.number))
+        step = self.planned.get(call.address)
         if step is None or step.word not in call.possible_faults:
             return await send()
         self.begun.append(step)
@@ -201,7 +218,7 @@ class CallFaults:
         timeout_s = operation.arguments.get("timeout_s")
         if timeout_s is None:
             timeout_s = _SERVICE_TIMEOUT_S if call.name == "service.call" else math.inf
-        lasting_s = min(step.until_s, _TIMEOUT_SHARE * timeout_s)
+        lasting_s = step.until_s if "pause" in step.arguments else min(step.until_s, _TIMEOUT_SHARE * timeout_s)
 
         def note(fault: str) -> None:
             call.fault = fault
@@ -244,6 +261,7 @@ class CallFaults:
 
     async def _stall(self, call: Call, seconds: float) -> None:
         until_s = self._cluster.sim.now + seconds
+        self.stalls[call.address] = Stall(call.process, self._cluster.sim.now, until_s)
         self._ends_s = max(self._ends_s, until_s)
         self._stalled_until_s[call.process] = max(self._stalled_until_s.get(call.process, 0.0), until_s)
         await asyncio.sleep(seconds)

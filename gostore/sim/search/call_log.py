@@ -96,6 +96,10 @@ class Call(StoryRow):
     faults_before: int = 0
     """How many faults at calls had begun before this call."""
 
+    @property
+    def address(self) -> tuple[str, str, int]:
+        return self.function, self.name, self.number
+
 
 class _Callers(NamedTuple):
     """The lines that have asked for an operation, the innermost first. ``is_origin`` if one has only created it."""

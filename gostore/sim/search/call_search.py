@@ -117,8 +117,7 @@ class CallSearch:
                 self._following[latest[call.client]] = call.site
             latest[call.client] = call
             if call.site not in self._sites:
-                # Without the later faults, the run is the same up to the first of them.
-                schedule = [*node_faults, *run.program.faults.begun[: call.faults_before]]
+                schedule = schedule_before(run, call)
                 targets = new_sites.setdefault(call.site, _Targets(schedule, []))
                 targets.calls.extend([call] if schedule == targets.schedule else [])
         self._sites |= new_sites
@@ -182,6 +181,12 @@ class CallSearch:
         run.schedule = [step for step in run.schedule if not is_call_fault(step) or step in run.program.faults.begun]
         self._learn(run)
         return run
+
+
+def schedule_before(run: Trial, call: Call) -> list[Step]:
+    """Return the faults that lead to a call. Without the later ones, the run is the same up to the first of them."""
+    node_faults = [step for step in run.schedule if not is_call_fault(step)]
+    return [*node_faults, *run.program.faults.begun[: call.faults_before]]
 
 
 def _candidates(run: Trial) -> list[Call]:

@@ -11,6 +11,7 @@ For hosts or a protocol, each seed gets up to five runs:
 
 The store masks most short faults, so its runs differ: see :meth:`_Search._store_schedules`. By default, they
 follow the runs with faults at the user's own calls (:mod:`gostore.sim.search.call_search`).
+``expiry=True`` adds the runs of :mod:`gostore.sim.search.expiry_search` between all these.
 
 This module only chooses the faults. :mod:`gostore.sim.search.trials` performs and judges each run.
 """
@@ -19,6 +20,7 @@ from __future__ import annotations
 
 import inspect
 import math
+import sys
 import time
 import warnings
 from collections import Counter
@@ -65,6 +67,7 @@ from gostore.sim.search.program_sources import REAL_CLOCKS, find_redirection
 from gostore.sim.search.result import INTERRUPTED, NOT_EVALUATED, STOPPED, FaultSearchResult, Moment, Trial
 from gostore.sim.search.trials import TrialRunner, Workload
 from gostore.system.browser_stubs import refuse_without
+from gostore.system.original_functions import find_original
 from gostore.system.progress_line import delayed_status
 from gostore.testbed.interrupted_script import exit_if_interrupted, note_interrupt
 
@@ -72,6 +75,7 @@ if TYPE_CHECKING:
     from gostore.protocol import NodesArgument
     from gostore.public_types import Property, ProtocolOrSpecification
     from gostore.sim.search.call_search import CallSearch
+    from gostore.sim.search.expiry_search import ExpirySearch
     from gostore.sim.search.store_trials import StoreTrialRunner
 
 SEEDS_MAX: Final = 1_000_000
@@ -128,12 +132,16 @@ class _CrashChoice(NamedTuple):
 class _Search:
     """Chooses the schedules that ``trials`` runs, and shrinks the first one that fails."""
 
-    def __init__(self, trials: TrialRunner, limit_s: float, calls: CallSearch | None = None) -> None:
+    def __init__(
+        self, trials: TrialRunner, limit_s: float, calls: CallSearch | None = None, expiry: ExpirySearch | None = None
+    ) -> None:
         self._trials = trials
         self._calls = calls
+        self._expiry = expiry
         self._notes = [REAL_CLOCKS] if trials.has_test_code and not find_redirection() else []
         self._limit_s = limit_s
-        self._began_s = time.monotonic()
+        self._clock = find_original(time, "monotonic")  # A test may have frozen the time.
+        self._began_s: float = self._clock()
         trials.is_time_over = lambda: self._left_s() <= 0
         trials.cuts_runs = limit_s < math.inf
         self._baseline: tuple[int | str, Schedule] | None = None
@@ -219,11 +227,13 @@ class _Search:
             raise KeyboardInterrupt
         if any(module.startswith(_STOPPED_BY_INTERRUPTS) for module, _ in calling_modules()):
             raise KeyboardInterrupt(result.summary)
+        finding = "it had already found a violation" if result.violation else "its result is false, but names no bug"
+        print(f"The search was interrupted; {finding}.", file=sys.stderr)  # `if not found:` cannot tell.
         note_interrupt("search")
         return result
 
     def _left_s(self) -> float:
-        return self._began_s + self._limit_s - time.monotonic()
+        return self._began_s + self._limit_s - float(self._clock())
 
     def _runs_of(
         self, seeds: Iterable[int | str], faults: FaultKinds, max_down: MaxDown, schedule: Schedule | None
@@ -232,7 +242,8 @@ class _Search:
         for seed in seeds:
             self._trials.seen["seeds"] += 1
             if schedule is None:
-                yield from self._random_runs(seed, faults, max_down)
+                runs = self._random_runs(seed, faults, max_down)
+                yield from runs if self._expiry is None else self._expiry.between(seed, runs)
             else:
                 run = self._trials.run(seed, schedule)
                 if run.may_lack_await and not run.ends_search:
@@ -568,6 +579,13 @@ def _is_store(system: Any, options: Mapping[str, Any]) -> bool:
     return isinstance(system, Integral) and options.get("protocol") is None
 
 
+def _check_expiry(expiry: object, system: Any, options: Mapping[str, Any]) -> None:
+    if not isinstance(expiry, bool):
+        raise BadRequest(f"expiry must be True or False, got {expiry!r:.60}; the delays follow the program's leases")
+    if expiry and not _is_store(system, options):
+        raise BadRequest("expiry= needs the store's leases; here, faults=['pause'] lets a node's own timers run out")
+
+
 def _search_store(
     runner: StoreTrialRunner,
     seeds: list[int | str],
@@ -584,7 +602,7 @@ def _search_store(
             raise BadRequest("the token of replay= has its own schedule; leave out schedule=")
         seeds = [runner.replayed.seed]
         schedule = runner.replayed.schedule
-    search = _Search(runner, limit_s, CallSearch(runner) if faults is None else None)
+    search = _Search(runner, limit_s, CallSearch(runner) if faults is None else None, runner.expiry)
     result = search.over_seeds(seeds, DEFAULT_PROFILE if faults is None else faults, max_down, schedule)
     result = runner.with_replay(result, is_scheduled=schedule is not None)
     _raise_pytest_failure(result)
@@ -620,6 +638,7 @@ def search_faults(
     setup: Workload | None = None,
     replay: str | None = None,
     limit_s: float | None = None,
+    expiry: bool = False,
     **options: object,
 ) -> FaultSearchResult:
     """Run a workload under random faults for many seeds, and shrink the faults of the first failure.
@@ -648,6 +667,8 @@ def search_faults(
         replay: For the store, the ``token`` of a result. Only its run is performed, whatever ``seeds`` and ``faults``.
         limit_s: The real time after which the search stops, even if seeds are left. A run of a protocol or of hosts is
             completed first, and a failure may be shrunk for half as long again.
+        expiry: For the store, whether to add runs in which a lock, a lease or a leadership expires during a delayed
+            call, and the old holder wakes while its successor works. ``schedule`` and ``replay`` get no further runs.
         **options: Further arguments for the simulation, such as ``nodes``, ``services`` or ``policies``.
 
     Returns:
@@ -665,6 +686,7 @@ def search_faults(
             raise ConfigError(f"gs.search_faults has no argument {keyword!r}; {remedy}")
     limit_s = math.inf if limit_s is None else limit_s
     check_positive_number("limit_s", limit_s, expected="seconds, more than 0")
+    _check_expiry(expiry, system, options)
     specs = _specifications(system, check, always, options)
     given_faults = faults
     faults, max_down, broken_assumptions = _fault_plan(system, options, faults, max_down, schedule)
@@ -682,7 +704,7 @@ def search_faults(
             raise BadRequest("always= and specifications need a protocol; for the store, assert in the workload")
         from gostore.sim.search.store_trials import StoreTrialRunner  # A protocol needs none of the store's code.
 
-        runner = StoreTrialRunner(create, workload, check, setup, replay, options)
+        runner = StoreTrialRunner(create, workload, check, setup, replay, options, expiry=expiry)
         return _search_store(runner, _seed_list(seeds), given_faults, max_down, schedule, limit_s)
     if setup is not None or replay is not None:
         raise BadRequest("setup= and replay= need the store; here, seeds= and schedule= repeat a run")

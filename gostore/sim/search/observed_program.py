@@ -23,6 +23,7 @@ from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.errors import NoFaultWarning
 from gostore.sim.search.call_faults import CallFaults, is_call_fault
 from gostore.sim.search.call_log import ORIGIN_DEPTH, CallLog, OutputTap
+from gostore.sim.search.expiry_search import LeaseLog
 from gostore.sim.search.program_sources import ProgramSources
 from gostore.sim.search.user_lines import LineFinder, tracking_origins
 from gostore.testbed.store_load.recording import LoadRecording, RequestRecording
@@ -85,6 +86,7 @@ class ObservedProgram:
         # The runs with faults at calls are many, so only their report shows what they print.
         self.shows_output = not self.faults.planned
         self.db_history = DbHistory(cluster, self.log)
+        self.leases: LeaseLog | None = None
         self._cluster = cluster
         self._has_model = has_model
         scheduler = cluster.sim.scheduler
@@ -102,6 +104,8 @@ class ObservedProgram:
 
     def _attach(self, connection: Connection) -> None:
         connection.observers += [self.log.observe, self.faults.observe]
+        if self.leases is not None:
+            connection.observers.append(self.leases.observe)
         if self._has_model:
             connection.observers.append(partial(self.db_history.observe, connection))
 

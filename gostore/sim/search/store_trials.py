@@ -34,6 +34,7 @@ from gostore.sim.clusters.store_cluster import SimCluster
 from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.sim.search.call_faults import is_call_fault
 from gostore.sim.search.call_story import CallCoverage
+from gostore.sim.search.expiry_search import ExpirySearch, LeaseLog
 from gostore.sim.search.faulty_run import PATIENCE_S, FaultyRun, RunEnded
 from gostore.sim.search.observed_program import ObservedProgram
 from gostore.sim.search.result import FaultSearchResult, Moment, Trial
@@ -60,6 +61,9 @@ _PLAIN_CHECK: Final = (
     "check= is a plain function, so it gets the objects of the store's only service by node, and not the cluster{}; "
     "to read the store or to call a service, write `async def check(cluster)`"
 )
+
+_TAKING_LEASES: Final = ("lease.grant", "lock.acquire")
+_NO_EXPIRY: Final = "Note: expiry=True has tested nothing, because no lease has run out during a delayed call."
 
 _RECOVERY: Final = "recovery after the faults"
 
@@ -112,11 +116,15 @@ class StoreTrialRunner(TrialRunner):
         setup: Workload | None,
         replay: str | None,
         options: Mapping[str, object],
+        *,
+        expiry: bool = False,
     ) -> None:
         if not (setup is None or callable(setup)):
             raise BadRequest(f"setup must be an async function of the cluster, got {setup!r:.60}")
         super().__init__(create, workload, check, specs=())
         self._setup = setup
+        self.expiry = ExpirySearch(self) if expiry else None
+        self._has_met_lease = False
         self._coverage = CallCoverage()
         self._counts_as_other_python = False
         self._suppressed = ""
@@ -158,6 +166,8 @@ class StoreTrialRunner(TrialRunner):
         self._lines = self._lines or LineFinder(trial.cluster._user_classes()[0])
         self._program = ObservedProgram(trial.cluster, trial.schedule, self._lines, has_model=self._has_model)
         trial.program = self._program
+        if self.expiry is not None:
+            self._program.leases = LeaseLog(trial.cluster.sim.scheduler, self._program.log)
         self._program.shows_output &= not self._is_control
         self._program.faults.allows_overtaking = self.replayed is None or self.replayed.has_overtaking
         self._program.log.inlines_comprehensions ^= self._counts_as_other_python
@@ -297,6 +307,7 @@ class StoreTrialRunner(TrialRunner):
         if trial.program.faults.has_overtaken:
             trial.token = str(self._token._replace(has_overtaking=True))
         self._coverage.add(trial)
+        self._has_met_lease |= any(call.name in _TAKING_LEASES for call in trial.program.log.calls)
         unhandled = trial.program.log.unhandled
         if trial.program.faults.injected and unhandled:
             self._coverage.unhandled |= unhandled
@@ -311,6 +322,8 @@ class StoreTrialRunner(TrialRunner):
             notes.append(
                 f"Note: the test has handled an exception of a remote function: {self._suppressed.splitlines()[0]}"
             )
+        if self.expiry is not None and not (self.expiry.has_expired or is_scheduled):
+            notes.append(_NO_EXPIRY)
         faults = result._run.program.faults
         if result and is_scheduled and (missed := len(faults.planned) - len(faults.begun)):
             problem = f"{plural(missed, 'fault')} found no such call in this program; search again"
@@ -326,11 +339,13 @@ class StoreTrialRunner(TrialRunner):
         failure = result._run.failure or result._run.error
         lines = [] if failure is None else result._run.program.log.lines.of_error(failure)
         values["_failed_line"] = lines[0] if lines else None
+        values["_lacks_expiry"] = self._has_met_lease and self.expiry is None
         return StoreSearchResult(**values, _begin_again=begin_again, call_coverage=self._coverage, _is_replay=is_replay)
 
     def _begin(self, seed: int | str, schedule: list[Any]) -> SimCluster:
         """Return a new cluster in which a run takes place as its virtual time advances."""
         cluster: SimCluster = self._create(seed=seed)
+        cluster.sim.scheduler.readings.test_machine = cluster.sim.net.client
         trial = Trial(seed, schedule, cluster)
         self._observe(trial)
         cluster.start_sync()

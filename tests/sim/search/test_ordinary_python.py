@@ -1,6 +1,8 @@
 """The fault search on ordinary Python: its clocks and random numbers, its mistakes, and ways to stop it."""
 
 import asyncio
+import os
+import pickle
 import random
 import signal
 import subprocess
@@ -10,16 +12,19 @@ import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from dataclasses import asdict
 from datetime import UTC, datetime
 from random import getrandbits, randint
 from time import monotonic, perf_counter, time_ns
+from uuid import uuid1
 
+import networkx as nx
 import numpy as np
 import pytest
 
 import gostore as gs
 from gostore.faults import Step
-from tests.support.store_searches import search
+from tests.support.store_searches import fault, search
 
 pytestmark = pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 
@@ -66,6 +71,52 @@ def test_clocks_are_virtual_under_any_name_and_real_again_afterwards(search_any)
     before = read_clocks()
     assert search_any(measure, measure, faults="none")
     assert all(old < new for old, new in zip(before, read_clocks(), strict=True))
+
+
+def test_successive_dates_differ_and_stay_in_order_with_the_module_time(search_any):
+    def read(_):
+        dates = [datetime.now(UTC) for _ in range(100)]
+        assert dates == sorted(set(dates))
+        assert time.time() == time.time() == pytest.approx(dates[-1].timestamp(), abs=1e-6)
+
+    async def workload(cluster):
+        read(cluster)
+
+    assert search_any(workload, workload, faults="none")
+    assert search(idle, read, services=[Dice], faults="none")
+
+
+def test_readings_advance_only_the_clocks_of_the_test_and_move_no_event():
+    def readings_after(spin_s):
+        readings = []
+
+        async def workload(cluster):
+            deadline_s = monotonic() + spin_s
+            while monotonic() < deadline_s:
+                pass
+            began_s = monotonic()
+            await cluster.sleep(1)
+            assert monotonic() - began_s >= 1 - 1e-9
+            readings.extend([await cluster.call("n1", "dice", "roll"), asyncio.get_running_loop().time()])
+
+        assert search(workload, services=[Dice], schedule=[])
+        return readings
+
+    assert readings_after(0.001) == readings_after(0)
+
+
+def test_a_seed_repeats_graphs_of_networkx_and_imported_uuids():
+    drawn = []
+    newer_uuids = [getattr(uuid, name) for name in ("uuid7", "uuid8") if hasattr(uuid, name)]
+
+    async def draw(cluster):
+        drawn.append([sorted(nx.gnp_random_graph(9, 0.5).edges), uuid1(), *(new() for new in newer_uuids)])
+
+    state = random.getstate()
+    assert search(draw, seeds=[1, 1, 2], schedule=[])
+    assert drawn[0] == drawn[1]
+    assert all(one != other for one, other in zip(drawn[0], drawn[2], strict=True))
+    assert random.getstate() == state
 
 
 @gs.service("dice")
@@ -176,6 +227,16 @@ async def fails(cluster):
     raise AssertionError("wrong")
 
 
+def test_asdict_makes_plain_data_of_a_fault_at_a_call():
+    async def write(cluster):
+        await cluster.db.set("c", "k", 1)
+
+    (step,) = search(write, schedule=[fault("slow", "write", "db.set")]).schedule
+    assert type(asdict(step)["arguments"]) is dict
+    assert Step(**asdict(step)) == step
+    assert pickle.loads(pickle.dumps(step)).arguments["node"] == "client"
+
+
 def test_given_faults_are_not_blamed_for_a_test_that_always_fails(search_any):
     assert "also fails when it is repeated without faults" in search_any(fails, seeds=2, schedule=KILL).summary
 
@@ -265,11 +326,12 @@ def usual_handler():
 
 @pytest.mark.parametrize("swallowed", [(), (BaseException,)])
 @pytest.mark.parametrize("at_run", [1, 3])
-def test_an_interrupt_returns_the_coverage(in_notebook, at_run, swallowed):
+def test_an_interrupt_returns_the_coverage(in_notebook, at_run, swallowed, capsys):
     for run in (search, lambda workload, **options: gs.search_faults(Echo, workload, nodes=3, **options)):
         result = run(interrupting(at_run, swallowed=swallowed), seeds=5, faults="none")
         assert result.outcome == "inconclusive"
         assert f"interrupted after {at_run - 1} runs" in repr(result)
+        assert "The search was interrupted" in capsys.readouterr().err
 
 
 def test_an_interrupt_keeps_a_bug_that_is_being_shrunk(in_notebook):
@@ -308,6 +370,14 @@ def test_an_interrupted_script_gets_its_result_and_starts_no_further_search(syst
         finally:
             script.kill()
     assert script.returncode == 130
+
+
+@pytest.mark.parametrize("kind", [KeyboardInterrupt, SystemExit])
+def test_the_exit_of_the_next_search_is_also_an_interrupt(kind, monkeypatch):
+    monkeypatch.setattr("gostore.testbed.interrupted_script._interrupted_process", {os.getpid(): "search"})
+    with pytest.raises(kind) as raised:
+        search(idle)
+    assert raised.value.code == 130
 
 
 @gs.service("stubborn")
