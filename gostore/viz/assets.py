@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.glossary import MEANINGS
-from gostore.viz.palette import INK, MARKER, MUTED, TYPE_COLORS
+from gostore.viz.cluster.svg_text import TROUBLE
+from gostore.viz.graphs.sketch import ACCENT
+from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS
 
 HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
@@ -37,8 +39,10 @@ def script() -> str:
     """Return the live view's JavaScript module, whose default export is anywidget's ``{initialize, render}``."""
     glossary = f"const GLOSSARY = {json.dumps(MEANINGS)};\n"
     themed = {INK: "var(--gs-ink)", MUTED: "var(--gs-muted)", MARKER: "var(--gs-marker)"}
+    names = {PAPER: "paper", LINE: "line", GONE: "gone", DROP: "drop", TROUBLE: "trouble", ACCENT: "focus"}
+    sketched = themed | {color: f"var(--gs-{name})" for color, name in names.items()}
     return (
-        f"const THEMED = {json.dumps(themed)};\n"
+        f"const THEMED = {json.dumps(themed)};\nconst SKETCH_COLORS = {json.dumps(sketched)};\n"
         + glossary
         + _PALETTE
         + link_modules(_joined([HOME / f"{name}.js" for name in SCRIPTS]), HOME)

@@ -27,6 +27,8 @@ DROP: Final = "#D55E00"
 
 MARKER: Final = "#ffe466"
 """Yellow, which underlays what has changed in a live graph."""
+ON_MARKER: Final = "#000000"
+"""The colour of text on yellow, which stays dark in a dark theme."""
 
 VIRIDIS: Final = ("#440154", "#472d7b", "#3b528b", "#2c728e", "#21918c", "#28ae80", "#5ec962", "#addc30", "#fde725")
 """Samples of van der Walt and Smith's colour map, whose lightness grows evenly."""

@@ -5,15 +5,17 @@ is therefore compared with the last one before the present *episode*, which begi
 departure of a node, or the first change after a quiet time. The marks stay until the next episode. A user's graph may
 never rest, so its marks also begin anew when one of its parts changes a second time.
 
-Only pictures are compared, so a user's function gets marks too, and the graphs themselves stay as they are.
+Only pictures get marks, so the graphs themselves stay as they are. :mod:`gostore.viz.graphs` uses the same episodes.
 """
 
 from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from functools import cache, cached_property
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.plural import plural
 from gostore.viz.cluster.headline import names_of, story_of
@@ -21,6 +23,9 @@ from gostore.viz.cluster.networkx_graph import _shares
 from gostore.viz.cluster.state import DisplayState
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.palette import GONE, MARKER
+
+if TYPE_CHECKING:
+    import networkx as nx
 
 QUIET_S: Final = 10.0
 NAMED_MAX: Final = 3
@@ -40,12 +45,40 @@ Part = dict[str, Any]
 """A vertex or an edge of a picture."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Moment:
-    nodes: dict[Any, Part]
-    links: dict[Any, Part]
-    states: dict[str, str]
-    shares: dict[str, float]
+@dataclass(frozen=True)
+class Moment:
+    """A graph with the nodes' states. Its vertices and edges are drawn only if somebody asks for them."""
+
+    graph: nx.Graph
+    cluster: DisplayState
+    draw: Callable[[], Picture]
+    is_ring: bool
+
+    @property
+    def states(self) -> Mapping[str, str]:
+        return self.cluster.states
+
+    @cached_property
+    def shares(self) -> dict[str, float]:
+        return _shares(self.cluster.snapshot.get("arcs", ()))[0]
+
+    @cached_property
+    def nodes(self) -> dict[Any, Part]:
+        return {node["id"]: node for node in self.draw()["nodes"]}
+
+    @cached_property
+    def links(self) -> dict[Any, Part]:
+        links = self.draw()["links"]
+        # An arc belongs to the token at its end, so the half of a split arc that stays is old.
+        if self.is_ring:
+            return {link["b"]: link for link in links}
+        counts: Counter[tuple[str, ...]] = Counter()
+        keyed = {}
+        for link in links:
+            ends = (link["a"], link["b"]) if self.graph.is_directed() else tuple(sorted((link["a"], link["b"])))
+            keyed[*ends, counts[ends]] = link
+            counts[ends] += 1
+        return keyed
 
 
 class GraphChanges:
@@ -61,22 +94,22 @@ class GraphChanges:
         """Whether the graph has gone unread since the latest picture. It need not have been quiet meanwhile."""
         self._kind = kind
         self._moved: set[str] = set()
-        self._before: _Moment | None = None
-        self._latest: _Moment | None = None
+        self._before: Moment | None = None
+        self._latest: Moment | None = None
         self._looks: object = None
         self._causes: object = None
         self._changed_s = -math.inf
         self._read_s = 0.0
 
-    def mark(self, picture: Picture, cluster: DisplayState, *, is_directed: bool) -> Picture:
-        """Return the picture with its marks, their legend, and its ``story``."""
-        now = _Moment(
-            {node["id"]: node for node in picture["nodes"]},
-            self._links_by_key(picture["links"], is_directed=is_directed),
-            dict(cluster.states),
-            _shares(cluster.snapshot.get("arcs", ()))[0],
-        )
-        before = self._baseline(now, cluster)
+    def advance(self, graph: nx.Graph, cluster: DisplayState, draw: Callable[[], Picture]) -> tuple[Moment, Moment]:
+        """Note a new graph, whose picture ``draw`` returns. Return the last moment before the episode, and this one."""
+        now = Moment(graph, cluster, cache(draw), self._kind == "ring")
+        return self._baseline(now, cluster), now
+
+    def mark(self, before: Moment, now: Moment) -> Picture:
+        """Return the picture of a moment with its marks, their legend, and its ``story``."""
+        picture = now.draw()
+        cluster = now.cluster
         nodes, links = self._differences(before.nodes, now.nodes), self._differences(before.links, now.links)
         if picture["note"]:  # Only some edges are drawn, so one that has left the picture need not be gone.
             links = {}
@@ -92,21 +125,9 @@ class GraphChanges:
             story = {"head": cause, "more": story["head"]}
         return self._with_marks(picture, before, now, nodes, links) | {"story": story}
 
-    def _links_by_key(self, links: list[Part], *, is_directed: bool) -> dict[Any, Part]:
-        # An arc belongs to the token at its end, so the half of a split arc that stays is old.
-        if self._kind == "ring":
-            return {link["b"]: link for link in links}
-        counts: Counter[tuple[str, ...]] = Counter()
-        keyed = {}
-        for link in links:
-            ends = (link["a"], link["b"]) if is_directed else tuple(sorted((link["a"], link["b"])))
-            keyed[*ends, counts[ends]] = link
-            counts[ends] += 1
-        return keyed
-
-    def _baseline(self, now: _Moment, cluster: DisplayState) -> _Moment:
+    def _baseline(self, now: Moment, cluster: DisplayState) -> Moment:
         """Return the last moment before the present episode."""
-        looks = [{key: _look(part) for key, part in parts.items()} for parts in (now.nodes, now.links)], now.states
+        looks = _store_looks(now.graph) if self._kind else _drawn_looks(now), now.states
         causes = _causes_of(cluster)
         time_s = cluster.snapshot.get("time_s", 0.0)
         quiet_s = (self._read_s if self.was_hidden else time_s) - self._changed_s
@@ -116,7 +137,7 @@ class GraphChanges:
             self._before = self._latest
             self._moved = set()
         elif not self._kind and self._before and self._latest and _changes_again(self._before, self._latest, now):
-            self._before = replace(self._before, nodes=self._latest.nodes, links=self._latest.links)
+            self._before = replace(self._latest, cluster=self._before.cluster)
         if (looks, causes) != (self._looks, self._causes):
             self._changed_s = time_s
         copied, self.copied = self.copied, set()
@@ -138,7 +159,7 @@ class GraphChanges:
         return changes
 
     def _with_marks(
-        self, picture: Picture, before: _Moment, now: _Moment, nodes: dict[Any, str], links: dict[Any, str]
+        self, picture: Picture, before: Moment, now: Moment, nodes: dict[Any, str], links: dict[Any, str]
     ) -> Picture:
         def marked(old: dict[Any, Part], new: dict[Any, Part], changes: dict[Any, str]) -> list[Part]:
             parts = new | {key: old[key] for key in changes if key not in new}
@@ -176,7 +197,7 @@ class GraphChanges:
             | ({"legend": [*picture.get("legend", ()), *keys]} if keys else {})
         )
 
-    def _describe_data(self, before: _Moment, now: _Moment, links: dict[Any, str]) -> str:
+    def _describe_data(self, before: Moment, now: Moment, links: dict[Any, str]) -> str:
         """Return a sentence on the ranges and the copies that have moved in the store's ring or replicas, or ""."""
         if self._kind not in _KEYS:
             return ""
@@ -201,7 +222,7 @@ class GraphChanges:
             clauses.append(f"{names_of(amounts)} {f'move{ending}' if taken else f'get{ending} a new copy'}")
         return f"{', and '.join(clauses).capitalize()}." if clauses else ""
 
-    def _describe_parts(self, before: _Moment, now: _Moment, nodes: dict[Any, str], links: dict[Any, str]) -> str:
+    def _describe_parts(self, before: Moment, now: Moment, nodes: dict[Any, str], links: dict[Any, str]) -> str:
         """Return a sentence that names or counts the marked vertices and edges, or ""."""
         vertices, edges = before.nodes | now.nodes, before.links | now.links
         names = {key: node["tag"]["text"] if "tag" in node else node["label"] for key, node in vertices.items()}
@@ -230,7 +251,17 @@ def _look(part: Part) -> list[Any]:
     return [part.get("is_measured") or part["color"], part["look"], part.get("state"), part.get("dashed")]
 
 
-def _changes_again(before: _Moment, latest: _Moment, now: _Moment) -> bool:
+def _drawn_looks(moment: Moment) -> object:
+    return [{key: _look(part) for key, part in parts.items()} for parts in (moment.nodes, moment.links)]
+
+
+def _store_looks(graph: nx.Graph) -> object:
+    """Return the same for one of the store's graphs, which need not be drawn for it."""
+    vertices = {name: (data.get("color"), data.get("look"), data.get("state")) for name, data in graph.nodes.items()}
+    return vertices, {(a, b): (data.get("color"), data.get("dashed")) for a, b, data in graph.edges(data=True)}
+
+
+def _changes_again(before: Moment, latest: Moment, now: Moment) -> bool:
     """Return whether a vertex or edge that has changed in this episode changes a second time."""
     for versions in ((before.nodes, latest.nodes, now.nodes), (before.links, latest.links, now.links)):
         for key in versions[1] | versions[2]:
@@ -248,10 +279,10 @@ def _causes_of(cluster: DisplayState) -> object:
     return {name: _CONDITIONS.get(state) for name, state in present.items()}, faults
 
 
-def _describe_members(before: _Moment, now: _Moment) -> str:
+def _describe_members(before: Moment, now: Moment) -> str:
     """Return a sentence on the nodes that have changed their state, or have entered or left the ring, or ""."""
     groups: dict[str, list[str]] = {}
-    for name in before.states | now.states:
+    for name in {**before.states, **now.states}:
         old, new = before.states.get(name), now.states.get(name)
         if old == new and (name in before.shares) == (name in now.shares):
             continue

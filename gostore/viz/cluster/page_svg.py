@@ -19,6 +19,8 @@ from gostore.viz.cluster.ring_svg import ring_legend
 from gostore.viz.cluster.still_lines import essential_lines, followed_lines, write_lines
 from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.table_svg import NodeColumns, draw_table
+from gostore.viz.graphs.sketch import svg_elements
+from gostore.viz.graphs.wording import wrap_evenly
 from gostore.viz.palette import MUTED
 from gostore.viz.state_figures.shapes import draw_figures
 
@@ -82,11 +84,16 @@ class _Page(Sheet):
         head, more = (compact_headline_of if is_compact else headline_of)(picture, walkthrough)
         if name := picture.get("given_name"):
             self.write(f"Cluster {name}", MUTED, 12, 600)
-        self.write(head, size=14, weight=600)
-        self.write(more, MUTED, 12)
+        for line in wrap_evenly(head, self.width, 14, 600):
+            self.write(line, size=14, weight=600)
+        for line in wrap_evenly(more, self.width, 12):
+            self.write(line, MUTED, 12)
         self.write(picture["note"] if picture["mode"] == "cluster" else "", TROUBLE)
         self.y += 10
-        if picture["mode"] == "graph":
+        if "sketches" in picture:
+            self.place(svg_elements(picture["sketches"]["wide"]), 0, 0, picture["sketches"]["wide"]["height"])
+            self.write(picture.get("error", ""), TROUBLE)
+        elif picture["mode"] == "graph":
             self._draw_graph()
         elif "places" in walkthrough:
             self._draw_rumour(walkthrough)

@@ -40,6 +40,8 @@ class LiveReader:
         self.own = weakref.ref(cluster)
         self.places: weakref.WeakKeyDictionary[Testbed, Lines] = weakref.WeakKeyDictionary()
         """The places of the vertices of each cluster that the view has read."""
+        self.sequences: dict[str, list[str]] = {}
+        """The chunks' vertices of each file of the latest graph of replicas that has one chunk several times."""
 
 
 LIVE_READER: Final[ContextVar[LiveReader | None]] = ContextVar("live reader", default=None)
@@ -67,7 +69,9 @@ def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGra
     elif kind == "replicas":
         frozen = index.frozen()  # A live view may change the index meanwhile.
         frozen.update(snapshot)
-        _add_replicas(graph, frozen, members)
+        sequences = _add_replicas(graph, frozen, members)
+        if reader is not None:
+            reader.sequences = sequences
         _arrange_in_columns(graph, lines)
     else:
         cluster.events.catch_up()
@@ -105,7 +109,9 @@ def _add_ring(graph: nx.DiGraph, arcs: list[Any], members: Members) -> None:
         graph.add_edge(order[number - 1], token, color=graph.nodes[token]["color"], width=ARC_WIDTH)
 
 
-def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> None:
+def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> dict[str, list[str]]:
+    """Add the vertices and edges, and return the ``sequences`` of a :class:`LiveReader`."""
+    sequences = {}
     unread = index.totals().unread_shards
     graph.graph.update(complete=index.is_complete and not unread, unread_shards=list(unread))
     for name, member in members.items():
@@ -124,8 +130,10 @@ def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> Non
     for file in sorted(index.files(None, None), key=lambda file: file.path):
         add_data(file.path, "file", file.health, size=file.size, shard=file.shard)
         graph.add_edge(file.path, f"shard {file.shard}", color=GONE)
-        for chunk in file.chunks:
-            name = f"chunk {chunk.key[:12]}"
+        names = [f"chunk {chunk.key[:12]}" for chunk in file.chunks]
+        if len(set(names)) < len(names):
+            sequences[file.path] = names
+        for name, chunk in zip(names, file.chunks, strict=True):
             add_data(name, "chunk", chunk.health, chunk=chunk.key, turn=chunk.turn, label=f"chunk {chunk.key[:4]}")
             graph.add_edge(file.path, name, color=GONE)
             for node, state in chunk.copies.items():
@@ -135,6 +143,7 @@ def _add_replicas(graph: nx.DiGraph, index: StoreIndex, members: Members) -> Non
         add_data(name, "shard", shard.health, shard=shard.number, turn=shard.turn, keys=shard.keys, leader=shard.leader)
         for node, state in shard.copies.items():
             add_copy(name, node, state, leader=node == shard.leader, lag=shard.lag.get(node))
+    return sequences
 
 
 def _arrange_in_columns(graph: nx.DiGraph, lines: Lines | None = None) -> None:

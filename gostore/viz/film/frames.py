@@ -138,7 +138,8 @@ class Film:
         time_s = max(frame.position.time_s, self.frames[-1].position.time_s)
         self.frames.append(replace(frame, position=Position(time_s, frame.position.order)))
         edges = frame.picture["links"] if frame.picture["mode"] == "graph" else ()
-        frames_max = frames_max_for(len(frame.picture["nodes"]) + len(edges))
+        shapes = frame.picture["sketches"]["wide"]["shapes"] if "sketches" in frame.picture else ()
+        frames_max = frames_max_for(len(frame.picture["nodes"]) + len(edges) + sum(len(rows) for *_, rows in shapes))
         if len(self.frames) > frames_max:
             self.frames = thin_out(self.frames, frames_max // 2, [frame.is_key for frame in self.frames])
             self.thinned_until_s = time_s
@@ -193,7 +194,7 @@ def picture_content(picture: Picture) -> list[Any]:
     if "story" not in picture:  # a graph without a cluster
         return [picture]
     protocol_state = [picture["nodes"], picture["motion"]["flights"]] if "motion" in picture else []
-    graph = [picture["nodes"], picture.get("error")] if picture["mode"] == "graph" else []
+    graph = [picture["nodes"], picture.get("sketches"), picture.get("error")] if picture["mode"] == "graph" else []
     parts = [picture["story"], picture["links"], picture["ticker"][:1], picture.get("chunks"), picture.get("table")]
     return [frame_signature(picture), *parts, *protocol_state, *graph]
 

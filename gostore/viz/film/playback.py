@@ -75,6 +75,8 @@ class Shot:
     def svg(self) -> str:
         """Return the shot as a still."""
         frame = self.frame
+        if "sketches" in frame.picture:
+            return page_svg(frame)
         walkthrough = frame.walkthrough
         if walkthrough:
             walkthrough = walkthrough | {"hop": self.hop}

@@ -2,8 +2,10 @@
 
 Theory of operation. The live view's controller (:mod:`gostore.viz.live.controller`) chooses the moments, and supplies
 the clock, the status and the film. At each moment, this view calls its function, and marks what has changed
-(:mod:`gostore.viz.cluster.graph_changes`). The time bar shows stored pictures, so the function is never called for the
-past. It is called outside the poll of real processes, so that a slow one delays no other view.
+(:mod:`gostore.viz.cluster.graph_changes`). The store's three graphs have pictures of their own
+(:mod:`gostore.viz.graphs`); any graph has the drawing of its vertices and edges. The time bar shows stored pictures, so
+the function is never called for the past. It is called outside the poll of real processes, so that a slow one delays no
+other view.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Hashable, Mapping
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, nullcontext
 from operator import methodcaller
 from typing import Any, Final, NoReturn, cast
 
@@ -30,11 +32,12 @@ from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.system.browser import IN_TAB
 from gostore.testbed import Testbed
 from gostore.testbed.index import cluster_index
+from gostore.testbed.index.reader import ClusterIndex
 from gostore.testbed.view_access import has_stopped
 from gostore.trace.rumour import Rumour
 from gostore.viz.cluster import recent_events
 from gostore.viz.cluster.graph_annotations import annotate_store_graph
-from gostore.viz.cluster.graph_changes import GraphChanges
+from gostore.viz.cluster.graph_changes import GraphChanges, Moment
 from gostore.viz.cluster.graph_emphasis import add_keys, fold_shards, thin_out_beliefs
 from gostore.viz.cluster.headline import story_of
 from gostore.viz.cluster.stable_places import Place, can_extend, find_room
@@ -42,6 +45,9 @@ from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
 from gostore.viz.cluster.store_graphs import KINDS, LIVE_READER, LiveReader
 from gostore.viz.cluster.view_model import Picture, check_layout, fits_circle, given_position, graph_picture
 from gostore.viz.film.playback import Shot
+from gostore.viz.graphs.layouts import drawing_of, lay_out
+from gostore.viz.graphs.rumour_report import RumourReport
+from gostore.viz.graphs.scene import Scene
 from gostore.viz.live.controller import SIGHT_S, SNAPSHOT_REST_S, LiveViewController, checked_interval_s
 from gostore.viz.live.key_markers import Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.periodic import pump_of_view
@@ -59,6 +65,7 @@ STILL_S: Final = 5.0
 """The least time between two updates of the saved picture, unless a cell ends."""
 LONG_CELL_S: Final = 3.0
 VERTICES_MAX: Final = 5_000
+"""Limits the drawing of vertices and edges."""
 ABSENT_MAX: Final = 16
 """The vertices whose places stay reserved after they have disappeared, as a killed node may."""
 
@@ -81,10 +88,17 @@ class LiveGraphView(GraphView, LiveViewController):
     _news: Rumour | None = None
     _played: Rumour | None = None
     """The latest rumour that the view has begun to play by itself."""
+    _episode: tuple[Moment, Moment] | None = None
+    """The last moment before the present episode, and the latest."""
+    _own_graph: nx.Graph | None = None
+    """The store's graph that the view has read itself, unless the user has assigned one since."""
+    _is_assigning = False
+    _wants_vertices = False
 
     def __init__(self, cluster: Any, graph: Any, *, layout: Any, dock: bool, update_s: float | None) -> None:
         self._function = _function_of(cluster, graph)
         self._kind = graph if isinstance(graph, str) else ""
+        self._can_sketch = bool(self._kind) and layout is None
         layout = "auto" if layout is None else layout
         try:
             check_layout(layout)
@@ -128,6 +142,11 @@ class LiveGraphView(GraphView, LiveViewController):
         self._visibility.clear()  # The page cannot report that it shows the view before the cell has ended.
         self._on_visibility_change()
         super().dock()
+
+    def pulse(self, start: Hashable, end: Hashable, kind: str = "call") -> None:
+        if self._can_sketch and not self._wants_vertices and start in self.graph and end in self.graph:
+            self._switch_drawing(wants_vertices=True)  # Only that drawing has the edge.
+        super().pulse(start, end, kind)
 
     def close(self) -> None:
         LiveViewController.close(self)
@@ -265,6 +284,10 @@ class LiveGraphView(GraphView, LiveViewController):
             case {"type": "sight" | "follow"} | {"type": "clock", "do": "play" | "pause" | "step" | "speed"} as message:
                 if not self._is_closed:
                     self.receive(message)
+            case {"type": "drawing", "vertices": bool(wants_vertices)} if not self._is_closed:
+                self._switch_drawing(wants_vertices=wants_vertices)
+            case {"type": "pick", "kind": "node" | "file" | "" as kind, "name": str(name)} if not self._is_closed:
+                self._pick(kind, name)
         super()._receive(content)
 
     # -- the picture
@@ -296,18 +319,22 @@ class LiveGraphView(GraphView, LiveViewController):
             begun_s = time.monotonic()
             try:
                 with self._reading():
-                    graph = _checked(self._function(cluster))
+                    graph = _checked(self._function(cluster), is_drawn=not self._can_sketch)
             finally:
                 ended_s = time.monotonic()
             self.error, self._problem = None, {}
+            self._own_graph = graph if self._kind else None
+            self._is_assigning = True
             self.graph = graph
             self._play_rumour()
         except Exception as error:  # The user's function may raise anything, and the view shows it.
             if not has_stopped(cluster):
                 self.error, self._problem = error, {"error": _describe(error, self._function)}
+                self._tell_unknown()
                 self._publish_picture()
         finally:
             self._asked_s = None
+            self._is_assigning = False
             LIVE_READER.reset(token)
         return ended_s - begun_s
 
@@ -317,28 +344,101 @@ class LiveGraphView(GraphView, LiveViewController):
         self._publish_picture()
 
     def _show_graph(self, graph: nx.Graph) -> None:
-        picture = self._picture_of(graph)
-        annotate_store_graph(picture, graph)
-        if self._moment is not None:
-            picture = self._changes.mark(picture, self._moment, is_directed=graph.is_directed())
-        if self._kind == "replicas" and graph.graph.get("store_graph") == "replicas":
-            picture = fold_shards(picture, graph)
-            machines = {name for name, kind in graph.nodes(data="kind") if kind == "node"}
-            moved = [link.get("change") for link in picture["links"] if link["b"] in machines]
-            picture |= {"copies_received": moved.count("new"), "copies_given_up": moved.count("gone")}
-        elif self._kind == "gossip" and graph.graph.get("store_graph") == "gossip":
-            self._news = self._news_in(graph)
-            picture = self._with_news(thin_out_beliefs(picture, has_news=self._news is not None))
-        elif self._marks and graph.graph.get("store_graph") == "ring":
-            picture = add_keys(picture, graph, self._marks)
-        self._marked = picture, _graph_ring(graph)
-        if self._moment is not None:
+        self._own_graph = self._own_graph if self._is_assigning else None
+        self._is_assigning = False  # An observer may assign another graph.
+
+        def draw() -> Picture:
+            picture = self._picture_of(graph)
+            annotate_store_graph(picture, graph)
+            return picture
+
+        if self._moment is None:
+            self._marked = draw(), _graph_ring(graph)
+            return
+        self._episode = self._changes.advance(graph, self._moment, draw)
+        self._news = self._news_in(graph) if self._kind == "gossip" else None
+        if self._news is None and self._played is not None:
+            self._close_walkthrough()
+        self._lay_out()
+
+    def _lay_out(self) -> None:
+        """Draw the latest graph again, without reading the cluster."""
+        with self._drawing:
+            if self._episode is None:
+                return
+            graph = self._episode[1].graph
+            scene = self._scene()
+            is_too_large = self._wants_vertices and len(graph) > VERTICES_MAX
+            if scene is not None and self._can_sketch and (is_too_large or not self._wants_vertices):
+                picture = graph_picture(nx.Graph(), title=self._kind) | lay_out(scene) | {"facts": []}
+                picture["note"] = f"{len(graph):,} vertices exceed {VERTICES_MAX:,}, and are not drawn" * is_too_large
+            else:
+                picture = self._draw_vertices(*self._episode)
+                if scene is not None and self._kind == "gossip" and scene.rumour is not None:
+                    picture["story"] = dict(zip(("head", "more"), drawing_of(scene).story, strict=True))
+            if self._can_sketch and scene is not None:
+                picture["shows_vertices"] = self._wants_vertices
+            self._marked = picture, _graph_ring(graph)
             self._publish_picture()
+
+    def _scene(self) -> Scene | None:
+        """Return the facts for a picture of the store's own graph, or None if another graph is shown."""
+        if self._episode is None or self._episode[1].graph is not self._own_graph:
+            return None
+        before, now = self._episode
+        before = before if before.graph.graph.get("store_graph") == self._kind else now
+        # A rumour that the user has chosen takes the place of the news.
+        is_chosen = self._rumour is not None and self._kind == "gossip" and self._rumour != self._played
+        rumour = self._rumour if is_chosen and self._news in (None, self._played) else self._news
+        return Scene(
+            cast("nx.DiGraph", now.graph),
+            cast("nx.DiGraph", before.graph),
+            now.cluster,
+            before.cluster,
+            selected=self._selection.text_in("members"),
+            marks=self._marks,
+            rumour=rumour,
+            is_old_news=rumour is not None and (self._news is None or rumour.epoch != self._news.epoch),
+            has_regions=isinstance(self._source, SimulatedCluster) and bool(self._source.regions),
+            sequences=self._reader.sequences,
+        )
+
+    def _draw_vertices(self, before: Moment, now: Moment) -> Picture:
+        picture = self._changes.mark(before, now)
+        kind = now.graph.graph.get("store_graph")
+        if kind == self._kind == "replicas":
+            return fold_shards(picture, now.graph)
+        if kind == self._kind == "gossip":
+            picture = thin_out_beliefs(picture, has_news=self._news is not None)
+            return picture if self._news else picture | {"facts": [plural(len(picture["nodes"]), "node")]}
+        members = {"nodes": [{"id": name, "look": LOOKS[state]} for name, state in now.states.items()]}
+        marks = [shown for mark in self._marks if "ticks" in mark and (shown := shown_mark(mark, members))]
+        return add_keys(picture, now.graph, marks) if marks and kind == "ring" else picture
+
+    def _count_moved_copies(self) -> dict[str, int]:
+        """Return the copies that nodes have received and given up, as the drawing of vertices and edges marks them."""
+        with self._drawing:
+            if self._kind != "replicas" or self._episode is None or len(self.graph) > VERTICES_MAX:
+                return {}
+            machines = {name for name, kind in self.graph.nodes(data="kind") if kind == "node"}
+            moved = [one.get("change") for one in self._draw_vertices(*self._episode)["links"] if one["b"] in machines]
+        return {"received": moved.count("new"), "given up": moved.count("gone")}
+
+    def _switch_drawing(self, *, wants_vertices: bool) -> None:
+        self._wants_vertices = wants_vertices
+        self._lay_out()
+
+    def _tell_unknown(self) -> None:
+        """Keep the headline of the last picture of the store's graph from passing for the present."""
+        if self._can_sketch and self._moment is not None:
+            head = story_of(self._moment)["head"]
+            shown = "The picture shows its last known state." if self._episode else "Nothing can be drawn."
+            self._problem["story"] = {"head": f"{head} The {self._kind} cannot be read now.", "more": shown}
 
     def _drawn(self) -> tuple[Picture, dict[str, Any]]:
         picture, ring = self._marked
         is_running = self._snapshot.get("running", True)
-        story = picture.get("story") or story_of(moment_of(self._snapshot))
+        story = self._problem.get("story") or picture.get("story") or story_of(moment_of(self._snapshot))
         with self._counting:
             lines = [line for line in self._sampler.ticker.lines() if line["mark"]]
         picture = picture | self._problem | {
@@ -386,71 +486,99 @@ class LiveGraphView(GraphView, LiveViewController):
         causes = filter(None, map(self._past.last, ("fault", "node_started")))
         return None if any(cause.stamp > rumour.arrivals[0].event.stamp for cause in causes) else rumour
 
-    def _with_news(self, picture: Picture) -> Picture:
-        if (rumour := self._news) is None:
-            return picture | {"facts": [plural(len(picture["nodes"]), "node")]}
-        more = f"{rumour.caption(rumour.arrivals[0])} {rumour.summary}"
-        return picture | {"story": picture["story"] | {"more": more}}
-
     def _play_rumour(self) -> None:
         rumour = self._news
-        if rumour is None and self._played is not None:
-            self._close_walkthrough()
-        elif rumour is not None and (self._played is None or self._played.epoch != rumour.epoch):
+        played, self._played = self._played, rumour
+        if rumour is not None and (played is None or played.epoch != rumour.epoch):
             self._show_rumour(rumour)
-        elif rumour is not None and rumour != self._played and self._rumour and self._rumour.epoch == rumour.epoch:
+        elif rumour is not None and rumour != played and self._rumour and self._rumour.epoch == rumour.epoch:
             self._show_rumour(rumour, self.walkthrough["id"])
-        self._played = rumour
 
     def _show_walkthrough(self, walkthrough: Walkthrough) -> None:
         """Play a rumour between the vertices where they stand, instead of moving them into a tree."""
         if not any(node["name"] in self.graph for node in self._snapshot["nodes"]):
             self._rumour = None
             raise NotSupported('this graph has no vertices for the nodes; use cluster.view("gossip")')
+        if (scene := self._scene()) is not None and scene.rumour is not None:
+            report = RumourReport(scene, scene.rumour)
+            steps = [step | {"head": report.count_heard(count)} for count, step in enumerate(walkthrough["steps"], 1)]
+            walkthrough = walkthrough | {"steps": steps, "members": report.total}
+            if scene.rumour is not self._news:
+                self._lay_out()
         super()._show_walkthrough({key: part for key, part in walkthrough.items() if key not in ("places", "rows")})
+
+    def _close_walkthrough(self) -> None:
+        was_chosen = self._rumour is not None and self._rumour != self._played
+        super()._close_walkthrough()
+        if was_chosen:
+            self._lay_out()
 
     def _refuse_replay(self, *arguments: object, **options: object) -> NoReturn:
         raise NotSupported("a graph replays only rumours; use cluster.view() for writes, transactions and repairs")
 
     follow_write = follow_transaction = follow_repair = _refuse_replay
 
+    def _pick(self, kind: str, name: str) -> None:
+        """Follow what the user has clicked, or nothing if that is followed already."""
+        self._locator = None
+        row = "members" if kind == "node" else "files"
+        self._selection = Selection(name, row) if kind and self._selection.text_in(row) != name else Selection()
+        self._marks = self._followed_marks()
+        self._lay_out()
+        self._nudge_siblings()
+
+    def _look_up(self, text: str, container: str | None) -> Selection:
+        if container is None and any(node["name"] == text for node in self._snapshot["nodes"]):
+            return Selection(text, "members")
+        return super()._look_up(text, container)
+
     def _select(self, selection: Selection) -> None:
         if selection.text:
-            self._check_ring(is_node=selection.container is None and selection.text in cast("Any", self._source).nodes)
+            self._check_subject(selection.row)
         self._selection = selection
         self._draw_snapshot(POLL_S)
 
-    def _check_ring(self, *, is_node: bool = False) -> None:
-        if is_node or self.graph.graph.get("store_graph") != "ring":
+    def _check_subject(self, row: str | None) -> None:
+        """Raise unless the picture can show a subject of this row of the store's table. None is a bare position."""
+        is_ring = self.graph.graph.get("store_graph") == "ring"
+        has_data = self._can_sketch and self._kind == "replicas" and row is not None
+        if not (self._can_sketch if row == "members" else is_ring or has_data):
             self._locator = None
-            raise NotSupported('a graph follows only keys and files, on the ring; use cluster.view() or view("ring")')
+            raise NotSupported(
+                'this graph cannot follow that; cluster.view("ring") and view("replicas") follow nodes, files and '
+                'stored keys, and view("gossip") follows nodes'
+            )
 
     def _set_mark(self, mark: Mark | None) -> None:
         if mark is not None:
-            self._check_ring()
+            self._check_subject("files" if "chunks" in mark else "database" if "shard" in mark else None)
             self._draw_snapshot(POLL_S)
 
     def _followed_marks(self) -> list[Mark]:
         """Return the markers of what this view follows, or else the newest other view of the cluster."""
-        if self._store is None or self._kind not in ("ring", ""):
+        if self._store is None or self._kind == "gossip" or self._selection.row == "members":
             return []
-        marks: list[Mark | None] = []
         for view in [self, *reversed(self._siblings())]:
-            selection, locate = view._selection, view._locator
-            with suppress(GoStoreError):  # The file does not exist yet, or no node answers.
-                if locate is not None:
-                    marks = [locate()]
-                elif selection.row == "files" and selection.text:
-                    marks = [file_mark(selection.text, self._store.locate_file(selection.text))]
-                else:
-                    places = [(key, place) for key, found in selection.places.items() for place in found[:1]]
-                    locate_shard = self._store.locate_shard
-                    marks = [key_mark(key, {"container": at.container, **locate_shard(at.shard)}) for key, at in places]
+            marks = _marks_of(view, self._store)
+            if self._kind == "replicas":  # A bare position on the ring has no data.
+                marks = [mark for mark in marks if mark.keys() & {"shard", "chunks", "error"}]
             if marks:
-                break
-        states = self._moment.states if self._moment else {}
-        members = {"nodes": [{"id": name, "look": LOOKS[state]} for name, state in states.items()]}
-        return [shown for mark in marks if (shown := shown_mark(mark, members))]
+                return marks
+        return []
+
+
+def _marks_of(view: LiveViewController, store: ClusterIndex) -> list[Mark]:
+    selection, locate = view._selection, view._locator
+    try:
+        if locate is not None:
+            return [locate()]
+        if path := selection.text_in("files"):
+            return [file_mark(path, store.locate_file(path))]
+        places = [(key, place) for key, found in selection.places.items() for place in found[:1]]
+        marks = [key_mark(key, {"container": at.container, **store.locate_shard(at.shard)}) for key, at in places]
+    except GoStoreError as error:  # The file does not exist yet, or no node answers.
+        return [{"name": selection.text, "error": str(error)}]
+    return marks or [{"name": key, "error": "the database has no container"} for key in selection.places]
 
 
 def _function_of(cluster: Any, graph: Any) -> Callable[[Any], object]:
@@ -476,10 +604,10 @@ def _is_within_poll(cluster: object) -> bool:
     return True
 
 
-def _checked(graph: object) -> nx.Graph:
+def _checked(graph: object, *, is_drawn: bool) -> nx.Graph:
     if not isinstance(graph, nx.Graph):
         raise BadRequest(f"the function has returned {graph!r:.60}; return a networkx graph")
-    if len(graph) > VERTICES_MAX:
+    if is_drawn and len(graph) > VERTICES_MAX:
         raise TooLarge(f"{len(graph):,} vertices exceed {VERTICES_MAX:,}; view a function that returns a subgraph")
     return graph
 

@@ -62,7 +62,9 @@ def take_still(view: Any, graph: nx.Graph | None = None) -> Still:
     svg = page_svg(frame, is_compact=True)
     text = _describe(frame) if graph is None else _describe_graph(graph, frame.picture)
     if getattr(view, "_clock", None) is not None and not frame.walkthrough:
-        text = "; ".join([text, *_simulated_facts(frame.picture, graph)])
+        text = "; ".join(
+            [text, *_simulated_facts(frame.picture, None if graph is None else view._count_moved_copies())]
+        )
     still = Still(live(view.place, image(svg, text)))
     still._svg = svg
     still._text = text
@@ -132,17 +134,15 @@ def _describe_replay(replay: Mapping[str, Any]) -> str:
     return str(replay["outcome"])
 
 
-def _simulated_facts(picture: Picture, graph: nx.Graph | None) -> Iterator[str]:
+def _simulated_facts(picture: Picture, moved: Mapping[str, int] | None) -> Iterator[str]:
     """Yield the facts that depend on timing, and therefore repeat only in a simulation."""
-    if graph is None:
+    if moved is None:
         yield from _marks_of_table(picture)
         has_ring = not followed_lines(picture) or "walk" in (picture["mark"] or {})
         if has_ring and (count := sum(lacks_copy for _, lacks_copy in picture.get("chunks", ()))):
             yield f"{plural(count, 'chunk')} with too few copies"
     else:
-        for field, words in (("copies_received", "received"), ("copies_given_up", "given up")):
-            if picture.get(field):
-                yield f"{copies(picture[field])} {words}"
+        yield from (f"{copies(count)} {words}" for words, count in moved.items() if count)
 
 
 def _marks_of_table(picture: Picture) -> Iterator[str]:

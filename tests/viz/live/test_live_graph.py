@@ -53,7 +53,7 @@ def places_of(view):
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_stores_graph_follows_it_and_its_vertices_stay(cluster, show, kind):
     cluster.fs.write_sync("/b", bytes(20_000))
-    view = show(cluster, kind)
+    view = show(cluster, kind, layout="auto")
     before = places_of(view)
     cluster.fs.write_sync("/a", bytes(30_000))
     cluster.add_node_sync()
@@ -228,7 +228,7 @@ def test_the_marks_and_sentences_of_a_repair_and_a_join_agree_with_the_graphs(sh
         for name in "abc":
             cluster.fs.write_sync(f"/{name}", name * 20_000)
         cluster.wait_settled_sync()
-        ring, replicas = show(cluster, "ring"), show(cluster, "replicas")
+        ring, replicas = show(cluster, "ring", layout="auto"), show(cluster, "replicas", layout="auto")
         assert "folded shards" in places_of(replicas)
         assert len(replicas.graph) == len(cluster.graph("replicas"))
         events = [
@@ -314,7 +314,7 @@ def test_a_chunk_that_was_on_a_restarted_nodes_disk_does_not_move(cluster, show)
     cluster.fs.write_sync("/a", bytes(20_000))
     cluster.wait_settled_sync()
     holder = cluster.locate_file_sync("/a")["chunks"][0]["held"][0]
-    view = show(cluster, "replicas")
+    view = show(cluster, "replicas", layout="auto")
     for act, has_moved in ((cluster.faults.kill_sync, True), (cluster.faults.restart_sync, False)):
         act(holder)
         cluster.wait_settled_sync()
@@ -334,7 +334,7 @@ def test_the_gossip_plays_each_new_rumour_and_draws_only_wrong_beliefs(cluster, 
         links = [link for link in view.picture["links"] if not (link.get("usual") or link.get("is_news"))]
         return {(link["a"], link["b"]) for link in links}
 
-    view = show(cluster, "gossip")
+    view = show(cluster, "gossip", layout="auto")
     assert unusual() == set()
     cluster.faults.kill_sync("n2")
     view.refresh()
@@ -360,7 +360,7 @@ def test_the_ring_shows_what_it_or_the_stores_view_follows(cluster, show):
     cluster.fs.write_sync("/film", bytes(20_000))
     cluster.db.create_container_sync("bank")
     cluster.db.set_sync("bank", "bob", 1)
-    ring = show(cluster, "ring")
+    ring = show(cluster, "ring", layout="auto")
     with closing(cluster.view()) as store:
         store.follow("bob")
         assert pointed_at() == [list(cluster.locate_sync("bob", container="bank")["planned"])]
@@ -371,7 +371,7 @@ def test_the_ring_shows_what_it_or_the_stores_view_follows(cluster, show):
     assert pointed_at() == [list(cluster.locate_sync("any")["owners"])]
     ring.show_nothing()
     assert pointed_at() == []
-    gossip = show(cluster, "gossip")
+    gossip = show(cluster, "gossip", layout="auto")
     elsewhere = [lambda: ring.follow("n1"), lambda: gossip.follow("bob"), lambda: gossip.show_file("/film")]
     for refused in (ring.follow_rumour, ring.follow_write, ring.follow_repair, *elsewhere):
         with pytest.raises(NotSupported):
@@ -566,10 +566,10 @@ def test_a_long_interval_draws_a_simulated_fault_but_not_its_repair(cluster, sho
 
 
 def test_a_dense_ring_names_its_nodes_only_in_the_legend(cluster, show):
-    assert re.findall(r">(n\d)( owns)?[^<]*</text>", show(cluster, "ring").svg()) == [
+    assert re.findall(r">(n\d)( owns)?[^<]*</text>", show(cluster, "ring", layout="auto").svg()) == [
         (n, " owns") for n in cluster.nodes
     ]
 
 
 def test_a_store_without_files_shows_its_shards(cluster, show):
-    assert places_of(show(cluster, "replicas")).keys() == {"shard 0", "shard 1", *cluster.nodes}
+    assert places_of(show(cluster, "replicas", layout="auto")).keys() == {"shard 0", "shard 1", *cluster.nodes}

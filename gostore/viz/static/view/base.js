@@ -30,6 +30,7 @@ import { dataMargin, dataMarks, separateLabels, totals } from "../modules/ring_d
 import { StorePanels } from "../modules/store_panels.js";
 import { ProtocolStage } from "../modules/protocol_stage.js";
 import { chunkMarks, tokenMarks, walkMarks } from "../modules/ring_annotations.js";
+import { SketchLayer } from "../modules/sketch_layer.js";
 import { StatePanels, toggleLink } from "../modules/state_panels.js";
 import { TakeOver } from "../modules/take_over.js";
 import { StepCursor } from "../modules/step_cursor.js";

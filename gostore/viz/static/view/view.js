@@ -55,6 +55,10 @@ class View {
     this.clock.step.before(this.steps.back);
     this.protocol = new ProtocolPanels(this);
     this.walk = new WalkthroughPlayer((walkthrough, index) => this.showWalk(walkthrough, index), (message) => this.model.send(message));
+    this.sketch = new SketchLayer(SKETCH_COLORS, (message) => {
+      if (this.bar.t !== null) this.bar.live();
+      this.model.send(message);
+    });
     this.buildHead();
     this.buildAsk();
     this.buildActions();
@@ -73,7 +77,7 @@ class View {
       html("section", { class: "gs-gauges" }, html("h3", {}, "Last minute"), this.gauges.element),
       html("section", { class: "gs-events" }, learn(html("h3", {}, "Events"), "events"), this.ticker.element),
     );
-    const main = html("div", { class: "gs-main" }, this.stage.element, this.election.element);
+    const main = html("div", { class: "gs-main" }, this.stage.element, this.sketch.element, this.election.element);
     if (this.state) {
       main.prepend(this.state.notices, this.state.bar);
       this.detail.element.after(this.state.chart, this.state.table.element);
@@ -177,7 +181,7 @@ class View {
     this.toScenes = button("to-scenes", "Scenes", "Ready-made demonstrations (key s)", () => this.inLecture(() => this.scenes.toggle()));
     this.toElection = button("to-election", "Consensus", "Switch between the ring and a large view of one consensus group (key e)", () => this.inLecture(() => this.setElection(!this.root.dataset.election)));
     const name = html("div", { class: "gs-title" }, html("div", { class: "gs-title-line" }, this.title, this.status), this.facts);
-    this.head = html("header", { class: "gs-head" }, name, this.chips, this.pause, new Fold(this.root).button, this.beside, this.lecture);
+    this.head = html("header", { class: "gs-head" }, name, this.chips, this.sketch.button, this.pause, new Fold(this.root).button, this.beside, this.lecture);
     if (this.model.get("docking")) this.head.append(button("close-view", "×", "Close the view", () => this.model.send({ type: "close" })));
     this.bar.words.append(html("div", { class: "gs-modes" }, this.toElection, this.toScenes));
     this.storyHead = html("b", {});
@@ -337,6 +341,7 @@ class View {
       this.mistakes?.close();
       this.model.off("msg:custom", onMessage);
       this.observer.disconnect();
+      this.sketch.observer.disconnect();
       this.theme.disconnect();
       this.bar.halt();
       this.leaveDock();
@@ -446,6 +451,7 @@ class View {
     if (before.nextSibling !== this.walk.element) before.after(this.walk.element);
     if (this.focused && !this.focused.checkVisibility()) this.root.focus({ preventScroll: true });
     this.stage.walk?.(walkthrough, index);
+    this.sketch.reveal(walkthrough ? index : Infinity);
     this.store.draw();
     this.showStatus();
   }
@@ -495,6 +501,8 @@ class View {
     else this.legend.showTypes(picture.types);
     if (picture.motion) this.ticker.labels = new Map(picture.nodes.map(({ id, label }) => [id, label]));
     this.protocol.apply(picture);
+    put(this.root, { "data-sketched": Boolean(picture.sketches) });
+    this.sketch.apply(picture);
     this.stage.apply(picture);
     if (picture.motion) this.protocol.drawFigures(picture);
     if (picture.motion) this.showMotion(picture.motion);
@@ -522,7 +530,7 @@ class View {
     const past = picture.overtaken?.id === this.walk.data?.id ? picture.overtaken : undefined;
     const replayed = (head, more) => (past ? { head: `${past.label} ${head}`, more: `${past.since} ${more}` } : { head, more: `${more} ${picture.faults ?? ""}`.trim() });
     if (this.store.step) return replayed(this.store.step.head, this.store.step.caption);
-    if (picture.mode === "graph" && this.isReplaying()) return { head: this.walk.data.title, more: this.walk.data.steps[this.walk.index].caption };
+    if (picture.mode === "graph" && this.isReplaying()) return { head: this.walk.data.steps[this.walk.index].head ?? this.walk.data.title, more: this.walk.data.steps[this.walk.index].caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
     if (picture.table && this.walk.data && !isAsked) return replayed(this.walk.data.title, "");
     return isAsked ? { head: picture.news, more: "" } : (picture.table?.rows[this.store.clicked]?.story ?? picture.story ?? { head: "", more: "" });

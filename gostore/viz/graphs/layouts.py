@@ -1,0 +1,51 @@
+"""Draws a scene in the two layouts from which a page chooses by its width."""
+
+from __future__ import annotations
+
+from typing import Final, Protocol
+
+from gostore.viz.cluster.view_model import Picture
+from gostore.viz.graphs.gossip import GossipPicture
+from gostore.viz.graphs.replicas import ReplicasPicture
+from gostore.viz.graphs.ring import RingPicture
+from gostore.viz.graphs.scene import Scene
+from gostore.viz.graphs.sketch import Sketch
+from gostore.viz.graphs.suspicions import SuspicionsPicture
+from gostore.viz.graphs.wording import fit
+
+SIZES: Final = {"wide": (576, 376), "narrow": (396, 460)}
+"""The wide layout fills the width of a printed page, and the narrow one that of the dock."""
+
+
+class Drawing(Protocol):
+    """A picture with its headline: the answer, and its explanation."""
+
+    story: tuple[str, str]
+
+    def draw(self, sketch: Sketch) -> None: ...
+
+
+def drawing_of(scene: Scene) -> Drawing:
+    match scene.graph.graph["store_graph"]:
+        case "ring":
+            return RingPicture(scene)
+        case "replicas":
+            return ReplicasPicture(scene)
+    if scene.rumour is None or len(scene.graph) == 1:
+        return SuspicionsPicture(scene)
+    return GossipPicture(scene, scene.rumour)
+
+
+def lay_out(scene: Scene) -> Picture:
+    """Return the ``story`` and the ``sketches`` of a scene."""
+    drawing = drawing_of(scene)
+    head, more = drawing.story
+    for mark in scene.marks:
+        if "error" in mark:
+            more = f"Cannot follow {fit(mark['name'], 200)}: {mark['error']}."
+    sketches = {}
+    for name, size in SIZES.items():
+        sketch = Sketch(*size)
+        drawing.draw(sketch)
+        sketches[name] = sketch.to_picture() | {"steps": len(scene.rumour.arrivals) if scene.rumour else 0}
+    return {"story": {"head": head, "more": more}, "sketches": sketches}

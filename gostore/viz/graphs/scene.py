@@ -1,0 +1,121 @@
+"""The facts from which one of the three pictures is drawn, and the words for its causes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
+
+from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.state import DisplayState
+from gostore.viz.graphs.sketch import ACCENT
+from gostore.viz.graphs.wording import in_order
+from gostore.viz.palette import GONE, NODE_COLORS, node_identities
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+    from gostore.trace.rumour import Rumour
+
+FAULTS: Final = ("down", "stopped", "paused", "cut off")
+"""The states in which a node is out of service, in the words of the cluster's view."""
+NAMED_MAX: Final = 4
+
+_PLURALS: Final = {"is": "are", "has": "have", "does": "do"}
+
+
+@dataclass(frozen=True)
+class Scene:
+    """One moment of a store. ``before`` is the graph before the episode, and ``earlier`` the cluster then."""
+
+    graph: nx.DiGraph
+    before: nx.DiGraph
+    cluster: DisplayState
+    earlier: DisplayState
+    selected: str = ""
+    """The node that the user has chosen."""
+    marks: Sequence[Mapping[str, Any]] = ()
+    """The followed keys or file, as :mod:`gostore.viz.live.key_markers` describes them."""
+    rumour: Rumour | None = None
+    is_old_news: bool = False
+    """Whether later events have overtaken the rumour."""
+    has_regions: bool = False
+    """Whether some links are slower than others by design."""
+    sequences: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The vertices of each file that repeats a chunk, in the file's order. The graph has only one edge to each."""
+
+    @cached_property
+    def faults(self) -> dict[str, str]:
+        """The word for each faulty node. A *silent* one should answer, but has not."""
+        faults = {}
+        for name, state in self.cluster.states.items():
+            if state in FAULTS and self.cluster.node(name)["state"] != "left":
+                faults[name] = state
+            elif state in ("online", "suspected") and self.cluster.node(name).get("stale"):
+                faults[name] = "silent"
+        return faults
+
+    @property
+    def is_split(self) -> bool:
+        """Whether a partition has left no side with a majority of the masters."""
+        return bool(self.cluster.sides) and not self.cluster.sides[0].decides
+
+    def is_removed(self, name: str) -> bool:
+        return name not in self.cluster.states or self.cluster.node(name)["state"] == "left"
+
+    def color_of(self, name: str) -> str:
+        """Return a node's colour in the cluster's view, unless there are so many nodes that colours repeat."""
+        return self._colors.get(name, GONE) if len(self._colors) <= len(NODE_COLORS) else ACCENT
+
+    @cached_property
+    def _colors(self) -> dict[str, str]:
+        names = list(self.cluster.states)
+        return {name: color for name, (color, _) in zip(names, node_identities(names), strict=True)}
+
+    @cached_property
+    def changed(self) -> set[str]:
+        """The nodes that have failed, returned, joined or left in this episode."""
+        names = (name for name in {*self.earlier.states, *self.cluster.states} if self._predicate(name))
+        return {name for name in names if name not in self.faults or self.faults[name] != self.earlier.states.get(name)}
+
+    def cause(self, faulty: Iterable[str] = ()) -> str:
+        """Return a clause such as "n3 is down" on the nodes that have changed, and on the ``faulty`` ones."""
+        groups: dict[str, list[str]] = {}
+        for name in in_order(self.changed.union(faulty)):
+            if predicate := self._predicate(name):
+                groups.setdefault(predicate, []).append(name)
+        clauses = []
+        if self.is_split:
+            groups.pop("is cut off", None)
+            clauses.append("No side of the partition has a majority")
+        for predicate, names in groups.items():
+            verb, rest = predicate.split(" ", 1)
+            clauses.append(f"{names_of(names, NAMED_MAX)} {verb if len(names) == 1 else _PLURALS[verb]} {rest}")
+        return names_of(clauses) if clauses else ""
+
+    def _predicate(self, name: str) -> str:
+        state = self.cluster.states.get(name)
+        earlier = self.earlier.states.get(name)
+        if self.is_removed(name):
+            return "has been removed" if earlier not in (None, "stopped") else ""
+        if fault := self.faults.get(name):
+            return "does not answer" if fault == "silent" else f"is {fault}"
+        if state in ("starting", "joining", "leaving"):
+            return f"is {state}"
+        if earlier in ("starting", "joining"):
+            then = self.earlier.node(name)
+            return "is back" if then["state"] == "offline" or (then.get("incarnation") or 0) > 1 else "has joined"
+        return "is back" if earlier in FAULTS else "has joined" if earlier is None else ""
+
+    @property
+    def loss(self) -> str:
+        """A sentence on the loss of messages that is injected now, or ""."""
+        links = [link for link in self.cluster.snapshot.get("links", ()) if not link.get("blocked")]
+        drops = [link["drop"] for link in links if link.get("drop")]
+        if not drops:
+            return ""
+        count = len(self.cluster.states)
+        if len(drops) >= count * (count - 1) and min(drops) == max(drops):
+            return f"The network loses {100 * drops[0]:g} % of all messages."
+        return f"Some links lose up to {100 * max(drops):g} % of their messages."

@@ -1,0 +1,135 @@
+// Copies a picture that gostore.viz.graphs has laid out into the page, in the colours of the theme.
+// gostore.viz.graphs.sketch describes the shapes and the targets.
+
+import { button, html, put, say, svg } from "./dom.js";
+
+/**
+ * @typedef {[tag: "path" | "rect" | "text", style: Record<string, string | number>, rows: (string | number)[][]]} Shape
+ * @typedef {[kind: string, name: string, x: number, y: number, width: number, height: number]} Target
+ * @typedef {{ width: number, height: number, steps: number, shapes: Shape[], targets: Target[] }} Layout
+ * @typedef {{ wide: Layout, narrow: Layout }} Sketches
+ */
+
+const FIELDS = { path: ["d"], rect: ["x", "y", "width", "height"], text: ["x", "y", "text"] };
+/** @type {Record<string, number>} */
+const ARROWS = { ArrowLeft: -1, ArrowUp: -1, ArrowRight: 1, ArrowDown: 1 };
+
+export class SketchLayer {
+  /**
+   * @param {Record<string, string>} themed The CSS colour for each colour of the light palette.
+   * @param {(message: object) => void} send Passes a message to the kernel.
+   */
+  constructor(themed, send) {
+    this.themed = themed;
+    this.send = send;
+    /** @type {Sketches | undefined} */
+    this.sketches = undefined;
+    /** @type {[element: Element, first: number, last: number][]} */
+    this.stepped = [];
+    this.step = Infinity;
+    this.steps = 0;
+    this.drawn = "";
+    this.showsVertices = false;
+    this.shapes = svg("g", { role: "img" });
+    this.targets = svg("g");
+    this.svg = svg("svg", { role: "group" }, this.shapes, this.targets);
+    this.element = html("div", { class: "gs-sketch" }, this.svg);
+    const toggle = () => send({ type: "drawing", vertices: !this.showsVertices });
+    const title = "Switch between the picture and the vertices and edges of its networkx graph";
+    this.button = button("gs-to-vertices", "", toggle, { hidden: "", title });
+    this.svg.addEventListener("click", (event) => this.pick(event.target));
+    this.svg.addEventListener("keydown", (event) => this.key(event));
+    this.observer = new ResizeObserver(() => requestAnimationFrame(() => this.draw()));
+    this.observer.observe(this.element);
+  }
+
+  /** @param {{ sketches?: Sketches, shows_vertices?: boolean, story?: { head: string, more: string } }} picture */
+  apply({ sketches, shows_vertices: showsVertices, story }) {
+    this.sketches = sketches;
+    this.showsVertices = Boolean(showsVertices);
+    this.button.hidden = showsVertices === undefined;
+    say(this.button, showsVertices ? "Picture" : "Graph");
+    if (sketches) put(this.shapes, { "aria-label": `${story?.head} ${story?.more}` });
+    this.draw();
+  }
+
+  /** Show the shapes of one step of a rumour's replay. @param {number} step */
+  reveal(step) {
+    this.step = step;
+    const shown = Math.min(step, this.steps - 1);
+    for (const [element, first, last] of this.stepped) {
+      put(element, { display: first <= shown && shown <= last ? "inline" : "none" });
+    }
+  }
+
+  draw() {
+    if (!this.sketches) return;
+    const { wide, narrow } = this.sketches;
+    const { offsetWidth } = this.element;
+    const layout = offsetWidth && offsetWidth < wide.width ? narrow : wide;
+    const { width, height } = layout;
+    this.element.style.setProperty("--height", `${height + (offsetWidth < width ? 16 : 0)}px`);
+    const scale = Math.max(1, Math.min((offsetWidth - 1) / width, (this.element.offsetHeight - 1) / height));
+    put(this.svg, { viewBox: `0 0 ${width} ${height}`, width: width * scale, height: height * scale });
+    const text = JSON.stringify(layout);
+    if (text === this.drawn) return;
+    this.drawn = text;
+    this.steps = layout.steps;
+    this.stepped = [];
+    this.shapes.replaceChildren(...layout.shapes.flatMap((shape) => this.elementsOf(shape)));
+    this.drawTargets(layout.targets);
+    this.reveal(this.step);
+  }
+
+  /** @param {Shape} shape */
+  elementsOf([tag, style, rows]) {
+    const fields = FIELDS[tag];
+    const inTheme = Object.entries(style).map(([name, value]) => [name, this.themed[value] ?? value]);
+    return rows.map((row) => {
+      const { text = "", ...place } = Object.fromEntries(fields.map((name, index) => [name, row[index]]));
+      const element = svg(tag, { ...place, ...Object.fromEntries(inTheme) }, String(text));
+      const [first, last] = row.slice(fields.length).map(Number);
+      if (first !== undefined) this.stepped.push([element, first, last]);
+      return element;
+    });
+  }
+
+  /** Replace the areas that select a node or a file. The keyboard's focus stays on its name. @param {Target[]} targets */
+  drawTargets(targets) {
+    const hadFocus = this.targets.matches(":focus-within");
+    const focused = this.targets.querySelector("[tabindex='0']")?.getAttribute("data-node");
+    const elements = targets.map(([kind, name, x, y, width, height]) => {
+      const about = { class: "gs-target", role: "button", tabindex: -1, "data-kind": kind, "data-node": name };
+      return svg("rect", { x, y, width, height, rx: 3, ...about }, svg("title", {}, name));
+    });
+    this.targets.replaceChildren(...elements);
+    const current = elements.find((element) => element.dataset.node === focused) ?? elements[0];
+    if (current) put(current, { tabindex: 0 });
+    if (hadFocus) current?.focus({ preventScroll: true });
+  }
+
+  /** @param {SVGElement} element */
+  focus(element) {
+    for (const other of this.targets.children) put(other, { tabindex: other === element ? 0 : -1 });
+    element.focus({ preventScroll: true });
+  }
+
+  /** Select a target, or nothing if the element is none. @param {EventTarget | null} element */
+  pick(element) {
+    const target = element instanceof SVGElement && element.matches(".gs-target") ? element : null;
+    if (target) this.focus(target);
+    this.send({ type: "pick", kind: target?.dataset.kind ?? "", name: target?.dataset.node ?? "" });
+  }
+
+  /** @param {KeyboardEvent} event */
+  key(event) {
+    const all = [...this.targets.querySelectorAll("rect")];
+    const index = all.findIndex((element) => element === event.target);
+    if (event.key in ARROWS) this.focus(all[(index + ARROWS[event.key] + all.length) % all.length]);
+    else if (event.key === "Enter" || event.key === " ") this.pick(event.target);
+    else if (event.key === "Escape") this.pick(null);
+    else return;
+    event.preventDefault();
+    event.stopPropagation();
+  }
+}

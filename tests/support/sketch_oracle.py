@@ -1,0 +1,338 @@
+"""Compares each name and number in the three pictures with the disks, the nodes' events, and a ring of its own.
+
+It uses neither the networkx graphs nor the index from which they are built. A digit that no check reads is an error.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import re
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+import gostore as gs
+from gostore.viz.graphs.sketch import ACCENT
+from gostore.viz.palette import DROP, INK, MUTED, ON_MARKER
+from tests.support.index_oracle import Holdings
+from tests.support.store_oracle import intact_chunks
+
+CHUNK_BYTES = 65_536
+NAME = r"n\d+"
+NAMES = rf"{NAME}(?:(?:, | and ){NAME})*"
+SHARE = r"(?:< 0\.1|\d+\.\d) %"
+TIME = r"[\d.]+ m?s"
+
+
+def names_in(words):
+    return set(re.findall(NAME, words))
+
+
+def is_share(words, share):
+    return share < 0.0005 if "<" in words else abs(float(words[:-2]) - 100 * share) < 0.051
+
+
+def is_time(words, time_s):
+    number, unit = words.split()
+    return float(number) / (1000 if unit == "ms" else 1) == pytest.approx(time_s, rel=0.01, abs=0.0011)
+
+
+class Truth:
+    """One moment of a cluster. ``faults`` has the word for each node that the test has harmed."""
+
+    def __init__(self, cluster, files, faults, loss):
+        self.faults = dict(faults)
+        self.loss = loss
+        self.snapshot = snapshot = cluster.snapshot_sync()
+        self.nodes = {node["name"]: node["state"] for node in snapshot["nodes"] if node["state"] != "left"}
+        self.ring = gs.HashRing(dict.fromkeys({owners[0] for _, _, owners in snapshot["arcs"]}, 1), 3, 32)
+        self.shares = Counter()
+        for arc in self.ring.arcs():
+            self.shares[arc.owners[0]] += (arc.end - arc.start) / 2**64
+        self.events = sorted(cluster.events.select("member", "suspect", "fault"), key=lambda event: event.stamp)
+        self.disks = disks_of(cluster)
+        self.wanted = min(3, len(self.nodes))
+        self.rows = {}
+        for path, content in files.items():
+            pieces = [content[start : start + CHUNK_BYTES] for start in range(0, len(content), CHUNK_BYTES)]
+            for number, piece in enumerate(pieces, 1):
+                self.rows[f"{path} chunk {number}" if pieces[1:] else path] = path, hashlib.sha256(piece).hexdigest()
+
+    def stored_on(self, chunk):
+        return {name for name in self.nodes if chunk in self.disks[name]}
+
+    def holders(self, chunk):
+        return self.stored_on(chunk) - self.faults.keys()
+
+
+def disks_of(cluster):
+    if hasattr(cluster, "sim"):
+        return Holdings(cluster, is_quiet=False).disks
+    files = {name: [one for one in Path(cluster.path, name).rglob("*") if one.is_file()] for name in cluster.nodes}
+    blobs = {name: [one for one in found if "blobs" in one.parts] for name, found in files.items()}
+    return {name: intact_chunks((one.as_posix(), one.read_bytes()) for one in blobs[name]) for name in blobs}
+
+
+def check_words(words, now, before, claims):
+    """Check each sentence that a pattern of ``claims`` matches, and that no other has a name or a number."""
+
+    def is_in_state(names, state):
+        return all(now.faults.get(name) == state for name in names_in(names))
+
+    common = {
+        rf"({NAMES}) (?:is|are) (down|paused|cut off)": is_in_state,
+        rf"({NAMES}) ha(?:s|ve) joined": lambda names: names_in(names) == now.nodes.keys() - before.nodes.keys(),
+        rf"({NAMES}) ha(?:s|ve) been removed": lambda names: names_in(names) == before.nodes.keys() - now.nodes.keys(),
+        rf"({NAMES}) (?:is|are) back": lambda names: names_in(names) <= before.faults.keys() - now.faults.keys(),
+        rf"({NAMES}) (?:is|are) joining": lambda names: all(now.nodes[one] != "online" for one in names_in(names)),
+        r"The network loses (\d+) % of all messages|Some links lose up to (\d+) %": (
+            lambda *shares: int(shares[0] or shares[1]) == 100 * now.loss
+        ),
+    }
+    rest = words
+    for pattern, is_true in (claims | common).items():
+        for match in re.finditer(pattern, rest):
+            assert is_true(*match.groups()), f"{match[0]!r} is wrong in {words!r}"
+        rest = re.sub(pattern, "", rest)
+    assert not re.search(r"\d", rest), f"unchecked: {rest!r}"
+
+
+def check_ring(reading, now, before):
+    shares = now.shares
+    moved = Counter()
+    for end in sorted({arc.end for ring in (now.ring, before.ring) for arc in ring.arcs()}):
+        giver, taker = (next(arc for arc in ring.arcs() if end <= arc.end) for ring in (before.ring, now.ring))
+        if giver.owners[0] != taker.owners[0]:
+            moved.update(
+                dict.fromkeys([giver.owners[0], taker.owners[0], "all"], (end - max(giver.start, taker.start)) / 2**64)
+            )
+    subjects = shares.keys() ^ before.shares.keys()
+    others = moved.keys() - subjects - {"all"}
+    shown = set()
+    for name in [text for text in reading.texts if re.fullmatch(NAME, text.words) and text.size == 11]:
+        _, share, *change = reading.take(
+            lambda text, name=name: abs(text.y - name.y) < 1 and text.x >= name.x and text.size == 11
+        )
+        assert is_share(share.words, shares[name.words]), (name.words, share.words)
+        assert all(is_share(one.words.replace("nothing", "0.0 %"), moved[name.words]) for one in change), name.words
+        shown.add(name.words)
+    folded = [shares[name] for name in shares.keys() - shown]
+    failing = shares.keys() & now.faults.keys()
+    (hub,) = reading.take(lambda text: text.size == 14)
+    centre = failing or subjects or {max(shares, key=shares.get)}
+    assert names_in(hub.words) == centre or hub.words == f"{len(centre)} nodes"
+    claims = {
+        rf"({NAME}) owns the most, ({SHARE}), and ({NAME}) the least, ({SHARE})": lambda top, most, low, least: (
+            (top, low) == (max(shares, key=shares.get), min(shares, key=shares.get))
+            and is_share(most, shares[top])
+            and is_share(least, shares[low])
+        ),
+        rf"but (?:{NAMES} )?still owns? ({SHARE})": lambda share: is_share(share, sum(map(shares.get, failing))),
+        rf"({SHARE}) of the ring has changed owner": lambda share: is_share(share, moved["all"]),
+        rf"({NAMES}) took the marked": lambda names: names_in(names) == subjects,
+        rf"(?:to|from) ({NAME})": lambda name: {name} == subjects,
+        r"(\d+) other nodes?": lambda count: int(count) == len(others),
+        r"The ring has (\d+) arcs": lambda count: int(count) == 32 * len(shares),
+        r"Each node has (\d+) tokens": lambda count: count == "32",
+        r"(\d+) arcs": lambda count: int(count) == 32 * len(centre),
+        rf"even share: 1/(\d+) = ({SHARE})": lambda n, share: (
+            int(n) == len(shares) and is_share(share, 1 / len(shares))
+        ),
+        rf"\+ (\d+) more nodes: ({SHARE})(?: to ({SHARE}))?": lambda count, low, high: (
+            int(count) == len(folded) and is_share(low, min(folded)) and is_share(high or low, max(folded))
+        ),
+        "hash 0": lambda: True,
+    }
+    assert not folded or f"+ {len(folded)} more" in reading.rest()
+    check_words(reading.rest(), now, before, claims)
+
+
+def check_key(reading, located):
+    """Check the ring's card against the answer of ``cluster.locate``."""
+    ranks = sorted(reading.take_matching(r"\d\w\w copy.*"), key=lambda text: text.y)
+    listed = [reading.take(lambda text, y=rank.y: abs(text.y - y) < 1 and names_in(text.words))[0] for rank in ranks]
+    assert [rank.words[0] for rank in ranks] == [str(number) for number in range(1, len(ranks) + 1)]
+    assert [name.words for name in listed] == list(located["owners"])
+    assert re.findall(NAME, re.search(rf"goes to ({NAMES})", reading.story)[1]) == list(located["owners"])
+    (band,) = (one for one in reading.elements if one.get("stroke-width") == "11" and one.tag == "rect")
+    radius = float(band.get("width")) / 2
+    angle = math.tau * int(located["token"], 16) / 2**64
+    place = float(band.get("x")) + radius * (1 + math.sin(angle)), float(band.get("y")) + radius * (1 - math.cos(angle))
+    dots = [(float(one.get("x")) + 5, float(one.get("y")) + 5) for one in reading.elements if one.get("width") == "10"]
+    assert min(math.dist(place, dot) for dot in dots) < 0.5
+
+
+def check_replicas(reading, now, before):
+    holders = {label: now.holders(chunk) for label, (_, chunk) in now.rows.items()}
+    new = {label: holders[label] - before.stored_on(chunk) for label, (_, chunk) in now.rows.items()}
+    short = {label for label in holders if len(holders[label]) < now.wanted}
+    (heading,) = reading.take_matching("file")
+    columns = {
+        text.words: text.x for text in reading.take(lambda text: abs(text.y - heading.y) < 2 and names_in(text.words))
+    }
+    assert not columns or columns.keys() == now.nodes.keys() | before.nodes.keys()
+    for title in reading.take_matching("down|paused|cut off|removed"):
+        nearest = min(columns, key=lambda name: abs(columns[name] - title.x))
+        assert title.words == now.faults.get(nearest, "" if nearest in now.nodes else "removed")
+    crosses = [(numbers[0] + 3.5, numbers[1] + 3.5) for numbers in reading.paths(stroke=DROP)]
+    shown = set()
+    for label in reading.take_matching("/.*"):
+        *cells, count = reading.take_line(label.y)
+        chunk = now.rows[label.words][1]
+        tiles = [text for text in cells if re.fullmatch(NAME, text.words)]
+        by_color = {color: {text.words for text in tiles if text.color == color} for color in (INK, ON_MARKER, MUTED)}
+        assert by_color[INK] | by_color[ON_MARKER] == holders[label.words], label.words
+        assert by_color[ON_MARKER] == new[label.words], label.words
+        assert by_color[MUTED] <= set(now.ring.owners(chunk.encode())) - now.stored_on(chunk), label.words
+        assert all(abs(text.x - columns.get(text.words, text.x)) < 1 for text in tiles)
+        held = len(holders[label.words])
+        assert count.words == (f"{held} of {now.wanted}" if held <= now.wanted else str(held))
+        crossed = {name for name in columns if any(math.dist((columns[name], label.y - 4), at) < 1 for at in crosses)}
+        assert crossed <= now.faults.keys() & (now.stored_on(chunk) | set(now.ring.owners(chunk.encode())))
+        for remark in (text for text in cells if text not in tiles):
+            assert names_in(remark.words) <= before.stored_on(chunk) - holders[label.words], remark.words
+        shown.add(label.words)
+    chunks = {chunk for _, chunk in now.rows.values()}
+    loads = {name: sum(name in now.holders(chunk) for chunk in chunks) for name in now.nodes.keys() - now.faults.keys()}
+    totals = {text.x: int(text.words) for text in reading.take_matching(r"\d+")}
+    assert totals == {columns[name]: load for name, load in loads.items() if columns}
+    folded = holders.keys() - shown
+
+    def count_files(labels):
+        return len({now.rows[label][0] for label in labels})
+
+    def is_worst(count, left):
+        return int(count) == sum(len(holders[label]) == int(left) for label in short)
+
+    made = len({(now.rows[label][1], name) for label in new for name in new[label]})
+    shards = now.snapshot["health"]["shards"]
+    damaged = sum(len(set(shard["holders"]) - now.faults.keys()) < now.wanted for shard in shards)
+    stuck = sum(shard["state"] in ("unreachable", "lost") for shard in shards)
+    claims = {
+        r"All (\d+) files have (\d) cop": lambda count, copies: (
+            not short and (int(count), int(copies)) == (count_files(holders), now.wanted)
+        ),
+        r"(\d+) files? ha(?:s|ve) only (\d) of (\d) copies": lambda count, left, wanted: (
+            (int(count), int(wanted)) == (count_files(short), now.wanted) and is_worst(len(short), left)
+        ),
+        r"(\d+) files? ha(?:s|ve) too few": lambda count: int(count) == count_files(short),
+        r"(\d+) (?:chunk|file)s? ha(?:s|ve) only (\d) cop\w+ left": is_worst,
+        r"(\d+) files? ha(?:s|ve) got a new copy": lambda count: int(count) == count_files(filter(new.get, new)),
+        r"The repair has made (\d+) cop|(\d+) cop\w+ ha(?:s|ve) (?:moved|been made)": lambda a, b: int(a or b) == made,
+        # Without its shard, no file's header can be read. All of them are in the root directory.
+        r"(\d+) files? cannot be read": lambda count: (
+            int(count) == count_files(holders if stuck else [label for label in holders if not holders[label]])
+            or (stuck and int(count) == count_files([label for label in holders if not holders[label]]))
+        ),
+        r"\+ (\d+) more (?:chunk|file)s?": lambda count: int(count) == len(folded),
+        r"each with (\d) cop": lambda copies: int(copies) == now.wanted and not folded & short,
+        r"(\d+) with too few copies": lambda count: int(count) == len(folded & short),
+        r"(\d+) with a new copy": lambda count: int(count) == sum(bool(new[label]) for label in folded),
+        r"The nodes hold (\d+) to (\d+) chunks": lambda *span: (
+            [*map(int, span)] == [min(loads.values()), max(loads.values())]
+        ),
+        r"Of its (\d+) shards": lambda count: int(count) == len(shards),
+        r"(\d+) ha(?:s|ve) too few copies": lambda count: int(count) == damaged,
+        r"(\d+) (?:is|are) electing": lambda count: int(count) <= stuck,
+        r"(\d+) cannot be used": lambda count: int(count) <= stuck,
+    }
+    assert not folded or f"+ {len(folded)} more" in reading.rest()
+    check_words(reading.rest(), now, before, claims)
+
+
+def check_gossip(reading, now, before):
+    if "hop 1" in reading.words or "master" in reading.words:
+        check_rumour(reading, now, before)
+        return
+    discs = {text.words: (text.x, text.y - 4) for text in reading.take_matching(NAME)}
+    assert discs.keys() == now.nodes.keys()
+    beliefs = now.snapshot["beliefs"]
+    doubts = {(a, b) for a in beliefs for b in beliefs[a] if beliefs[a][b] == "suspect" and a != b}
+    curves = [numbers for numbers in reading.paths(stroke=DROP) if len(numbers) == 6]
+    assert {(nearest(discs, curve[:2]), nearest(discs, curve[-2:])) for curve in curves} == doubts
+    labels = reading.take_matching("down|paused|cut off")
+    assert {nearest(discs, (text.x, text.y - 4)): text.words for text in labels} == now.faults
+    claims = {
+        rf"({NAME}) is suspected by (\d+) node": lambda name, count: int(count) == sum(b == name for _, b in doubts)
+    }
+    check_words(reading.rest(), now, before, claims)
+
+
+def nearest(discs, point):
+    return min(discs, key=lambda name: math.dist(discs[name], point))
+
+
+def check_rumour(reading, now, before):
+    changes = [event for event in now.events if event.kind == "member"]
+    decisions = [event for event in changes if list(event.data["path"]) == [event.node]]
+    # Nodes that join together share an epoch, so any of these decisions is the latest.
+    decision = max(decisions, key=lambda event: (event.data["epoch"], f"“{event.data['member']} " in reading.story))
+    member, state, epoch = (decision.data[field] for field in ("member", "state", "epoch"))
+    reports = {decision.node: decision}
+    for event in changes:
+        if (event.data["member"], event.data["state"]) == (member, state) and event.data["epoch"] >= epoch:
+            reports.setdefault(event.node, event)
+    parents = {name: event.data["path"][-2] for name, event in reports.items() if event is not decision}
+    times = {name: event.time_s - decision.time_s for name, event in reports.items()}
+    running = {name for name in now.nodes if now.faults.get(name) != "down"}
+    missed = running - reports.keys()
+    total = len(reports) + len(missed)
+
+    hollow = [one for one in reading.elements if one.get("stroke-dasharray") and one.tag == "rect"]
+    boxed = [(float(one.get("x")) + float(one.get("width")) / 2, float(one.get("y")) + 13) for one in hollow]
+    listed = reading.take(lambda text: any(math.dist((text.x, text.y), at) < 1 for at in boxed))
+    assert {text.words for text in listed} == missed
+    discs = {text.words: (text.x, text.y - 4) for text in reading.take_matching(NAME)}
+    assert discs.keys() == reports.keys()
+    curves = [numbers for numbers in reading.paths(stroke=ACCENT) if len(numbers) == 8]
+    assert {nearest(discs, curve[-2:]): nearest(discs, curve[:2]) for curve in curves} == parents, "wrong parents"
+
+    def hops_to(name):
+        return 1 + hops_to(parents[name]) if name in parents else 0
+
+    for title in reading.take_matching(r"master|hop \d+|\d+ nodes?"):
+        column = [name for name, (x, _) in discs.items() if abs(x - title.x) < 1]
+        if "node" in title.words:
+            assert int(title.words.split()[0]) == len(column)
+        else:
+            assert {hops_to(name) for name in column} == {int(title.words[4:]) if "hop" in title.words else 0}
+    (zero,) = reading.take_matching("0")
+    for time in reading.take_matching(TIME):
+        is_on_axis = abs(time.y - zero.y - 11) < 1 and time.x > zero.x
+        assert is_time(time.words, max(times.values()) if is_on_axis else times[nearest(discs, (time.x, time.y - 24))])
+    assert [text.words for text in reading.take_matching(r"\d+")] == [str(total)]
+    assert [text.words for text in reading.take_matching(r"\d+ of \d+")] == [f"{len(reports)} of {total}"]
+
+    def is_first_doubt(name, subject, _):
+        faults = [event for event in now.events if event.kind == "fault" and subject in str(event.data["arguments"])]
+        since = max(event.stamp for event in faults if event.node == "testbed")
+        doubts = (event for event in now.events if event.kind == "suspect" and event.stamp > since)
+        return subject == member and name == next(event.node for event in doubts if event.data["member"] == member)
+
+    beliefs = now.snapshot["beliefs"]
+    ordered = sorted(times.values())
+    claims = {
+        rf"“({NAME}) (?:is|has) (\w+)”": lambda *news: news == (member, state),
+        r"All (\d+) (running )?nodes have heard": lambda count, are_running: (
+            int(count) == len(reports) and not missed and (not are_running or reports.keys() == running)
+        ),
+        r"(\d+) of (\d+) (?:running )?nodes": lambda heard, count: (int(heard), int(count)) == (len(reports), total),
+        rf"from reaching ({NAMES})": lambda names: (
+            names_in(names) == {one for one in missed if now.faults.get(one) == "cut off"}
+        ),
+        rf"Half had heard it after ({TIME})": lambda time: is_time(time, ordered[(total - 1) // 2]),
+        rf"({NAME}) heard it (?:last|most recently), after ({TIME})": lambda name, time: (
+            is_time(time, times[name]) and is_time(time, ordered[-1])
+        ),
+        rf"({NAME}), the master, has decided": lambda name: name == decision.node,
+        rf"({NAME}) was the first to suspect ({NAME}), ({TIME})": is_first_doubt,
+        rf"declared ({NAMES}) offline. This is the latest of (\d) decisions": lambda names, count: (
+            names_in(names) == {event.data["member"] for event in decisions[-int(count) :]}
+        ),
+        rf"({NAMES}) still (?:suspects? {member}|believes? {member} to be (\w+))": lambda names, belief: all(
+            beliefs[name][member] == (belief or "suspect") for name in names_in(names)
+        ),
+    }
+    check_words(reading.rest(), now, before, claims)
