@@ -25,7 +25,7 @@ class Controls:
 
     def __init__(self, tools: ModuleType, driver: Any, name: str, set_theme: Callable[[bool], None]) -> None:
         self.tools, self.driver, self.name, self.set_theme = tools, driver, name, set_theme
-        self.wait("the view", lambda: self.find(".gs-node[transform]"))
+        self.wait("the view", lambda: self.find(":is(.gs-node[transform], .gs-sketch text)"))
 
     def wait(self, what: str, condition: Callable[[], Any]) -> Any:
         return self.tools.wait_for(what, condition, 120)

@@ -47,11 +47,12 @@ class ServedView(Controls):
         self.view = view
         self._updates: deque[tuple[str, Any]] = deque()
         view.send = lambda message: self._updates.append(("message", message))
-        view.observe(self._pass_on, SYNCED)
+        synced = [name for name in SYNCED if view.has_trait(name)]
+        view.observe(self._pass_on, synced)
         (page := folder / "view.html").write_text(PAGE % style(), encoding="utf-8")
         set_window(driver, 1366, 768)
         driver.get(page.as_uri())
-        traits = {name: getattr(view, name) for name in (*SYNCED, "docking")}
+        traits = {name: getattr(view, name) for name in (*synced, "docking")}
         driver.execute_script(MOUNT, script(), json.dumps(traits))
         super().__init__(tools, driver, name, self._set_theme)
 
@@ -68,7 +69,7 @@ class ServedView(Controls):
             if "trait" in message:
                 self.view.set_state({message["trait"]: message["value"]})
             else:
-                self.view.receive(message)
+                self.view._handle_custom_msg(message, [])
 
     def wait(self, what: str, condition: Any) -> Any:
         return super().wait(what, lambda: self.exchange() or condition())
