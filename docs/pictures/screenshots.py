@@ -329,7 +329,7 @@ def film_join_as_graphs(width: int, height: int) -> list[Image.Image]:
         rumour = views[1].walkthrough
         for view in views:
             view.close()
-    moments = [list(same)[-1] for _, same in groupby(moments, key=lambda pictures: pictures[0]["links"])]
+    moments = [list(same)[-1] for _, same in groupby(moments, key=lambda pictures: pictures[0]["sketches"])]
     joined = next(index for index, (_, gossip) in enumerate(moments) if gossip["news"] == moments[-1][1]["news"])
     moments += moments[-1:] * (joined + len(rumour["steps"]) - len(moments))
     columns: list[list[Image.Image]] = [[], []]
@@ -348,7 +348,7 @@ def film_join_as_graphs(width: int, height: int) -> list[Image.Image]:
 
 
 def write_sample_files(cluster: Any) -> None:
-    for name in ("essay", "map", "photo", "song"):
+    for name in ("album", "diary", "essay", "letter", "map", "novel", "photo", "poem", "report", "song"):
         cluster.fs.write_sync(f"/{name}", name * 8000)
     cluster.wait_settled_sync()
 
@@ -456,7 +456,6 @@ def photograph_live_graphs(target: Path) -> None:
     with gs.simulate(5, seed=1, db={"shards": 4}) as cluster, ExitStack() as stack:
         write_sample_files(cluster)
         views = [stack.enter_context(closing(cluster.view(kind))) for kind in ("ring", "replicas", "gossip")]
-        views[0].follow("/photo")
         cluster.add_node_sync()
         cluster.wait_settled_sync()
         for view in views:

@@ -174,7 +174,8 @@ class ClusterViews(ClusterQueries):
         Args:
             graph: The store's ``"ring"``, ``"replicas"`` or ``"gossip"``, or a function that takes the cluster and
                 returns a networkx graph. The result is then a :class:`~gostore.GraphView` that follows the cluster,
-                once a second by default. It takes only ``dock``, ``update_s`` and that class's ``layout``.
+                once a second by default. It takes only ``dock``, ``update_s`` and that class's ``layout``. The store's
+                graphs have pictures of their own, unless a ``layout`` asks for the drawing of vertices and edges.
             color: The value that colours each node. Numbers get a colour scale; other values, and integers named
                 ``color``, get a colour each. The default is the node's role, which is an enumeration, a ``leader`` that
                 names the node itself, a granted lock, or a flag.

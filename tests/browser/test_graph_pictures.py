@@ -4,7 +4,6 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from selenium.webdriver import Keys
 
 import gostore as gs
 from tests.browser.controls import save_screenshot
@@ -17,7 +16,22 @@ return Math.min(stage.offsetWidth - width, stage.offsetHeight - height) < 3 && w
 
 
 def write_files(cluster):
-    for name in "essay index letter memo novel poem report song chart diary grades manual photo quiz".split():
+    for name in [
+        "essay",
+        "index",
+        "letter",
+        "memo",
+        "novel",
+        "poem",
+        "report",
+        "song",
+        "chart",
+        "diary",
+        "grades",
+        "manual",
+        "photo",
+        "quiz",
+    ]:
         cluster.fs.write_sync(f"/{name}", name * 6000)
     cluster.fs.write_sync("/todo", "buy milk")
     cluster.wait_settled_sync()
@@ -59,16 +73,16 @@ def test_a_click_or_the_keyboard_selects_and_a_button_shows_the_vertices(tools, 
             page = ServedView(tools, chromium, view, tmp_path)
             page.click("[data-node='/diary']")
             page.expect(".gs-story b", "/diary is on")
-            for key in (Keys.ARROW_DOWN, Keys.ENTER):
+            for key in (tools.Keys.ARROW_DOWN, tools.Keys.ENTER):
                 chromium.switch_to.active_element.send_keys(key)
             page.expect(".gs-story b", "/essay is on")
-            chromium.switch_to.active_element.send_keys(Keys.ESCAPE)
+            chromium.switch_to.active_element.send_keys(tools.Keys.ESCAPE)
             page.expect(".gs-story b", "All 15 files have 3 copies.")
             page.click(".gs-to-vertices")
             page.click(".gs-node[data-node='n2']")
             page.expect(".gs-detail", "layer")
             page.click(".gs-to-vertices")
-            page.wait("the picture", lambda: page.find(".gs-sketch")[0].is_displayed())
+            page.wait("the picture", page.find(".gs-sketch")[0].is_displayed)
         with closing(cluster.view("gossip")) as view:
             page = ServedView(tools, chromium, view, tmp_path)
             page.expect(".gs-story b", "All 5 running nodes")

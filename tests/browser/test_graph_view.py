@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -100,8 +101,8 @@ await cluster.wait_settled()"""
 def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, request, nodes):
     kinds = {"ring": "'ring'", "replicas": "'replicas'", "gossip": "'gossip'", "sharing": "sharing"}
     cells = [START.format(nodes=nodes), *(f"view = cluster.view({graph}); view" for graph in kinds.values())]
-    cells[1] = "view = cluster.view('ring'); view.follow('/film'); view"
-    cells += [KILL, "await cluster.add_node()\nawait cluster.wait_settled()"]
+    cells[1] = "view = cluster.view('ring'); view.follow('/film'); ring = view; view"
+    cells += [KILL, "ring.show_nothing()\nawait cluster.add_node()\nawait cluster.wait_settled()"]
     cells += ["cluster.view(lambda cluster: {}['<b>'])"]
     lab.write(f"live{nodes}.ipynb", cells)
     set_window(chromium, 1366, 768)
@@ -128,11 +129,15 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
             faults[name] = found
         save_screenshot(chromium, f"graphs_{nodes}_{name}")
 
+    def has_settled(view, kind, headline):
+        story = text_of(view, ".gs-story")
+        return "running nodes have heard" in story and "All" in story if kind == "gossip" else headline in story
+
     def look(scene, headline):
         for index, kind in enumerate(kinds, 1):
             page.script("arguments[0].scrollIntoView({block: 'end'})", page.cell(index))
             view = view_of(kind)
-            tools.wait_for(f"{headline} in {kind}", lambda view=view: headline in text_of(view, ".gs-story b"), 90)
+            tools.wait_for(f"{headline} in {kind}", partial(has_settled, view, kind, headline), 90)
             for layout in ("inline", "beside", "lecture"):
                 if layout != "inline":
                     press(view, f".gs-to-{layout}")
@@ -163,8 +168,7 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     assert text_of(ring, ".gs-caption")
     photograph(ring, "caption")
     page.script(REWIND, ring, 0)
-    assert "all healthy" in text_of(ring, ".gs-story b")
-    assert not ring.find_elements("css selector", ".gs-marker")
+    assert text_of(ring, ".gs-story b").startswith("/film goes to")
     photograph(ring, "rewound")
     page.run_to_end(7)
     tools.wait_for("the error", lambda: "KeyError in line 1: '<b>'" in text_of(view_of("Graph"), ".gs-legend"))

@@ -14,8 +14,9 @@ from gostore.viz.cluster.state import DisplayState
 Cause = tuple[str, str]
 """The predicate of a sentence, for one node and for several."""
 
+KILLED: Final = ("was killed", "were killed")
 _CAUSES: Final = {
-    "kill": ("was killed", "were killed"),
+    "kill": KILLED,
     "power_cut": ("lost power", "lost power"),
     "lose_disk": ("was killed, and its disk erased", "were killed, and their disks erased"),
     "full_disk": ("stopped because its disk is full", "stopped because their disks are full"),

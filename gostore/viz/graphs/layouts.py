@@ -36,16 +36,20 @@ def drawing_of(scene: Scene) -> Drawing:
     return GossipPicture(scene, scene.rumour)
 
 
-def lay_out(scene: Scene) -> Picture:
-    """Return the ``story`` and the ``sketches`` of a scene."""
-    drawing = drawing_of(scene)
+def tell(scene: Scene, drawing: Drawing) -> dict[str, str]:
     head, more = drawing.story
     for mark in scene.marks:
         if "error" in mark:
             more = f"Cannot follow {fit(mark['name'], 200)}: {mark['error']}."
+    return {"head": head, "more": " ".join([more, *scene.circumstances()]).strip()}
+
+
+def lay_out(scene: Scene) -> Picture:
+    """Return the ``story`` and the ``sketches`` of a scene."""
+    drawing = drawing_of(scene)
     sketches = {}
     for name, size in SIZES.items():
         sketch = Sketch(*size)
         drawing.draw(sketch)
         sketches[name] = sketch.to_picture() | {"steps": len(scene.rumour.arrivals) if scene.rumour else 0}
-    return {"story": {"head": head, "more": more}, "sketches": sketches}
+    return {"story": tell(scene, drawing), "sketches": sketches}

@@ -68,7 +68,7 @@ class RumourReport:
             head, more = f"A network partition stops the news from reaching {names_of(cut, NAMED_MAX)}.", head
         if self._scene.selected:
             head, more = self._tell_node(self._scene.selected), head
-        return head, " ".join(filter(None, [more, self._scene.loss]))
+        return head, more
 
     def _tell_times(self) -> str:
         arrivals = self._rumour.arrivals

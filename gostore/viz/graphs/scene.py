@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.viz.cluster.fault_causes import KILLED, cause_of_death, hidden_faults
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.state import DisplayState
 from gostore.viz.graphs.sketch import ACCENT
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 FAULTS: Final = ("down", "stopped", "paused", "cut off")
 """The states in which a node is out of service, in the words of the cluster's view."""
 NAMED_MAX: Final = 4
+CIRCUMSTANCES_MAX: Final = 2
 
 _PLURALS: Final = {"is": "are", "has": "have", "does": "do"}
 
@@ -108,9 +110,14 @@ class Scene:
             return "is back" if then["state"] == "offline" or (then.get("incarnation") or 0) > 1 else "has joined"
         return "is back" if earlier in FAULTS else "has joined" if earlier is None else ""
 
-    @property
-    def loss(self) -> str:
-        """A sentence on the loss of messages that is injected now, or ""."""
+    def circumstances(self) -> list[str]:
+        """Return sentences on the faults in force that the nodes' states do not show, such as a full disk."""
+        causes = {name: cause_of_death(self.cluster, name) for name in self.cluster.named("down")}
+        deaths = [f"{name} {cause[0]}." for name, cause in causes.items() if cause is not None and cause != KILLED]
+        return [words for words in (*deaths, self._loss(), *hidden_faults(self.cluster)) if words][:CIRCUMSTANCES_MAX]
+
+    def _loss(self) -> str:
+        """Return a sentence on the loss of messages that is injected now, or ""."""
         links = [link for link in self.cluster.snapshot.get("links", ()) if not link.get("blocked")]
         drops = [link["drop"] for link in links if link.get("drop")]
         if not drops:

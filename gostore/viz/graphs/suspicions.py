@@ -32,7 +32,7 @@ class SuspicionsPicture:
         head, more = self._tell_all()
         if scene.selected in scene.graph:
             head, more = self._tell_node(scene.selected), head
-        self.story = head, f"{more} {scene.loss}".rstrip()
+        self.story = head, more
 
     def _tell_all(self) -> tuple[str, str]:
         scene = self._scene

@@ -43,9 +43,16 @@ from gostore.viz.cluster.headline import story_of
 from gostore.viz.cluster.stable_places import Place, can_extend, find_room
 from gostore.viz.cluster.state import LOOKS, DisplayState, moment_of
 from gostore.viz.cluster.store_graphs import KINDS, LIVE_READER, LiveReader
-from gostore.viz.cluster.view_model import Picture, check_layout, fits_circle, given_position, graph_picture
+from gostore.viz.cluster.view_model import (
+    DEFAULT_NAME,
+    Picture,
+    check_layout,
+    fits_circle,
+    given_position,
+    graph_picture,
+)
 from gostore.viz.film.playback import Shot
-from gostore.viz.graphs.layouts import drawing_of, lay_out
+from gostore.viz.graphs.layouts import drawing_of, lay_out, tell
 from gostore.viz.graphs.rumour_report import RumourReport
 from gostore.viz.graphs.scene import Scene
 from gostore.viz.live.controller import SIGHT_S, SNAPSHOT_REST_S, LiveViewController, checked_interval_s
@@ -375,7 +382,7 @@ class LiveGraphView(GraphView, LiveViewController):
             else:
                 picture = self._draw_vertices(*self._episode)
                 if scene is not None and self._kind == "gossip" and scene.rumour is not None:
-                    picture["story"] = dict(zip(("head", "more"), drawing_of(scene).story, strict=True))
+                    picture["story"] = tell(scene, drawing_of(scene))
             if self._can_sketch and scene is not None:
                 picture["shows_vertices"] = self._wants_vertices
             self._marked = picture, _graph_ring(graph)
@@ -443,6 +450,7 @@ class LiveGraphView(GraphView, LiveViewController):
             lines = [line for line in self._sampler.ticker.lines() if line["mark"]]
         picture = picture | self._problem | {
             "story": story,
+            "given_name": "" if (name := self._snapshot.get("name", "")) == DEFAULT_NAME else name,
             "news": story["head"],
             "status": "live" if is_running else "stopped",
             "time_s": self._snapshot.get("time_s", 0.0),

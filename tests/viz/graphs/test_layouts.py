@@ -171,8 +171,17 @@ def test_the_pictures_say_what_is_unknown_when_no_node_answers(start):
     ring.refresh()
     assert isinstance(ring.error, Unavailable)
     assert "The ring cannot be read now. The picture shows its last known state." in Reading(ring).story
-    assert "2 files cannot be read. Some files may be missing" in read(replicas).story
+    assert all(words in read(replicas).story for words in ("2 files cannot be read", "Some files may be missing"))
     assert "What the nodes believe is unknown." in read(gossip).story
+
+
+def test_a_full_disk_message_loss_and_the_clusters_name_are_shown(start):
+    cluster, *views = start(4, name="west")
+    cluster.faults.full_disk_sync("n2")
+    cluster.faults.loss_sync(0.1)
+    for view in views:
+        assert all(words in read(view).story for words in ("disk", "loses 10 % of all messages"))
+        assert "Cluster west" in view.svg()
 
 
 def test_a_partition_without_a_majority_is_named(start):
@@ -219,7 +228,7 @@ def test_a_button_switches_to_the_vertices_which_alone_have_a_limit(start, monke
 def test_an_assigned_graph_or_a_pulse_gets_the_drawing_of_vertices(start):
     _, ring, _, gossip = start(3)
     ring.graph = nx.path_graph(2)
-    assert len(ring.picture["nodes"]) == 2
+    assert [node["id"] for node in ring.picture["nodes"] if node.get("change") != "gone"] == ["0", "1"]
     assert "owns the most" in read(ring).story
     gossip.pulse("n1", "n2")
     assert len(gossip.picture["nodes"]) == 3

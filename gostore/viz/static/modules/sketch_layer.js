@@ -94,7 +94,7 @@ export class SketchLayer {
     });
   }
 
-  /** Replace the areas that select a node or a file. The keyboard's focus stays on its name. @param {Target[]} targets */
+  /** Replace the areas that select a node or a file, and keep the keyboard's focus. @param {Target[]} targets */
   drawTargets(targets) {
     const hadFocus = this.targets.matches(":focus-within");
     const focused = this.targets.querySelector("[tabindex='0']")?.getAttribute("data-node");
