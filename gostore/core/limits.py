@@ -7,7 +7,7 @@ cluster can be configured with.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass, fields
+from dataclasses import dataclass, fields
 from typing import Any, Final, Self
 
 from gostore.core.errors import TooLarge
@@ -23,8 +23,13 @@ class Limits:
     transaction_operations_max: int
     transaction_size_bytes_max: int
 
+    @property
+    def stated(self) -> Limits | None:
+        """The limits that a refusal states, or None if they are unknown."""
+        return self
+
     def to_wire(self) -> dict[str, int]:
-        return asdict(self)
+        return {field.name: getattr(self, field.name) for field in fields(Limits)}
 
     @classmethod
     def from_wire(cls, wire: dict[str, int]) -> Self:
@@ -37,8 +42,9 @@ class Limits:
         """
         size = size_at_least(value, self.value_size_bytes_max)
         if size > self.value_size_bytes_max:
+            limit = self.stated.value_size_bytes_max if self.stated else "the allowed number of"
             raise TooLarge(
-                f"the value has more than {self.value_size_bytes_max} bytes, the limit set by db.value_size_bytes_max; "
+                f"the value has more than {limit} bytes, the limit set by db.value_size_bytes_max; "
                 "store it as a file (fs.write), or in parts"
             )
         return size
@@ -47,7 +53,7 @@ class Limits:
         if operations > self.transaction_operations_max:
             raise TooLarge(
                 f"too large: a transaction of {operations} reads and writes; db.transaction_operations_max allows "
-                f"{self.transaction_operations_max}: commit in parts"
+                f"{self.stated.transaction_operations_max if self.stated else 'fewer'}: commit in parts"
             )
 
     def check_size(self, size: int) -> None:
@@ -66,10 +72,17 @@ class Limits:
         self.check_size(size)
 
 
+@dataclass(frozen=True, slots=True)
+class ProvisionalLimits(Limits):
+    """Limits that stand in for those of the cluster. A refusal never states them, but ``stated``, if that is known."""
+
+    stated: Limits | None = None
+
+
 TRANSACTION_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum serialized size of a transaction's reads and writes, which must fit into one log entry and one message."""
 
-WIDEST: Final = Limits(16 * 1024 * 1024, 100_000, TRANSACTION_SIZE_BYTES_MAX)
+WIDEST: Final = ProvisionalLimits(16 * 1024 * 1024, 100_000, TRANSACTION_SIZE_BYTES_MAX)
 """The largest limits that :mod:`gostore.config` allows. Clients use them until they know the cluster's own."""
 
 

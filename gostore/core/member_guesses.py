@@ -1,15 +1,19 @@
 """The members and keywords that users guess on the objects of the API, and what they need instead.
 
 These tables only choose the advice in an error; :mod:`gostore.core.usage_hints` composes it. No guess is ever accepted.
+Any other name gets advice only for a slip of one letter: similar names, such as lock and unlock, may be opposites.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
 Recipes = Mapping[tuple[str, ...], str]
 """The advice for each guessed member, where the name of another member would not be enough."""
+
+SHORT_NAME_MAX: Final = 5
+"""Up to this length, another first letter usually makes another word, as in top and stop, and is no slip."""
 
 MEMBER_GUESSES: Final = {
     "set": ("put", "insert", "write"),
@@ -51,7 +55,7 @@ MEMBER_GUESSES: Final = {
     "add_node": ("join", "add", "grow", "scale"),
     "remove_node": ("leave", "remove", "decommission"),
     "path": ("directory", "dir", "data_dir", "folder"),
-    "rest_url": ("url", "address", "port"),
+    "rest_url": ("url", "port"),
     "remove": ("leave", "decommission"),
     "kill": ("crash", "stop", "fail", "terminate"),
     "restart": ("start", "revive", "recover"),
@@ -65,6 +69,9 @@ MEMBER_GUESSES: Final = {
     "skew": ("drift", "clock_drift", "clock_skew"),
 }
 """The words that users guess for each member of a cluster, or of one of its handles."""
+
+MEMBER_NOTES: Final = {"statistics": " It reports each node; totals has the sums, such as the number of messages."}
+"""What to add to the advice for a member of a cluster that does only part of what its guesses may mean."""
 
 FS_RECIPES: Final[Recipes] = {
     ("put", "upload", "put_file", "upload_file"): "did you mean write, or put_tree for a directory? write stores a "
@@ -107,6 +114,8 @@ CLUSTER_RECIPES: Final[Recipes] = {
 }
 STORE_RECIPES: Final[Recipes] = {
     **CLUSTER_RECIPES,
+    ("address", "addresses"): "to connect a client to real processes, use gs.connect(cluster.path). For HTTP, there is "
+    "rest_url",
     ("ring", "gossip"): "cluster.view('ring') draws the ring, and 'gossip' the gossip. For the networkx graph, use "
     "cluster.graph('ring')",
 }
@@ -120,12 +129,15 @@ PROTOCOL_RECIPES: Final[Recipes] = {
 PACKAGE_RECIPES: Final[Recipes] = {
     ("Cluster", "start", "create_cluster", "up"): "for real processes, use gs.launch(3), and else gs.simulate(3)",
     ("model_check", "verify"): "the model checker is gs.explore",
+    ("Service",): "a service has no base class; write @gs.service('name') above a plain class",
 }
 ME_RECIPES: Final[Recipes] = {
     ("broadcast", "send_all", "multicast"): "to reach all other nodes, use "
     "for peer in self.me.peers: self.me.send(peer, message)",
     ("n", "size", "count", "num_nodes"): "to count the nodes, use len(self.me.nodes())",
-    ("id", "node_id", "node", "pid", "address"): "for the node's name, use self.me.name",
+    ("id", "node_id", "pid"): "self.me.name is a string such as 'n1'. For the number of a node in a graph, use "
+    "self.me.label",
+    ("node", "address"): "for the node's name, use self.me.name",
     ("neighbors", "neighbours", "others"): "for the nodes that it can reach, use self.me.peers",
     ("time", "time_s", "clock"): "for the time in seconds, use self.me.now()",
     ("rng", "randint", "choice"): "for random numbers that a seed repeats, use self.me.random",
@@ -161,3 +173,23 @@ def recipe_for(name: str, recipes: Recipes) -> str:
     """Return what to write instead of the guessed member ``name``, or "" if ``recipes`` lacks it."""
     word = name.removesuffix("_sync")
     return next((recipe for guesses, recipe in recipes.items() if word in guesses), "")
+
+
+def misspelled_members(name: str, members: Collection[str]) -> list[str]:
+    """Return the members that ``name`` misspells. A plural or a participle, such as ``paused``, asks for no action."""
+    return [member for member in members if is_slip(name, member) and name not in (f"{member}s", f"{member}d")]
+
+
+def is_slip(name: str, known: str) -> bool:
+    """Return whether one letter is added, left out or replaced, or two are swapped. Case and underscores do not count.
+
+    ``difflib`` is not imported for this, because every ``from package import module`` first asks for an attribute.
+    """
+    short, long = sorted((text.lower().replace("_", "") for text in (name, known)), key=len)
+    if len(short) <= SHORT_NAME_MAX and short[:1] != long[:1]:
+        return False
+    if len(short) + 1 == len(long):
+        return any(long[:index] + long[index + 1 :] == short for index in range(len(long)))
+    differing = [pair for pair in zip(short, long, strict=False) if pair[0] != pair[1]]
+    is_swap = len(differing) == 2 and differing[0] == differing[1][::-1]
+    return len(short) == len(long) and (len(differing) <= 1 or is_swap)

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import gostore as gs
 from gostore.core.errors import TooLarge
 from gostore.core.limits import WIDEST, Limits, size_at_least
 from gostore.core.optimistic_transaction import Transaction
@@ -72,3 +73,15 @@ def test_a_transaction_is_refused_at_the_write_that_is_too_much() -> None:
 def test_limits_travel() -> None:
     assert Limits.from_wire(LIMITS.to_wire()) == LIMITS
     assert WIDEST.value_size_bytes_max >= 16 * 1024 * 1024
+
+
+def test_a_refusal_before_the_first_status_states_the_true_limit_or_none() -> None:
+    large = "x" * 20_000_000
+    simulation = gs.simulate(1, db={"shards": 1, "value_size_bytes_max": 200_000})
+    with simulation as cluster, pytest.raises(TooLarge, match="more than 200000 bytes"):
+        cluster.db.set_sync("c", "k", large)
+    for refused in (lambda: WIDEST.size_of(large), lambda: WIDEST.check_operations(200_000)):
+        with pytest.raises(TooLarge) as raised:
+            refused()
+        assert "16777216" not in str(raised.value)
+        assert "100000" not in str(raised.value)

@@ -13,6 +13,7 @@ import hashlib
 import weakref
 from collections import Counter
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from gostore.config import NodeConfig
 from gostore.core.address import Address
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.events import Event, Events
+from gostore.core.limits import WIDEST
 from gostore.core.message_sampler import MessageSampler
 from gostore.core.policy_slots import SERVICE_PREFIX
 from gostore.core.sync_wrappers import note_poll, shown_as_table
@@ -267,6 +269,7 @@ class SimCluster(SimulatedCluster, Testbed):
         await self._connection.open()
         first, *others = self._machines.values()
         self._connection.has_ordered_writes = first.configuration.has_ordered_writes
+        self._connection.limits = replace(WIDEST, stated=first.configuration.limits)
         self._power_on(first, (), new=True)
         for machine in others:
             self._power_on(machine, (self._joinable(first.name),), new=True)
