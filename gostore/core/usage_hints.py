@@ -6,11 +6,10 @@ import functools
 import inspect
 import types
 from collections.abc import Callable, Collection, Generator, Mapping, Sequence
-from difflib import get_close_matches
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, ParamSpec, Self, TypeVar, cast
 
-from gostore.core.member_guesses import MEMBER_GUESSES, Recipes, recipe_for
+from gostore.core.member_guesses import MEMBER_GUESSES, Recipes, is_slip, misspelled_members, recipe_for
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -30,19 +29,9 @@ OUTPUT_KEYWORDS: Final = (
 _GUESSES: Final = {
     "nodes": ("n", "size", "count", "graph", "network", "topology", "processes", "replicas"),
     "crashes": (
-        "crash",
-        "crashed",
-        "kill",
-        "killed",
-        "dead",
-        "down",
-        "fail",
-        "failed",
-        "failure",
-        "failures",
-        "faults",
+        "crash", "crashed", "kill", "killed", "dead", "down", "fail", "failed", "failure", "failures", "faults",
     ),
-    "channels": ("loss", "drop", "lossy", "duplicates", "reorder"),
+    "channels": ("loss", "packet_loss", "message_loss", "drop", "lossy", "duplicates", "reorder"),
     "always": ("invariant", "invariants", "property"),
     "ask": ("requests", "workload"),
     "latency": ("delay",),
@@ -51,10 +40,6 @@ _GUESSES: Final = {
     "jobs": ("workers", "cores", "threads", "parallel"),
     "seed": ("random_state", "rng"),
     "mistake": ("bug",),
-}
-"""The words that users guess for each keyword of an engine."""
-
-_ALL_GUESSES: Final = _GUESSES | {
     "path": ("dir", "directory", "folder", "persist", "persistent"),
     "probability": ("rate", "p", "chance"),
     "delay_s": ("seconds", "latency", "ms"),
@@ -68,8 +53,9 @@ _ALL_GUESSES: Final = _GUESSES | {
     "lease": ("ttl", "expire", "expires"),
     "size": ("length",),
     "env": ("environ", "environment"),
-}
-"""The same, and the guesses for the keywords of a cluster and its methods."""
+    "dock": ("docked",),
+}  # fmt: skip
+"""The words that users guess for each keyword of an engine, a cluster or one of its methods."""
 
 _EXAMPLES: Final = {
     "nodes": "nodes=5, or nodes=nx.cycle_graph(5)",
@@ -166,6 +152,12 @@ def guessed_member(name: str, members: Collection[str]) -> str:
     return ""
 
 
+def meant_member(name: str, members: Collection[str]) -> str:
+    """Return the member for which ``name`` is a usual guess, or the only one that it misspells, or ""."""
+    near = misspelled_members(name.removesuffix("_sync"), members)
+    return guessed_member(name, members) or (_in_form_of(name, near[0], members) if len(near) == 1 else "")
+
+
 def _in_form_of(name: str, member: str, members: Collection[str]) -> str:
     blocking = f"{member}_sync"
     return blocking if name.endswith("_sync") and blocking in members else member
@@ -179,11 +171,7 @@ def member_hint(name: str, members: Collection[str]) -> str:
 @functools.lru_cache(maxsize=256)  # Every `hasattr` that fails asks for a hint too.
 def _member_hint(name: str, members: frozenset[str]) -> str:
     public = sorted(member for member in members if not member.startswith("_") and not member.endswith("_sync"))
-    stem = name.removesuffix("_sync")
-    near = get_close_matches(stem, public, 1, cutoff=0.75) or [word for word in stem.split("_") if word in public]
-    meant = guessed_member(name, members)
-    if near and not meant:
-        meant = _in_form_of(name, near[0], members)
+    meant = meant_member(name, [member for member in members if not member.startswith("_")])
     return (f"did you mean {meant}? It" if meant else "it") + f" has {', '.join(public)}"
 
 
@@ -193,7 +181,8 @@ def raise_missing_attribute(owner: object, name: str, hint: str) -> NoReturn:
         # Python also calls __getattr__ if a property has raised AttributeError. Reading it again shows that error.
         object.__getattribute__(owner, name)
     message = f"{type(owner).__name__!r} object has no attribute {name!r}"
-    raise AttributeError(f"{message}; {hint}" if hint else message, name=name, obj=owner)
+    # With ``obj``, Python's traceback would add its own suggestion, such as lock for unlock.
+    raise AttributeError(f"{message}; {hint}" if hint else message, name=name)
 
 
 def suggests_keywords(function: F) -> F:
@@ -265,11 +254,11 @@ def _usage_of(parameter: inspect.Parameter) -> str:
 
 
 def meant_keyword(keyword: str, known: Collection[str]) -> str:
-    """Return the one of the ``known`` keywords that ``keyword`` misspells or is a usual guess for, or ""."""
-    candidates = get_close_matches(keyword, known, 1, cutoff=0.7)
-    for word in (keyword, *reversed(keyword.split("_"))):
-        candidates += [one for one in known if word == one or word in _ALL_GUESSES.get(one, ())]
-    return candidates[0] if candidates else ""
+    """Return the one of the ``known`` keywords that ``keyword`` is, is a usual guess for or misspells, or ""."""
+    if keyword in known:
+        return keyword
+    guessed = [one for one in known if keyword in _GUESSES.get(one, ())]
+    return next(iter(guessed or [one for one in known if is_slip(keyword, one)]), "")
 
 
 def suggests_save(method: Callable[P, T]) -> Callable[P, T]:
@@ -288,22 +277,12 @@ def suggests_save(method: Callable[P, T]) -> Callable[P, T]:
 def keyword_remedy(keyword: str, known: Collection[str], remedies: KeywordRemedies) -> str:
     """Return what to do instead of passing ``keyword`` to a call that takes only the ``known`` ones, or ""."""
     remedies = {**remedies, **_COMMON_REMEDIES}
-    # A compound such as packet_loss is tried as a whole, and then word by word from its end.
-    for word in (keyword, *reversed(keyword.split("_"))):
-        meant = next((meant for meant, guesses in _GUESSES.items() if word in guesses), word)
-        if remedy := _remedy_for(meant, known, remedies):
-            return remedy
-    return ""
-
-
-def _remedy_for(keyword: str, known: Collection[str], remedies: KeywordRemedies) -> str:
-    for keywords, remedy in remedies.items():
-        if keyword in keywords and keyword not in known:
-            return remedy.format(keyword=keyword)
-    near = get_close_matches(keyword, known, 1)
-    if not near:
-        return ""
-    return f"did you mean {near[0]}?" + (f" For example, {_EXAMPLES[near[0]]}" if near[0] in _EXAMPLES else "")
+    absent = {one: remedy for keywords, remedy in reversed(remedies.items()) for one in keywords if one not in known}
+    meant = meant_keyword(keyword, [*known, *absent])
+    if meant in absent:
+        return absent[meant].format(keyword=meant)
+    example = f" For example, {_EXAMPLES[meant]}" if meant in _EXAMPLES else ""
+    return meant and f"did you mean {meant}?{example}"
 
 
 def explains_keywords(

@@ -16,7 +16,6 @@ import warnings
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from typing import Any, Final, Protocol
 
 from gostore.core.call_site import user_stacklevel
@@ -24,7 +23,7 @@ from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.link_fault import NO_FAULT, LinkFault, check_probability, check_seconds
 from gostore.core.sync_wrappers import Runner, SyncTwins, sync_twin
 from gostore.core.tab_completion import hidden_members
-from gostore.core.usage_hints import guessed_member
+from gostore.core.usage_hints import meant_member
 from gostore.faults.link_rules import OTHERS, LinkRule, effect_on
 
 FAULTS_MAX: Final = 1_000
@@ -93,10 +92,12 @@ class UnknownFault(BadRequest, AttributeError):
 
 
 def unknown_fault(word: str) -> UnknownFault:
-    """Return the error for an unknown fault name. It lists all faults, and suggests a similar name if there is one."""
-    meant = get_close_matches(guessed_member(word, WORDS) or word, WORDS, 1)
-    hint = f"did you mean {meant[0]}? " if meant else ""
-    return UnknownFault(f"fault {word!r} does not exist; {hint}existing faults: {', '.join(WORDS)}")
+    """Return the error for an unknown fault name. It lists all faults, and suggests the one that is meant, if known."""
+    meant = meant_member(word, WORDS)
+    hint = f"did you mean {meant}? " if meant else ""
+    error = UnknownFault(f"fault {word!r} does not exist; {hint}existing faults: {', '.join(WORDS)}")
+    error.name = word  # Otherwise, Python's traceback adds its own suggestion.
+    return error
 
 
 @hidden_members("guard", "name_of", "plain_messages")

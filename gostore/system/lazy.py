@@ -11,12 +11,11 @@ from __future__ import annotations
 import importlib
 import sys
 import types
-from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from gostore.compat import old_attribute
-from gostore.core.member_guesses import PACKAGE_RECIPES, recipe_for
+from gostore.core.member_guesses import PACKAGE_RECIPES, misspelled_members, recipe_for
 from gostore.system.extras import how_to_install
 from gostore.system.help_text import help_text
 
@@ -36,7 +35,7 @@ def lazy(
             try:
                 return old_attribute(package, name)
             except AttributeError as error:
-                raise AttributeError(f"{error}; {_hint(name, homes)}") from None
+                raise AttributeError(f"{error}; {_hint(name, homes)}", name=name) from None
         home = homes[name]
         try:
             module = importlib.import_module(home)
@@ -63,7 +62,7 @@ def _hint(name: str, homes: Mapping[str, str]) -> str:
         return f"write: from {homes['GoStoreError']} import {name}"
     if "launch" in homes and (recipe := recipe_for(name, PACKAGE_RECIPES)):
         return recipe
-    if near := [known for known in public if _is_misspelling(name, known) or name == _initials(known)]:
+    if near := misspelled_members(name, public) or [known for known in public if name == _initials(known)]:
         return f"did you mean {' or '.join(near)}?"
     has_library = "algorithms" in homes and name[:1].isupper()
     library = f"if that is an algorithm of the library, write gs.algorithms.{name}; " if has_library else ""
@@ -73,17 +72,6 @@ def _hint(name: str, homes: Mapping[str, str]) -> str:
 def _initials(name: str) -> str:
     """Return the abbreviation of a class's name, such as BFS for BreadthFirstSearch."""
     return "".join(filter(str.isupper, name))
-
-
-def _is_misspelling(name: str, known: str) -> bool:
-    """Return whether two names begin alike, and have the same letters but for one. Case and underscores are ignored.
-
-    ``difflib`` is not imported for this, because every ``from package import module`` first asks for an attribute.
-    """
-    if name[:1].lower() != known[:1].lower():
-        return False
-    given, meant = (Counter(text.lower().replace("_", "")) for text in (name, known))
-    return (given - meant).total() + (meant - given).total() <= 1
 
 
 def callable_package(package: str, function: Callable[..., Any]) -> None:

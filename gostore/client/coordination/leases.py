@@ -13,6 +13,7 @@ from gostore.client.operations import ObservedHandle, observed
 from gostore.core.errors import BadRequest, GoStoreError, LeaseExpired
 from gostore.core.lease_records import check_lease_id, check_ttl
 from gostore.core.sync_wrappers import Runner, sync_twin
+from gostore.core.usage_hints import MemberHints
 from gostore.core.varying import NOTES, is_noted
 
 RENEWALS_PER_TTL: Final = 4
@@ -34,7 +35,7 @@ async def grant_lease(connection: Connection, lease: str, ttl_s: float) -> None:
         await call_leases(connection, "lease_grant", lease, ttl_s, request.to_wire())
 
 
-class Lease(ObservedHandle):
+class Lease(ObservedHandle, MemberHints):
     """A time to live (TTL) for keys: they are deleted when the lease expires or is revoked.
 
     ``await db.lease(10)`` grants a lease that you renew with :meth:`keep_alive`. ``async with`` or ``with`` also renews

@@ -24,6 +24,7 @@ from gostore.core.keyvalue import Value
 from gostore.core.lease_records import LOCKS, check_ttl
 from gostore.core.optimistic_transaction import Transaction
 from gostore.core.sync_wrappers import sync_iterator_twin, sync_twin
+from gostore.core.usage_hints import MemberHints
 
 if TYPE_CHECKING:
     from gostore.client.objects import DbHandle, TransactionHandle
@@ -68,7 +69,7 @@ class ElectedLeader(NamedTuple):
     token: int
 
 
-class _Contender(ObservedHandle):
+class _Contender(ObservedHandle, MemberHints):
     """One participant in the queue of a lock or an election."""
 
     _operation_prefix = "coordination"

@@ -8,12 +8,11 @@ import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
-from difflib import get_close_matches
 from pathlib import PurePath
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError
-from gostore.core.member_guesses import recipe_for
+from gostore.core.member_guesses import is_slip, recipe_for
 from gostore.core.policy_slots import PolicySource
 from gostore.core.usage_hints import member_hint
 from gostore.usercode.module_origin import is_own
@@ -137,7 +136,7 @@ def _me_hint(error: AttributeError) -> str:
     if (me := _me_of(error.obj)) is not None:
         if error.name in dir(me):
             return f"; did you mean self.me.{error.name}?"
-        if near := get_close_matches(error.name, dir(error.obj), 1, cutoff=0.8):
+        if near := [known for known in dir(error.obj) if is_slip(error.name, known)]:
             return f"; did you mean {near[0]}?"
         return "; assign it first, in on_start or __init__. An override of these must call that of super()"
     recipes = getattr(type(error.obj), "_recipes_for_reports", None)
