@@ -21,7 +21,8 @@ OUTPUT_HEAD: Final = rb'(?:[^\n]*\n){2,8} +(?:step +)?time s\b|<svg|\(\?<time>|\
     default="text",
     show_default=True,
     type=click.Choice(["text", "svg", "shiviz", "perfetto", "table"]),
-    help="A space-time diagram (text, svg), a file for ShiViz or Perfetto, or a table (CSV).",
+    help="A space-time diagram (text, svg), a file for ShiViz or Perfetto, or a table (CSV). In the table, text "
+    "that a spreadsheet would take for a formula gets an apostrophe.",
 )
 @click.option("-o", "--output", type=click.Path(path_type=Path), help="The file to write.  [default: standard output]")
 @click.option("--kind", "kinds", multiple=True, help="Only events of this kind; may be repeated.")

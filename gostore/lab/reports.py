@@ -16,6 +16,7 @@ from xml.etree import ElementTree
 
 from gostore.core.errors import GoStoreError, NotFound, NotSupported
 from gostore.core.glossary import pointer
+from gostore.core.spreadsheet_cells import as_text
 from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
 from gostore.lab.gradebook.student_records import Row, StudentRecord
 from gostore.lab.grading.grader import grade, zero_grade
@@ -32,7 +33,6 @@ GRADE_TABLE: Final = FileKind("a table of gostore lab grade", rb'(?:\xef\xbb\xbf
 GRADESCOPE_RESULTS: Final = FileKind("a results file for Gradescope", rb'\s*\{\s*"(?:tests|output|score)"\s*:')
 JUNIT_REPORT: Final = FileKind("a JUnit report", rb"(?:<\?xml[^>]*>)?\s*<testsuite")
 
-_FORMULA: Final = re.compile(r"(^|[;\t\r\n])(?=\s*[-=+@])")
 _NO_XML: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
@@ -216,14 +216,6 @@ def write_csv(records: Sequence[StudentRecord], file: Path) -> None:
 
 def _in_one_line(texts: Iterable[str]) -> str:
     return " | ".join(" ".join(text.split()) for text in texts)
-
-
-def as_text(cell: str) -> str:
-    """Return a cell that a spreadsheet shows as text: with an apostrophe before whatever it would take for a formula.
-
-    Some spreadsheets split a CSV file at semicolons or tabs, so a formula may also begin after one of these.
-    """
-    return _FORMULA.sub(r"\1'", cell)
 
 
 def replace_table(file: Path, text: str, kind: FileKind | None = None) -> None:

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
+from typing import Final
 
 from gostore.core.events import Event
+from gostore.core.spreadsheet_cells import as_text
 from gostore.trace.causality import Causality
 from gostore.trace.export import perfetto_json, shiviz_lines
 from gostore.trace.tables import table
+
+_NEGATIVE_NUMBER: Final = re.compile(r"-(\d+(\.\d+)?(e[-+]?\d+)?|inf)")
 
 
 def convert(events: Sequence[Event], form: str) -> str:
@@ -20,4 +25,14 @@ def convert(events: Sequence[Event], form: str) -> str:
         return "\n".join(shiviz_lines(causality))
     if form == "perfetto":
         return perfetto_json(causality)
-    return str(table(causality, range(len(causality))).to_csv()).rstrip("\n")
+    rows = table(causality, range(len(causality)))
+    for name in rows.select_dtypes(exclude="number"):
+        cells = rows[name].astype(object)
+        rows[name] = cells.where(cells.isna(), cells.map(_cell_text))
+    return str(rows.to_csv()).rstrip("\n")
+
+
+def _cell_text(value: object) -> str:
+    """Return a cell that is no formula. A journal keeps the values of requests as text, also the negative numbers."""
+    text = str(value)
+    return text if _NEGATIVE_NUMBER.fullmatch(text) else as_text(text)

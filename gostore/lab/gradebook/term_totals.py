@@ -11,9 +11,10 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from gostore.core.errors import BadRequest
+from gostore.core.spreadsheet_cells import as_text
 from gostore.lab.gradebook.class_tables import Cells, number_in, plain, read_rows
 from gostore.lab.gradebook.roster import Roster, Student
-from gostore.lab.reports import as_text, replace_table
+from gostore.lab.reports import replace_table
 from gostore.system.files.output_files import FileKind
 
 TOTAL_TABLE: Final = FileKind("a table of gostore lab total", rb'(?:\xef\xbb\xbf)?"?roster_id\W+name\W+total\b')

@@ -15,10 +15,11 @@ from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import BadRequest
+from gostore.core.spreadsheet_cells import as_text
 from gostore.lab.gradebook.class_tables import ROWS_ABOVE_MAX, SEPARATORS, number_in, table_text
 from gostore.lab.gradebook.student_records import Row
 from gostore.lab.lms.submitter_identity import in_file_names, moodle_folder
-from gostore.lab.reports import as_text, feedback, glossary_pointer, replace_table
+from gostore.lab.reports import feedback, glossary_pointer, replace_table
 from gostore.system.files.path_locks import locked
 
 _DOWNLOAD: Final = "Download the grading worksheet again, with Moodle's language set to English"
