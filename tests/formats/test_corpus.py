@@ -61,6 +61,13 @@ CORRECTED: dict[str, Change] = {
         "('holds', True)",
         Disproof("no time passes between two readings of datetime.now()", "time passes, as in a real program"),
     ),
+    "post3904/searches/comparison_of_one_run": Change(
+        "[None, None]",
+        ManualQuote(
+            "docs/protocols/experiments.md",
+            "With too few runs, a plot says which intervals are missing, and `gs.compare` sets `agrees` to None.",
+        ),
+    ),
 }
 """The programs whose stored result was wrong, each with the evidence. A result that is merely better is a break."""
 

@@ -19,6 +19,7 @@ from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
     count_proportion_trials,
+    describe_total_failure,
     find_varying_settings,
     require_finite,
     runs_of,
@@ -90,6 +91,7 @@ def compare(
     unnamed = find_varying_settings(runs, columns, y)
     trials_per_run = count_proportion_trials(y, runs) if statistic == "mean" else 0
     keys = PublishedValues(published_values)
+    failure = describe_total_failure(table)
     results = []
     every = [*columns, *unnamed]
     for group_key, group in group_rows(table, every):
@@ -108,7 +110,7 @@ def compare(
         summarize = median if statistic == "median" else fmean
         values = values_of(rows[SAMPLES], summarize) if len(rows) else []
         ours, low, high, needed = _range(values, others, statistic, trials_per_run, y)
-        notes = ([f"too few runs: {needed}"] if needed else []) + omitted.words()
+        notes = ([f"too few runs: {needed}"] if needed else []) + omitted.words() + failure
         results.append(
             dict(zip(every, group_key, strict=True))
             | {"published": expected, "ours": ours, "low": low, "high": high, "rows": len(values)}
@@ -118,7 +120,8 @@ def compare(
             }
         )
     if not results:
-        raise BadRequest(f"nothing to compare: no value of {' and '.join(columns)} in the table has a published value")
+        reason = f"no value of {' and '.join(columns)} in the table has a published value"
+        raise BadRequest(f"nothing to compare: {'; '.join([*failure, reason])}")
     if unused := keys.unused():
         warnings.warn(f"the table has no runs for these published values: {unused}", stacklevel=user_stacklevel())
     compared = pandas.DataFrame(results)
@@ -186,10 +189,10 @@ def _range(
         wide = (math.isinf(low) and low < 0) or (math.isinf(high) and math.inf not in values)
         return median(values), low, high, f"{len(values)} of {runs_needed(others, LEVEL)}" if wide else ""
     require_finite(values, column, "Compare medians")
+    mean = fmean(values)
+    if len(values) < 2:  # One run shows nothing of the spread between runs, even if its value is a proportion.
+        return mean, -math.inf, math.inf, f"{len(values)} of 2"
     if trials:
         return *proportion_interval(values, trials, LEVEL, others), ""
-    mean = fmean(values)
-    if len(values) < 2:
-        return mean, -math.inf, math.inf, f"{len(values)} of 2"
     half = t_quantile((1 + LEVEL) / 2, len(values) - 1) * stdev(values) * math.sqrt(1 / len(values) + 1 / others)
     return mean, mean - half, mean + half, ""

@@ -33,6 +33,7 @@ from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
     count_proportion_trials,
+    describe_total_failure,
     drop_missing,
     find_varying_settings,
     hashable,
@@ -138,7 +139,8 @@ def plot(
     point = named if kind == "cdf" else [along or x, *named]
     rows, omitted = runs_of(table, value, point)
     if omitted.without == len(rows):
-        raise BadRequest(f"nothing to draw: no row has a value of {value}" + "".join(f"; {w}" for w in omitted.words()))
+        reasons = [f"no row has a value of {value}", *omitted.words(), *describe_total_failure(table)]
+        raise BadRequest(f"nothing to draw: {'; '.join(reasons)}")
     unnamed = find_varying_settings(rows, point, value)
     grouping = list(dict.fromkeys([*named, *unnamed]))
     rows, x_errors = (rows, {}) if along is None else average_x(table, rows, x, along, grouping)

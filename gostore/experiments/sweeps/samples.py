@@ -67,11 +67,20 @@ def has_failed(table: pd.DataFrame) -> pd.Series[bool]:
     return (table["error"].notna() & (table["error"] != "")).astype(bool)
 
 
+def describe_total_failure(table: pd.DataFrame) -> list[str]:
+    """Return a phrase with the most frequent error if all runs in a sweep's table have failed, and else none."""
+    if table.empty or not has_failed(table).all():
+        return []
+    errors = table["error"].astype(str).value_counts()
+    return [f"all runs have failed, {'with' if len(errors) == 1 else 'most often with'} {errors.index[0]}"]
+
+
 def check_columns(table: pd.DataFrame, names: Iterable[str]) -> None:
     """Raise :class:`BadRequest`, listing the table's columns, if one of ``names`` is not a column."""
     for name in names:
         if name not in table.columns:
-            raise BadRequest(f"the table has no column {name!r}; it has {', '.join(map(str, table.columns))}")
+            reason = f"the table has no column {name!r}; it has {', '.join(map(str, table.columns))}"
+            raise BadRequest("; ".join([*describe_total_failure(table), reason]))
 
 
 def runs_of(table: pd.DataFrame, value: str, point: Sequence[str] = ()) -> tuple[pd.DataFrame, OmittedRuns]:

@@ -97,7 +97,8 @@ def _estimate(group: Curve, position: float, column: str) -> tuple[float, float,
         middle, low, high = _percentile(group, position, column, group.percentile)
     else:
         values = require_finite(group.values(position), column, "Draw a percentile, kind='distribution' or kind='cdf'")
-        middle, low, high = proportion_interval(values, group.trials) if group.trials else _around(*interval(values))
+        is_wilson = group.trials and len(values) > 1  # One run gives no interval.
+        middle, low, high = proportion_interval(values, group.trials) if is_wilson else _around(*interval(values))
     if not (math.isfinite(low) and math.isfinite(high)):
         group.open_ends += 1
         return middle, 0.0, 0.0

@@ -75,3 +75,23 @@ def test_a_setting_whose_runs_have_all_failed_is_not_left_out() -> None:
     table = pd.DataFrame([row | {"y": None, "error": "KeyError"} if row["n"] == 2 else row for row in rows])
     compared = gs.compare(table, "n", "y", lambda n: 2 * n, statistic="mean")
     assert (compared["agrees"].tolist(), compared["published"].tolist()) == ([True, None], [2, 4])
+
+
+@pytest.mark.parametrize("statistic", ["mean", "median"])
+@pytest.mark.parametrize("values", [(0.13, 0.25), (0.1337, 0.5), (True, False), (0, 1), (130.0, 7.0)])
+def test_one_run_gives_no_verdict_and_no_interval(values, statistic):
+    table = pd.DataFrame({"n": [1, 2], "y": values})
+    assert gs.compare(table, "n", "y", lambda n: 0.01, statistic=statistic)["agrees"].tolist() == [None, None]
+    assert "too few runs for 2 of" in gs.plot(table, x="n", y="y").caption
+
+
+def test_every_analysis_names_the_error_if_all_runs_have_failed():
+    table = pd.DataFrame({"n": [1, 1, 2], "seed": [0, 1, 0], "error": ["OSError: x", "KeyError: y", "KeyError: y"]})
+    said = "all runs have failed, most often with KeyError: y"
+    with pytest.raises(BadRequest, match=said):
+        gs.compare(table, "n", "y", lambda n: n)
+    for failed in (table, table.assign(y=None)):
+        for kind in ("mean", "box"):
+            with pytest.raises(BadRequest, match=said):
+                gs.plot(failed, x="n", y="y", kind=kind)
+    assert all(said in note for note in gs.compare(table.assign(y=None), "n", "y", lambda n: n)["note"])
