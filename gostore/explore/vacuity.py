@@ -16,6 +16,8 @@ NO_EXCEPTION: Final = "no exception"
 
 PRUNED_START: Final = "prune= is true in the initial state, so the search took no step"
 
+IDLE: Final = "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
+
 _PEEK_EVENT: Final = Event("request", PEEK)
 
 
@@ -91,7 +93,7 @@ class SearchCoverage:
             return ""
         if self._rules.nodes.topology is not None and self._rules.count == 1:
             return ""  # on the smallest graph, an algorithm is complete after its start
-        return "nothing happens without requests: name some, as in ask={'n1': ['enter', 'leave']}"
+        return IDLE
 
     def _no_operation(self) -> str:
         """Return a warning if clients sent requests, but none completed and no node delivered a value."""

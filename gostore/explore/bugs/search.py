@@ -37,6 +37,7 @@ from gostore.explore.run import search
 from gostore.explore.sampling.fault_sampler import describe_malformed
 from gostore.explore.sampling.session import only_seeks_witnesses, sampling_budget
 from gostore.explore.trace import Trace
+from gostore.explore.vacuity import IDLE
 from gostore.explore.walk import Walk
 from gostore.problems.declaration import declared_problem
 from gostore.protocol.topology import is_graph
@@ -107,6 +108,10 @@ class BugSearch:
         exhaustive = self._search_exhaustively()
         if exhaustive.violation or exhaustive.stopped == INTERRUPTED:
             return exhaustive
+        if self._instances.is_fixed and self._runs == math.inf and exhaustive.complete and exhaustive.vacuous == IDLE:
+            if not self._instances.subject.sometimes:
+                return exhaustive  # No random run could take a step either.
+            self._runs = 1  # Only random runs look for witnesses, and all of them would be alike.
         reports: list[Report] = []
         deadlines = DeadlineStage(self._sampler)
         try:

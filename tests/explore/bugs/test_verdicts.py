@@ -157,3 +157,21 @@ def test_a_demonstration_shows_a_reply_that_waited_for_a_save_with_its_own_reque
     pairs = re.findall(r"receives offer from ([^.]*?), sends chosen to ([^.]*)", text)
     assert pairs
     assert all(senders == receivers for senders, receivers in pairs)
+
+
+class Door:
+    def on_request(self, request):
+        return True
+
+
+def is_empty(nodes):
+    return not nodes
+
+
+def test_the_search_ends_at_once_if_nothing_can_happen():
+    result = gs.find_bugs(gs.Specification(Door, 3, check="lock"), limit_s=10, jobs=1)
+    assert (result.outcome, result.checked.seen.get("executions", 0)) == ("inconclusive", 0)
+    assert "nothing happens without requests" in str(result).splitlines()[0]
+    witness = gs.find_bugs(gs.Specification(Door, 3, sometimes=is_empty), limit_s=10, jobs=1)
+    assert witness.checked.seen["executions"] <= 2
+    assert gs.find_bugs(gs.Specification(Door, 3, check="lock"), runs=7, jobs=1).checked.seen["executions"] == 7
