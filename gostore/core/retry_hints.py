@@ -28,6 +28,9 @@ NO_LEADER: Final = "no_leader"
 STALLED: Final = "stalled"
 """The node has not begun the request, because the earlier requests for the same data make no progress."""
 
+LOG_STALL: Final = "log_stall"
+"""A user's log makes no progress although a majority runs. The value says so, and outranks other causes of failure."""
+
 RELAYED: Final = "relayed"
 """The error concerns the target of a relayed request, and says nothing about the relaying node."""
 

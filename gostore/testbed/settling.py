@@ -20,7 +20,7 @@ from gostore.client.status import wait_conditions
 from gostore.client.status.wait_conditions import Condition, Missing, Statuses, successful_statuses
 from gostore.core.adaptive_timeouts import BACKLOG_S
 from gostore.core.errors import Forgotten, GoStoreError, MeasurementWarning, Timeout, Unavailable, UnknownFunction
-from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
+from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX, poll_until
 
 if TYPE_CHECKING:
     from gostore.testbed.store_cluster import Testbed
@@ -57,8 +57,11 @@ class Settling:
             self._ended.add(kind)
             self._known_down.discard(arguments.get("node"))
 
-    async def wait(self, cluster: Testbed, timeout_s: float) -> None:
-        """Wait until the cluster is stable, has forgotten the faults that have ended, and is warm."""
+    async def wait(self, cluster: Testbed, timeout_s: float, *, applied: bool) -> None:
+        """Wait until the cluster is stable, has forgotten the faults that have ended, and is warm.
+
+        With ``applied``, a stable cluster must also apply the acknowledged writes at all running replicas.
+        """
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
         is_recovering = not _down(cluster) <= self._known_down
@@ -68,6 +71,9 @@ class Settling:
         finally:
             if early is not None:
                 early.cancel()
+        if applied:
+            left_s = max(deadline_s - loop.time(), 0.0)
+            await poll_until(cluster, wait_conditions.not_applied(), UNSETTLED, left_s, "applied_positions")
         self._known_down = _down(cluster)
         if is_recovering:
             return

@@ -32,8 +32,10 @@ by half after each poll.
 """
 
 
-async def poll_until(cluster: ClusterQueries, condition: Condition, what: str, timeout_s: float) -> None:
-    """Poll until ``condition`` finds nothing missing. ``what`` begins the message of a :class:`Timeout`."""
+async def poll_until(
+    cluster: ClusterQueries, condition: Condition, what: str, timeout_s: float, function: str = "status"
+) -> None:
+    """Poll ``function`` until ``condition`` finds nothing missing. ``what`` begins a :class:`Timeout`'s message."""
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + timeout_s
     poll_s, poll_s_max = POLL_S
@@ -51,8 +53,8 @@ async def poll_until(cluster: ClusterQueries, condition: Condition, what: str, t
         while True:
             has_news.clear()
             # The last poll also gets its full timeout: an accurate reason is worth a late error.
-            statuses = await cluster._ask_all("status", status_timeout_s)
-            note_report(cluster._runner, "status", list(statuses.values()))
+            statuses = await cluster._ask_all(function, status_timeout_s)
+            note_report(cluster._runner, function, list(statuses.values()))
             missing = condition(statuses)
             if not missing:
                 return

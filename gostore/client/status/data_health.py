@@ -41,11 +41,13 @@ def data_health(
         state = answers[source]["members"].get(target, {}).get("state")
         return state != "offline" and target not in answers[source]["suspect"]
 
+    stalls = {shard: {"stall": text} for status in answers.values() for shard, text in status.get("shard_stalls", ())}
     shards = []
     for number, reports in enumerate(_replica_reports(answers, about.get("shard_count", 0), wanted, away)):
         shard = shard_health(
             reports, wanted, members=members, away=away, leaderless=leaderless, silent=silent, reaches=reaches
         )
+        shard |= stalls.get(number, {})
         shards.append({**shard, "shard": number, "state": shard["state"] if is_observed else UNKNOWN})
     has_headers = is_observed and all(shard["holders"] for shard in shards)
     chunks = _chunks(answers, known, silent, cut, has_headers=has_headers)

@@ -151,9 +151,12 @@ def _is_new(status: Status | None, member: Mapping[str, Any]) -> bool:
 
 
 def shard_problems(shards: Sequence[Mapping[str, Any]], down: list[str]) -> list[Problem]:
-    """Return the health problems of the shards that accept no writes. ``down`` lists the members that do not run."""
+    """Return the health problems of the shards that accept no writes, or stall. The members ``down`` do not run."""
     by_cause: dict[tuple[str, str], list[int]] = {}
     for shard in shards:
+        if "stall" in shard:  # Starting the nodes that are down is not the remedy.
+            by_cause.setdefault(("a stalled log", shard["stall"]), []).append(shard["shard"])
+            continue
         if shard["state"] in AVAILABLE or shard["leader"]:
             continue
         lack = "no write quorum" if shard["leaderless"] else "no leader"

@@ -7,13 +7,14 @@ empty list means that the condition holds.
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from gostore.client.status.data_health import data_health, newest_census
 from gostore.client.status.health import shard_problems
 from gostore.client.status.membership_reports import newest_reporter
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import GoStoreError, NotSupported, UnknownFunction
 
 Status = dict[str, Any]
 Statuses = Mapping[str, Status | GoStoreError]
@@ -126,6 +127,37 @@ def not_counted() -> Condition:
         if census["rounds"] > first + 1:
             return []
         return [(name, "counts the copies of chunks") for name, status in replies.items() if status.get("census")]
+
+    return missing
+
+
+def not_applied() -> Condition:
+    """Return a wait condition that holds once each replica has applied what any replica had at its first answer.
+
+    It takes the replies to ``applied_positions``. Later writes do not count, so the wait also ends under a load. A
+    transaction may be acknowledged while a shard still has it prepared, so the prepared ones must end too.
+    """
+    goals: dict[int, Counter[str]] = defaultdict(Counter)
+    transactions: set[str] = set()
+    surveyed: set[str] = set()
+
+    def missing(replies: Statuses) -> Missing:
+        for name, reply in replies.items():
+            if isinstance(reply, UnknownFunction | NotSupported):
+                reason = f"{name} runs an earlier release" if isinstance(reply, UnknownFunction) else reply.message
+                raise NotSupported(f"applied=True: {reason}; poll with db.get(..., consistency='stale', via=node)")
+        answers = successful_statuses(replies)
+        replicas: list[Any] = [[name, *replica] for name, answer in answers.items() for replica in answer["replicas"]]
+        for name, shard, vector, prepared in replicas:
+            if name not in surveyed:
+                goals[shard] |= Counter(vector)
+                transactions.update(prepared)
+        surveyed.update(answers)
+        return silent(replies) + [
+            (name, f"has not applied all writes of shard {shard}")
+            for name, shard, vector, prepared in replicas
+            if goals[shard] - Counter(vector) or transactions.intersection(prepared)
+        ]
 
     return missing
 

@@ -6,9 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, cast
 
 from gostore.cluster.member_state import LIVE, NodeState
-from gostore.core.errors import BadRequest, GoStoreError
+from gostore.core.errors import BadRequest, GoStoreError, NotSupported
 from gostore.core.health import AVAILABLE, HEALTHY, ReplicaReport, shard_health
 from gostore.core.ring_tokens import shard_location
+from gostore.services.db.lessons.quorum import Quorum
 from gostore.services.db.raft import RaftReplication
 from gostore.services.db.replication import gather_tasks
 from gostore.services.db.shard_host import ShardHost
@@ -148,7 +149,9 @@ class ReportingShardHost(ShardHost):
         if self._placement_failed_epoch and self._placement_failed_epoch == self._cls.view.epoch:
             unsettled.append("cannot assign shards to nodes: the placement raises an exception")
         for status in statuses:
-            if status.role == "recovering":
+            if "stall" in status.details:
+                unsettled.append(f"waits for shard {status.shard}: {status.details['stall']}")
+            elif status.role == "recovering":
                 unsettled.append(f"takes over shard {status.shard}: {status.details['obstacle']}")
             elif status.role == "primary" and not status.settled:
                 behind = status.details.get("behind", [])
@@ -165,12 +168,30 @@ class ReportingShardHost(ShardHost):
             "leads": leads,
             "holds": holds,
             "failures": [status.details["failure"] for status in statuses if "failure" in status.details],
+            "stalls": [[status.shard, status.details["stall"]] for status in statuses if "stall" in status.details],
             "replicas": [[status["shard"], *_replica_report(status)] for status in described if _holds(status)],
             "handovers": [status.details["handover"] for status in statuses if "handover" in status.details],
             "leaderless": self._is_leaderless,
             "unsettled": unsettled,
             "short_of_memory": short,
         }
+
+    def applied_positions(self) -> list[list[Any]]:
+        """Return for each replica here its shard, what it has applied as a version vector, and its prepared
+        transactions. Raises :class:`NotSupported` for a policy whose replicas need not number their commands alike.
+        """
+        positions: list[list[Any]] = []
+        for shard in self._shards:
+            replication = shard.replication
+            if isinstance(replication, Quorum):
+                vector = replication.applied_vector()
+            elif isinstance(replication, RaftReplication) or self._is_on_users_log:
+                vector = {"log": shard.machine.applied}
+            else:
+                raise NotSupported(f"the policy {type(replication).__name__} does not say what a replica has applied")
+            if replication.role != "idle":
+                positions.append([shard.number, vector, list(shard.machine.prepared)])
+        return positions
 
     def count_unserved(self, suspected: Sequence[str]) -> int:
         """Count the shards that this node holds or should hold, and of which it knows no leader with a quorum."""

@@ -43,7 +43,14 @@ def faults_of(moment: DisplayState) -> str:
         first, rest = (side.nodes for side in moment.sides)
         cut = f"Network partition: {_side_words(rest)} {_is(rest)} cut off from {_side_words(first)}."
     others = _troubles(moment, [*(word for word in _TROUBLES if word != "down"), "stopped"])
-    return " ".join(filter(None, [cut, *_deaths(moment, has_unexplained=True), others, *_lasting(moment)]))
+    faults = [cut, *_deaths(moment, has_unexplained=True), others, *_lasting(moment)]
+    return " ".join(filter(None, [_stall(moment), *faults]))
+
+
+def _stall(moment: DisplayState) -> str:
+    """Return a sentence on the first shard at which a user's log has stalled, or ""."""
+    stalled = (shard for shard in moment.shards if "stall" in shard)
+    return next((f"Shard {shard['shard']} has a stalled log: {shard['stall']}." for shard in stalled), "")
 
 
 def _deaths(moment: DisplayState, *, has_unexplained: bool = False) -> list[str]:
@@ -77,6 +84,8 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         return _protocol(moment)
     damage = _damage(moment)
     lasting = [*_deaths(moment), *_lasting(moment)]
+    if stall := _stall(moment):
+        return stall, " ".join(filter(None, [_troubles(moment), *lasting, *damage]))
     if moment.sides:
         head, more = _partition(moment)
         return head, " ".join([*lasting, *damage, more])

@@ -21,6 +21,7 @@ Any two majorities overlap, so no successor had begun to serve when such a read 
 
 *Failures.* The recorded claims include the log's first entry, and so expose a class that does not deliver again after a
 restart. A replica stops if its class raises an exception or breaks a rule. Its node keeps running, to report the cause.
+If the class merely stalls, the errors and the status name it (:mod:`.log_stalls`).
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ from typing import Any, ClassVar, Final, NamedTuple
 from gostore.cluster.member_state import node_of
 from gostore.cluster.view import View
 from gostore.comm import Reply
+from gostore.core import retry_hints
 from gostore.core.errors import ConfigError, GoStoreError, NotOwner, NotSupported, PolicyError, Timeout, Unavailable
 from gostore.core.events import EventId, current_cause
 from gostore.core.packing import pack
@@ -43,6 +45,7 @@ from gostore.protocol.class_loading import Program
 from gostore.services.db.lessons.log_capacity import BATCH_BYTES_MAX, CLAIMS_BYTES_MAX, check_room, encoded_size
 from gostore.services.db.lessons.log_driver import MESSAGE, LogDriver, LogListener
 from gostore.services.db.lessons.log_entries import BatchCodec, DeliveredLog, LogEntry, Prefix
+from gostore.services.db.lessons.log_stalls import StallDetector
 from gostore.services.db.replication import Group, ShardStatus
 
 VERSION: Final = 1
@@ -111,6 +114,7 @@ class ProtocolLog:
         self._changed = asyncio.Event()
         self._refusal = ""
         self._failure = ""
+        self._stalls = StallDetector(self.program.name, group.name)
 
     def _read_claims(self) -> list[Prefix]:
         """Return the recorded claims. Raises an error if another class or a later release has written them."""
@@ -144,6 +148,7 @@ class ProtocolLog:
         if group.groups.replicas.me not in founders:
             return
         self._peers = tuple(sorted(name for name in self._members if name != group.name))
+        self._stalls.start(len(self._members), self._loop.time())
         listener = LogListener(self._on_text, self._on_refusal, self._on_failure)
         self._driver = LogDriver(group, self.program, self._peers, listener)
         self._driver.start()
@@ -171,6 +176,7 @@ class ProtocolLog:
             for command in self._codec.decode(entry.commands):
                 self._applied += 1
                 outcomes.append(self._group.machine.apply(self._applied, command))
+            self._stalls.note_progress(self._loop.time())
             if entry == self._entry:
                 self._finish_batch(outcomes)
 
@@ -233,6 +239,8 @@ class ProtocolLog:
             self._applied_lately.append(self._applied)
             if await self._confirm(self._peers):
                 confirmed_s = self._loop.time()
+                if not self._batch:
+                    self._stalls.note_progress(self._loop.time())
                 if not self._is_serving:
                     self._is_serving = True
                     group.on_leader(group.name)
@@ -246,7 +254,7 @@ class ProtocolLog:
         """Stop being the primary, and fail the proposals. Those in the log may still take effect."""
         self._is_elected = self._is_serving = False
         in_doubt = Unavailable(self._failure or f"{self._title} has not delivered the command", definite=False)
-        errors = [in_doubt] * len(self._batch) + [self._not_serving() for _ in self._queue]
+        errors = [self._with_stall(in_doubt)] * len(self._batch) + [self._not_serving() for _ in self._queue]
         self._batch += self._queue
         self._queue.clear()
         self._finish_batch(errors)
@@ -273,7 +281,8 @@ class ProtocolLog:
             report = None
             with suppress(GoStoreError):
                 reply = await self._group.send(peer, message, b"", SILENCE_S)
-                report = self._reports[peer] = ReplicaReport(*reply.value) if reply.value else None
+                report = ReplicaReport(*reply.value) if reply.value else None
+                self._note_report(peer, report)
             votes.put_nowait(peer if report and not report.failure and agrees(report) else None)
 
         for peer in peers:
@@ -285,6 +294,17 @@ class ProtocolLog:
                 supporters.append(voter)
         self._supporters = supporters
         return len(supporters) == needed
+
+    def _note_report(self, peer: str, report: ReplicaReport | None) -> None:
+        earlier = self._reports.get(peer)
+        self._reports[peer] = report
+        if report is None or report.failure:
+            return
+        is_current = report.applied >= self._applied
+        has_advanced = is_current or earlier is None or report.applied != earlier.applied
+        self._stalls.note_answer(peer, self._loop.time(), has_advanced=has_advanced)
+        if is_current and report.knows_primary and not self._is_elected:  # Only a link to the primary has failed.
+            self._stalls.note_progress(self._loop.time())
 
     async def _report(self) -> ReplicaReport:
         claim = list(self._claims[-1]) if self._claims else []
@@ -374,7 +394,7 @@ class ProtocolLog:
             async with asyncio.timeout_at(deadline_s):
                 outcome = await proposal.outcome
         except TimeoutError:
-            raise Timeout(f"{self._title} has not delivered the command in time") from None
+            raise self._with_stall(Timeout(f"{self._title} has not delivered the command in time")) from None
         if isinstance(outcome, GoStoreError):
             raise outcome
         return outcome
@@ -413,7 +433,17 @@ class ProtocolLog:
         if failure := self._known_failure():
             return PolicyError(failure, definite=False)  # It ends the retries, one of which may have taken effect.
         reason = self._obstacle() or f"{self._group.name} is not its primary"
-        return NotOwner(f"shard {self._group.shard}: {reason}", owner=self.primary)
+        return self._with_stall(NotOwner(f"shard {self._group.shard}: {reason}", owner=self.primary))
+
+    def _stall(self) -> str:
+        """Say that the log has stalled, or return "". A replica that knows another primary leaves that to it."""
+        if self._failure or self.primary not in (None, self._group.name):
+            return ""
+        return self._stalls.describe_stall(self._loop.time())
+
+    def _with_stall(self, error: GoStoreError) -> GoStoreError:
+        stall = self._stall()
+        return error.with_hint(retry_hints.LOG_STALL, stall) if stall else error
 
     @property
     def role(self) -> str:
@@ -441,6 +471,8 @@ class ProtocolLog:
         details["write_quorum"] = len(self._members) // 2 + 1  # A lost disk does not make the quorum smaller.
         if obstacle := self._obstacle():
             details["obstacle"] = obstacle
+        if stall := self._stall() or self._stalls.describe_lag(behind, self._loop.time()):
+            details["stall"] = stall
         if self._failure:
             details["failure"] = self._failure
         return ShardStatus(

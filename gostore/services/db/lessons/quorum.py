@@ -602,6 +602,10 @@ class Quorum:
         """This node's name if it serves the shard, else None. Without a leader, every replica is its own primary."""
         return self._group.name if self._ready else None
 
+    def applied_vector(self) -> Vector:
+        """Return the version vector of the log, whose entries are applied as soon as they arrive."""
+        return self._log.vector
+
     def status(self) -> ShardStatus:
         role = self.role
         held = len(self._log.entries)
