@@ -18,7 +18,10 @@ SHORTEST = "No link has changed. Is each distance the least sum of a link's cost
 WORSE = "A link failed or became more expensive. Do you compute the routes again, and accept a longer distance?"
 BETTER = "A link came up or became cheaper. Do both ends use its present cost, and get each other's whole vector?"
 TIE = "A route has another next hop, but the same distance. Do both neighbours learn that your offer has changed?"
-COUNTING = f"The routers offer each other a route that no longer exists. Is it withdrawn at a distance of {INFINITY}?"
+COUNTING = (
+    "A route that no longer exists is still in use. Does each vector replace its sender's previous one, so that a "
+    f"route which it omits is forgotten? Is a route withdrawn at a distance of {INFINITY}?"
+)
 HORIZON = f"A distance of {INFINITY - 1} is a route, and one of {INFINITY} is none."
 BOUNCING = "A router has learned a route from the neighbour that uses it as the next hop. What should that one offer?"
 TRIGGERED = "No route has changed. Why does this router send?"
