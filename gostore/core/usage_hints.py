@@ -278,7 +278,8 @@ def keyword_remedy(keyword: str, known: Collection[str], remedies: KeywordRemedi
     """Return what to do instead of passing ``keyword`` to a call that takes only the ``known`` ones, or ""."""
     remedies = {**remedies, **_COMMON_REMEDIES}
     absent = {one: remedy for keywords, remedy in reversed(remedies.items()) for one in keywords if one not in known}
-    meant = meant_keyword(keyword, [*known, *absent])
+    listed = [one for one in absent if keyword in (one, *_GUESSES.get(one, ()))]
+    meant = meant_keyword(keyword, [*known, *listed])
     if meant in absent:
         return absent[meant].format(keyword=meant)
     example = f" For example, {_EXAMPLES[meant]}" if meant in _EXAMPLES else ""
