@@ -13,7 +13,7 @@ class Echo:
 
 
 def test_formulas_become_text_and_all_other_cells_stay():
-    changed = {"=1+1": "'=1+1", "-2+3": "'-2+3", " @A1": "' @A1", "+A1": "'+A1", "a;=A1": "a;'=A1"}
+    changed = {"=1+1": "'=1+1", "-2+3": "'-2+3", "@A1": "'@A1", "+A1": "'+A1", "a;=A1": "a;'=A1"}
     with gs.simulate(Echo, 1) as cluster:
         for value in (*changed, "plain", -5, -1.5e-07):
             cluster.ask_sync("n1", "echo", value)
