@@ -16,12 +16,19 @@ _FORMULA: Final = re.compile(r"\$|\\[(\[]|\\(?:begin|ref|eqref)\b")
 
 def volatile(markup: str) -> str:
     """Mark HTML or SVG that differs between two runs of a notebook. :mod:`gostore.viz.nbval_plugin` ignores it."""
-    return f"<!--gostore-volatile-->{markup}<!--/gostore-volatile-->"
+    inner = markup.replace("<!--gostore-volatile-->", "").replace("<!--/gostore-volatile-->", "")  # Marks cannot nest.
+    return f"<!--gostore-volatile-->{inner}<!--/gostore-volatile-->"
 
 
 def running_shell() -> Any:
     """Return the IPython shell of this process, or None. This does not import IPython."""
     return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+
+
+def is_cell_running() -> bool:
+    """Return whether IPython is executing a cell's code, also after a cell within it, such as one of ``%run``."""
+    shell = running_shell()
+    return shell is not None and shell.display_trap._nested_level > 0  # Older versions lack its ``is_active``.
 
 
 def without_formulas(html: str) -> str:

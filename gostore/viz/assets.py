@@ -16,19 +16,20 @@ from typing import Final
 from gostore.core.glossary import MEANINGS
 from gostore.viz.cluster.svg_text import TROUBLE
 from gostore.viz.graphs.sketch import ACCENT
-from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS
+from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS, TYPE_SHAPES, type_path
 
 HOME: Final = Path(__file__).parent / "static" / "view"
 SCRIPTS: Final = (
     "base", "words", "stage", "nodes", "columns", "ring", "links", "pulses", "panels", "election",
     "rewind", "scenes", "beside", "clock", "walkthrough", "arrows", "protocol_panels", "view",
-    "tools", "dock", "connection", "places", "mount",
+    "tools", "dock", "connection", "places", "editor", "mount",
 )  # fmt: skip
 STYLES: Final = (
     "frame", "stage", "panels", "words", "rewind", "walkthrough", "lecture", "scenes", "protocol",
-    "network", "film", "fold", "state_figures", "mistakes", "table", "store_layout", "graph",
+    "network", "film", "fold", "state_figures", "mistakes", "table", "store_layout", "graph", "editor",
 )  # fmt: skip
-_PALETTE: Final = f"const TYPE_COLORS = {json.dumps(TYPE_COLORS)};\n"
+_SHAPES: Final = [type_path(number) for number in range(len(TYPE_SHAPES))]
+_PALETTE: Final = f"const TYPE_COLORS = {json.dumps(TYPE_COLORS)};\nconst TYPE_SHAPES = {json.dumps(_SHAPES)};\n"
 _IMPORT: Final = re.compile(r'^import (\{[\w\s,]*\}) from "(\.[\w./]+)";$', re.MULTILINE)
 _EXPORT: Final = re.compile(r"^export (?=(?:const|function|class) (\w+))", re.MULTILINE)
 _UNSUPPORTED: Final = re.compile(r"^(?:import|export)\b.*", re.MULTILINE)
@@ -57,7 +58,9 @@ def style() -> str:
 
 def build_widget_module(*scripts: Path) -> str:
     """Return the JavaScript module of a small widget. The last of ``scripts`` must define ``show(model, element)``."""
-    return _PALETTE + _joined([HOME / "connection.js", HOME / "places.js", *scripts, HOME / "small.js"])
+    return _PALETTE + _joined(
+        [*(HOME / f"{name}.js" for name in ("connection", "places", "editor")), *scripts, HOME / "small.js"]
+    )
 
 
 def link_modules(source: str, folder: Path) -> str:

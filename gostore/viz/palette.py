@@ -1,4 +1,4 @@
-"""The colour-blind-safe palette of the views, in which each colour has one meaning.
+"""The palette of the views, in which each colour has one meaning, and no colour alone carries it.
 
 The colours are Okabe and Ito's ("Color Universal Design", 2008). Five of them identify the first nodes. Further nodes
 have other colours, which not every eye tells apart, and therefore textures too. Vermilion marks faults: dropped,
@@ -8,6 +8,7 @@ graph has many groups, they get evenly spaced hues of similar lightness.
 
 from __future__ import annotations
 
+import cmath
 import colorsys
 import re
 import zlib
@@ -54,8 +55,27 @@ TYPE_COLORS: Final = {
     ],
 }  # fmt: skip
 """The colours of a protocol's message types in each theme, in the order in which the types first occur in the run. The
-debugger and the live view share them.
+debugger and the live view share them. Not every eye tells them apart, so the types also have :data:`TYPE_SHAPES`.
 """
+
+_DROP: Final = (13, *(cmath.rect(7.5, cmath.pi * sixth / 6) for sixth in range(2, 11)))
+_TRIANGLE: Final = (13, -7 + 9j, -7 - 9j)
+_BOX: Final = (12, 7 + 7j, -8 + 7j, -8 - 7j, 7 - 7j)
+_CHEVRON: Final = (12, 2 + 9j, -9 + 9j, 1, -9 - 9j, 2 - 9j)
+_ARROW: Final = (13, 2 + 9j, 2 + 3j, -10 + 3j, -10 - 3j, 2 - 3j, 2 - 9j)
+TYPE_SHAPES: Final = (
+    (_DROP, False), (_CHEVRON, False), (_TRIANGLE, True), (_BOX, False),
+    (_DROP, True), (_ARROW, False), (_TRIANGLE, False), (_BOX, True),
+)  # fmt: skip
+"""The outline of each message type, in pixels around 0 and pointing right, and whether it is hollow. They repeat."""
+
+
+def type_path(number: int, at: complex = 0, turn: complex = 1) -> str:
+    """Return the SVG path of a message type's shape at a point. ``turn`` rotates and scales it."""
+    outline, is_hollow = TYPE_SHAPES[number % len(TYPE_SHAPES)]
+    rings = [outline, [point / 2 for point in reversed(outline)]] if is_hollow else [outline]
+    placed = ([at + turn * point for point in ring] for ring in rings)
+    return "".join("M" + "L".join(f"{one.real:.1f} {one.imag:.1f}" for one in ring) + "Z" for ring in placed)
 
 
 def identities(count: int) -> list[tuple[str, int]]:

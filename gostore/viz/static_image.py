@@ -16,7 +16,8 @@ from typing import Any, Final
 
 from gostore.core.notebook_markup import without_formulas
 
-WIDGETS_ONLY: Final = ("VSCODE_", "COLAB_RELEASE_TAG")
+COLAB: Final = "COLAB_RELEASE_TAG"
+WIDGETS_ONLY: Final = ("VSCODE_", COLAB)
 """Prefixes of the environment variables that identify front ends which load a widget's model only when the widget
 itself is displayed.
 
@@ -56,7 +57,7 @@ def can_be_replaced() -> bool:
     return hasattr(shell, "kernel") and supports_placeholders()
 
 
-def show(data: dict[str, Any], place: str, *, update: bool = False) -> None:
+def show(data: dict[str, Any], place: str | None, *, update: bool = False) -> None:
     """Display a MIME bundle in the cell's output with the id ``place``, or update the output that has this id."""
     from IPython.core.interactiveshell import InteractiveShell
 

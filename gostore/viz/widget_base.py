@@ -11,11 +11,12 @@ import traitlets
 
 from gostore.core.notebook_markup import running_shell, volatile
 from gostore.viz import static_image as still
+from gostore.viz.containers import note_capture, stand_in, watch_containers
 from gostore.viz.live.periodic import PeriodicThread, pump_of_view
 
 REPEAT_S: Final = 2.0
 """A page that needs longer to load a widget misses its updates (``static/view/connection.js``), and cannot ask for them
-while a cell runs. The widget therefore repeats them, at growing intervals, until the page reports that it has loaded.
+while a cell runs. A displayed widget repeats them, at growing intervals, until the page reports that it has loaded.
 """
 REPEAT_GROWTH: Final = 1.2
 REPEAT_S_MAX: Final = 60.0
@@ -37,6 +38,8 @@ class FallbackWidget(anywidget.AnyWidget):
     """The plain text with which the widget was displayed. It stays, because nbval does not follow updates."""
     _output_id = ""
     """The display id of the newest output. Earlier outputs keep what they show."""
+    _is_stand_in = False
+    _is_loading = False
     _changed_keys: frozenset[str] = frozenset()
     _repeats: PeriodicThread | None = None
 
@@ -51,31 +54,53 @@ class FallbackWidget(anywidget.AnyWidget):
         Build it with :func:`gostore.viz.static_image.live` or :func:`gostore.viz.static_image.live_image`.
         """
 
+    def open(self) -> None:
+        watch_containers()
+        super().open()
+
     def _ipython_display_(self) -> None:
-        self._shown = still.supports_placeholders()
+        self._display()
+
+    def _display(self, *, is_stand_in: bool = False) -> None:
+        """Add an output to the running cell. A *stand-in* has the picture of a widget that a container shows."""
+        self._is_stand_in = is_stand_in
+        self._shown = is_stand_in or still.supports_placeholders()
         self._first_text = self._text()
         self._output_id = secrets.token_hex(8)
+        self._start_repeating()
         if self._shown:
-            still.show(self._bundle(), self._output_id)
+            still.show(self._output_bundle(), self._output_id)
         else:
-            still.show(dict((self._repr_mimebundle_() or ({}, {}))[0]), self._output_id)
+            data = dict((self._repr_mimebundle_() or ({}, {}))[0])
+            still.show(
+                data if "image/svg+xml" in data else data | {"text/html": volatile(self.still())}, self._output_id
+            )
+        note_capture(self._bundle)
 
     def _keep(self) -> None:
         """Update the static fallback in the newest output to the widget's current state."""
         if self._shown:
-            still.show(self._bundle(), self._output_id, update=True)
+            still.show(self._output_bundle(), self._output_id, update=True)
+
+    def _output_bundle(self) -> dict[str, Any]:
+        return stand_in(self._bundle()) if self._is_stand_in else self._bundle()
 
     def get_state(self, key: Any = None, drop_defaults: bool = False) -> dict[str, Any]:
         """Return the traits that a page gets, as in ipywidgets. A page that gets all of them begins to load."""
         state: dict[str, Any] = super().get_state(key, drop_defaults)
-        shell = running_shell()
         if key is not None:
             self._changed_keys = self._changed_keys.union(state)
-        elif hasattr(shell, "kernel"):
+        else:
+            self._is_loading = True
+            self._start_repeating()
+        return state
+
+    def _start_repeating(self) -> None:
+        shell = running_shell()
+        if self._is_loading and self._output_id and hasattr(shell, "kernel"):
             self._stop_repeating()
             self._repeats = pump_of_view(self._repeat, interval_s=REPEAT_S, name="gostore-widget-loading")
             self._repeats.start()
-        return state
 
     def _repeat(self) -> None:
         self._send_changes()
@@ -95,6 +120,7 @@ class FallbackWidget(anywidget.AnyWidget):
     def _handle_custom_msg(self, content: Any, buffers: Any) -> None:
         match content:
             case {"type": "loaded", "is_late": is_late}:
+                self._is_loading = False
                 self._stop_repeating()
                 if is_late:
                     self._send_changes()

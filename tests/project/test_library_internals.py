@@ -124,6 +124,10 @@ def test_ipywidgets_passes_a_custom_message_to_its_handler(widget):
     widget._handle_custom_msg.assert_called_once_with("loaded", [])
 
 
+def test_ipywidgets_lists_the_open_widgets(widget):
+    assert sys.modules["ipywidgets"].widgets.widget._instances[widget.model_id] is widget
+
+
 def test_anywidget_returns_its_data_with_metadata(widget):
     data, _ = widget._repr_mimebundle_()
     assert data["application/vnd.jupyter.widget-view+json"]["model_id"] == widget.model_id
@@ -144,11 +148,13 @@ def shell(monkeypatch, tmp_path):
     shell.cleanup()
 
 
-def test_ipython_records_the_running_cell_and_its_result(shell):
-    cell = "[get_ipython().displayhook.exec_result.info]"
-    value = shell.run_cell(cell, store_history=True).result
-    assert value[0].raw_cell == cell
-    assert shell.displayhook.exec_result is None
+def test_ipython_counts_the_cells_that_are_running(shell):
+    shell.run_cell("get_ipython().run_cell('pass'); level = get_ipython().display_trap._nested_level")
+    assert (shell.user_ns["level"], shell.display_trap._nested_level) == (1, 0)
+
+
+def test_ipython_records_the_result_of_a_cell(shell):
+    value = shell.run_cell("[]", store_history=True).result
     assert shell.user_ns["_oh"][1] is shell.user_ns_hidden["_1"] is value
 
 

@@ -17,7 +17,7 @@ from gostore.protocol.layer_messages import own_label
 from gostore.protocol.values import short
 from gostore.viz.cluster.svg_text import text_at, text_px
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS
+from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER, TYPE_COLORS, type_path
 
 LEFT_PX = 12
 TOP_PX = 40
@@ -88,7 +88,7 @@ def _timers(timers: Mapping[str, Sequence[Any]], points: Mapping[str, complex], 
 def _messages(
     picture: Picture, pulses: Sequence[Sequence[Any]], points: Mapping[str, complex], radius: float
 ) -> Iterator[str]:
-    """Yield a drop for each message in flight, which points to the receiver and has the colour of its type."""
+    """Yield each message in flight, which points to the receiver and has the shape and colour of its type."""
     motion = picture["motion"]
     colors = {label: color for (label, _), color in zip(picture["types"], TYPE_COLORS["light"], strict=False)}
     flights = [(one["from"], one["to"], one["type"], one["progress"]) for one in motion["flights"]]
@@ -107,9 +107,9 @@ def _messages(
         at = start + unit * (along - 1j * size * (1 + 2.2 * lane))
         if sender == receiver:
             at = end - 1.4 * radius - size * (1 + 2.2 * lane)
-        back = [at + unit * cmath.rect(size, math.radians(degrees)) for degrees in range(60, 301, 30)]
+        shape = type_path(list(colors).index(label) if label in colors else 0, at, unit * size / 7.5)
         color = colors.get(label, MUTED)
-        yield f'<path data-message={quoteattr(label)} d="{_path([[at + 1.8 * size * unit, *back]])}Z" fill="{color}"/>'
+        yield f'<path data-message={quoteattr(label)} d="{shape}" fill="{color}"/>'
         if len(flights) <= NAMED_MESSAGES_MAX and (sender, label) not in named:
             named.add((sender, label))
             yield _backed_text(at.real, at.imag - size - 4, short(own_label(label), 16), color)

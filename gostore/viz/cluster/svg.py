@@ -23,7 +23,7 @@ from gostore.viz.cluster.ring_svg import NAMES_PX, STRIP_PX, RingAnnotations, ra
 from gostore.viz.cluster.svg_text import TROUBLE, Sheet, text_at, text_px
 from gostore.viz.cluster.table_svg import TABLE_PX, draw_ring_data, draw_table
 from gostore.viz.cluster.view_model import Picture, subtitle_of
-from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS
+from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, PAPER, TYPE_COLORS, type_path
 from gostore.viz.state_figures.shapes import draw_figures
 from gostore.viz.svg_colors import printable
 
@@ -506,7 +506,9 @@ def protocol_panels(picture: Picture, x: float, y: float) -> tuple[list[str], fl
     for number, (label, _) in enumerate(picture["types"][:8]):
         left = x + 140 * (number % 2)
         top = y + 16 * (number // 2)
-        out.append(f'<circle cx="{left + 4:g}" cy="{top - 4:g}" r="4" fill="{TYPE_COLORS["light"][number]}"/>')
+        out.append(
+            f'<path d="{type_path(number, complex(left + 4, top - 4), 0.6)}" fill="{TYPE_COLORS["light"][number]}"/>'
+        )
         out.append(text_at(left + 14, top, short(own_label(label), 18), size=11))
     y += 16 * math.ceil(len(picture["types"][:8]) / 2)
     for name, outcome, _ in picture["invariants"][:3]:

@@ -147,7 +147,10 @@ class Debugger(DebuggerWidget):
         """The static diagram as an SVG document."""
         # Derive the id from the content, so that the same run gives the same cell output.
         place = hashlib.sha256(f"{len(self._document)} {self.svg}".encode()).hexdigest()[:16]
-        super().__init__(place=place, title=diagram.title, data=packed(self.document()))
+        self._create_widget(place)
+
+    def _create_widget(self, place: str) -> None:
+        super().__init__(place=place, title=self._diagram.title, data=packed(self.document()))
 
     def _build(self) -> None:
         self._document = Document(self._diagram.title)
@@ -254,3 +257,10 @@ class Debugger(DebuggerWidget):
 
     def __repr__(self) -> str:
         return repr(self._diagram)
+
+
+class DebuggerPage(Debugger):
+    """A debugger that only gives its HTML page. It opens no widget, which marimo forbids after a click."""
+
+    def _create_widget(self, place: str) -> None:
+        self.title = self._diagram.title

@@ -2,64 +2,32 @@
 
 from __future__ import annotations
 
-import builtins
-import gc
 import sys
 from collections.abc import Callable
-from types import CellType, FrameType, FunctionType, MethodType
 from typing import Any
 
-from gostore.core.notebook_markup import running_shell
-
-
-def current_run() -> Any:
-    """Return IPython's record of the cell that is running, which differs for each run; or None."""
-    shell = running_shell()
-    return shell and getattr(shell.displayhook.exec_result, "info", None)
-
-
-def is_held(widget: Any, registry: object) -> bool:
-    """Return whether a variable, container, object or closure of the notebook's program refers to a widget.
-
-    IPython's history of results does not count. Nor do bound methods, ipywidgets' own table and the ``registry``.
-    """
-    shell = running_shell()
-    variables = shell.user_ns
-    hidden = shell.user_ns_hidden
-    if any(value is widget and hidden.get(name) is not widget for name, value in list(variables.items())):
-        return True
-    functions = [one for one in gc.get_referrers(shell.user_global_ns) if isinstance(one, FunctionType)]
-    if any(value is widget for function in functions for value in gc.get_referents(*function.__closure__ or ())):
-        return True
-    known = registry, variables, hidden, variables.get("_oh"), vars(shell.displayhook), vars(builtins)
-    return not all(
-        isinstance(holder, MethodType | CellType | FrameType | type(shell.last_execution_result))
-        or any(holder is one for one in known)
-        or (type(holder) is dict and holder.get(widget.model_id) is widget)
-        for holder in gc.get_referrers(widget)
-    )
+from gostore.core.notebook_markup import is_cell_running
 
 
 class CellTracker:
     """Tracks whether the kernel is running a cell, and calls ``changed`` whenever a cell starts or finishes.
 
-    Outside a notebook, ``running`` is always false. :meth:`close` stops the tracking.
+    Cells within a cell are ignored. Outside a notebook, ``running`` is always false. :meth:`close` stops the tracking.
     """
 
     def __init__(self, changed: Callable[[], None]) -> None:
         self.running = False
         self.has_replaced_outputs = False
         """Whether the cell that has just ended once had an output (:meth:`note_output`), and no cell has one now."""
-        self._outputs: dict[str | None, object] = {}  # by a cell's id, its run that has an output, or None
+        self._outputs: dict[str | None, bool] = {}  # by a cell's id, whether its latest run has an output
+        self._has_new_output = False
         self._changed = changed
         self._events: Any = None
-        self._shell: Any = None
         if "IPython" in sys.modules:
             from IPython.core.interactiveshell import InteractiveShell
 
             if InteractiveShell.initialized():
-                self._shell = InteractiveShell.instance()
-                self._events = self._shell.events
+                self._events = InteractiveShell.instance().events
                 self._events.register("pre_run_cell", self._begin)
                 self._events.register("post_run_cell", self._end)
 
@@ -69,24 +37,29 @@ class CellTracker:
 
         Unlike ``running``, this is also right in JupyterLite, which does not report the end of a cell that awaits.
         """
-        return self._shell is not None and self._shell.displayhook.exec_result is not None
+        return is_cell_running()
 
     def note_output(self) -> None:
         """Remember that the running cell displays the tracker's owner."""
-        run = current_run()
-        self._outputs[getattr(run, "cell_id", None)] = run or object()
+        self._has_new_output = True
 
     def _begin(self, *_: object) -> None:
+        if self.executing:
+            return
+        if self._has_new_output:  # It is from a widget's callback, or from a cell whose end was not reported.
+            self._outputs[None] = True
         self.running = True
-        self.has_replaced_outputs = False
+        self.has_replaced_outputs = self._has_new_output = False
         self._changed()
 
     def _end(self, result: Any = None) -> None:
-        run = getattr(result, "info", None)
-        cell = getattr(run, "cell_id", None)
-        if cell and self._outputs.get(cell, run) is not run:
-            self._outputs[cell] = None
+        if self.executing:
+            return
+        cell = getattr(getattr(result, "info", None), "cell_id", None)  # A cell that was cancelled has no result.
+        if self._has_new_output or (cell and cell in self._outputs):
+            self._outputs[cell] = self._has_new_output
             self.has_replaced_outputs = not any(self._outputs.values())
+        self._has_new_output = False
         self.running = False
         self._changed()
 

@@ -19,8 +19,8 @@ states to the picture. For the store, :mod:`gostore.viz.live.store_following` ad
 :mod:`gostore.viz.live.ring_marking` the marker of a key or file. A live graph (:mod:`gostore.viz.live.live_graph`)
 draws its own picture at the same moments.
 
-A view is *suspended* when its cell has run again, and neither a page nor the program has it. It then has no threads and
-no subscriptions. It is not closed, because ``Out`` still has it, and it resumes when it is used.
+A view is *suspended* when its cell has run again or it has only given a picture, and neither a page nor the program has
+it. It then has no threads and no subscriptions. It is not closed, as ``Out`` may have it, and it resumes when used.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ import math
 import sys
 import threading
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -51,12 +52,13 @@ from gostore.viz.cluster.recent_events import EVENTS_MAX, KINDS, RecentEvents, f
 from gostore.viz.cluster.ring_annotations import joined_keys
 from gostore.viz.cluster.view_model import Picture, cluster_picture, ring_of
 from gostore.viz.film.frames import Film, frame_signature
-from gostore.viz.live.cell_tracker import CellTracker, is_held
+from gostore.viz.live.cell_tracker import CellTracker
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_downsampling import Gauges, Sampler, apply_states, with_traffic
 from gostore.viz.live.event_ticker import LINES_MAX, SHOWN
 from gostore.viz.live.filming import Filming
 from gostore.viz.live.following import SAMPLE_PATH
+from gostore.viz.live.holders import is_held, is_in_function, is_in_variable
 from gostore.viz.live.key_markers import shown_mark
 from gostore.viz.live.lecture_demos import DemoRunner
 from gostore.viz.live.load_strip import load_strip
@@ -108,6 +110,8 @@ SLOW: Final = 0.1
 """Below this speed, a simulation's time is displayed in milliseconds."""
 CELL_GAP_S: Final = 0.2
 """Seconds after the start or end of a cell for which a simulation's clock waits. It then rests during "Run all"."""
+SEARCHES_MAX: Final = 3
+"""How often the heap is searched for the holders of a view after its latest picture. Each search takes about 0.1 s."""
 
 _running: Final[list[LiveViewController]] = []
 """The views that have not ended, oldest first."""
@@ -140,6 +144,7 @@ class LiveViewController(RingMarking, Filming):
     _is_abandoned = False
     """Whether the view runs only while a page shows it."""
     _has_output = False
+    _searches_left = 0
     _has_last_look = False
     _last_live: Picture | None = None
 
@@ -149,6 +154,8 @@ class LiveViewController(RingMarking, Filming):
         Errors from the snapshot propagate. Raises :class:`BadRequest` if an encoding does not fit the cluster.
         """
         update_s = checked_interval_s(update_s)
+        for reference in [weakref.ref(view) for view in _running if view._searches_left]:  # as in a loop of stills
+            _suspend_unless_held(reference, is_within_code=True)
         self._source = source
         # Two locks, so that the client thread never waits for rendering. Never acquire the second while holding the
         # first.
@@ -281,22 +288,12 @@ class LiveViewController(RingMarking, Filming):
         if self._protocol is not None:
             self._protocol.close()
 
-    def _is_held(self) -> bool:
-        """Return whether the program has this view. The views' threads, which refer to it too, rest meanwhile."""
-        pumps = [pump for view in (self, *self._siblings()) for pump in (view._ticks, view._snapshots)]
-        for pump in pumps:
-            pump.stop()
-        try:
-            return is_held(self, _running)
-        finally:
-            for view in (self, *self._siblings()):
-                if not view._ended:
-                    view._ticks.start()
-                    view._snapshots.start()
-
-    def _suspend(self) -> None:
+    def _stop_threads(self) -> None:
         self._ticks.stop()
         self._snapshots.stop()
+
+    def _suspend(self) -> None:
+        self._stop_threads()
         self._detach()
         self._requests = None  # They would have a gap.
         self._is_suspended = self._is_abandoned = True
@@ -317,9 +314,15 @@ class LiveViewController(RingMarking, Filming):
         super()._check_open()
         self._resume()
 
+    def _resume_for_picture(self) -> None:
+        self._resume()
+        if not self._has_output and not self._visibility:
+            self._searches_left = SEARCHES_MAX
+
     def _note_output(self) -> None:
         self._is_abandoned = False
         self._has_output = True
+        self._searches_left = 0
         self._cells.note_output()
 
     def _catch_up(self) -> None:
@@ -495,8 +498,7 @@ class LiveViewController(RingMarking, Filming):
                 look_together([self._follow_cell])
             self._director.close()
             self._end()
-            self._ticks.stop()
-            self._snapshots.stop()
+            self._stop_threads()
             self._is_closed = True
             self._source = cast("ViewSource", None)
             self._protocol = self._navigator = self._failed_check = self._clock = self._locator = self._index = None
@@ -612,8 +614,7 @@ class LiveViewController(RingMarking, Filming):
         self._snapshots.interval_s = QUIET_SNAPSHOT_S  # until something happens
         if not self._update_snapshot().get("running", True):
             self._end()
-            self._ticks.stop()
-            self._snapshots.stop()
+            self._stop_threads()
 
     def _update_snapshot(self) -> dict[str, Any]:
         """Take a snapshot, draw it, and return it. The notebook's stored image and the traits follow."""
@@ -794,9 +795,8 @@ class LiveViewController(RingMarking, Filming):
         self._on_visibility_change()
 
     def _on_cell(self) -> None:
-        if self._cells.has_replaced_outputs and not self._is_suspended and not self._is_held():
-            self._suspend()
-            self._visibility.clear()
+        if self._cells.has_replaced_outputs or (self._searches_left and not self._cells.running):
+            _suspend_unless_held(weakref.ref(self), is_within_code=False)
         if self._is_suspended and self.live:
             return
         self._resume()  # The cluster of a suspended view has stopped, which ends the view.
@@ -904,6 +904,24 @@ class LiveViewController(RingMarking, Filming):
                 self._director.go_on()
             case "close":
                 self._director.close()
+
+
+def _suspend_unless_held(reference: Callable[[], Any], *, is_within_code: bool) -> None:
+    """Suspend a view unless the program has it. The views' threads, which refer to it too, rest during the search."""
+    if reference() not in _running or is_in_variable(reference()):
+        return
+    reference()._searches_left = max(reference()._searches_left - 1, 0)
+    views: list[Callable[[], Any]] = [weakref.ref(view) for view in (reference(), *reference()._siblings())]
+    for view in views:
+        view()._stop_threads()
+    try:
+        if not is_held(reference(), _running) and not (is_within_code and is_in_function(reference)):
+            reference()._suspend()
+            reference()._visibility.clear()
+    finally:
+        for running in [one for one in _running if weakref.ref(one) in views]:
+            running._ticks.start()
+            running._snapshots.start()
 
 
 def checked_interval_s(update_s: Any) -> float:

@@ -134,7 +134,7 @@ class LiveGraphView(GraphView, LiveViewController):
         return "<GraphView of a cluster>"
 
     def _shot(self) -> Shot:
-        self._resume()
+        self._resume_for_picture()
         return super()._shot()
 
     def _look_last(self) -> None:
@@ -259,8 +259,7 @@ class LiveGraphView(GraphView, LiveViewController):
             self._snapshot = self._snapshot | {"running": False}
             self._publish_picture()
             self._end()
-            self._ticks.stop()
-            self._snapshots.stop()
+            self._stop_threads()
         elif self.seen and is_due and rest_s <= 0:
             self._draw_snapshot(0.0 if self._read_at is None else min(self._poll_s, POLL_S))
         if time.monotonic() >= self._next_keep_s and not self._ended:

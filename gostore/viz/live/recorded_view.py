@@ -2,7 +2,8 @@
 
 Theory of operation. Each output keeps the *moment* at which its cell ended, and a folded film of what has happened
 since the view's previous output. Only the newest output is ever rewritten: it also has the labelled film of what has
-followed its moment. The next output takes those frames over, so every part of the run is stored in one place.
+followed its moment. The next output takes those frames over, so every part of the run is stored in one place. A page
+draws the live view in the newest output, and leaves the others their pictures (``static/view/mount.js``).
 
 The view's threads rewrite the newest output from time to time. Tools such as nbconvert accept an update only from the
 running cell, so the kernel's main thread also sends one at the end of each cell that has changed the picture.
@@ -18,14 +19,13 @@ from typing import Any, Final
 
 import traitlets
 
-from gostore.core.notebook_markup import running_shell, volatile
+from gostore.core.notebook_markup import is_cell_running, running_shell, volatile
 from gostore.testbed.last_looks import look_together, try_look
 from gostore.viz.cluster.page_svg import page_svg, page_with_sequel
 from gostore.viz.cluster.svg import picture_alt_text
 from gostore.viz.film.frames import Frame, picture_content
 from gostore.viz.film.picture_view import PictureView
 from gostore.viz.film.playback import STORED_FRAMES_MAX, key_frames
-from gostore.viz.live.cell_tracker import current_run
 from gostore.viz.live.filming import RecordSource
 from gostore.viz.static_image import image, live
 
@@ -43,10 +43,10 @@ _writing: Final = threading.RLock()
 
 @dataclass
 class _Output:
-    """A view's newest output. ``run`` is the run of its cell, and ``earlier`` ends with its moment."""
+    """A view's newest output. ``earlier`` ends with its moment, which moves on while its cell runs."""
 
-    run: object
     earlier: list[Frame]
+    is_cell_running: bool = False
     later: list[Frame] = field(default_factory=list)
     bundle: dict[str, Any] | None = None
     """What the output holds, or None if that is out of date."""
@@ -59,24 +59,30 @@ class RecordedView(PictureView, RecordSource):
     """A view whose outputs keep their moments."""
 
     _output: _Output | None = None
+    _output_number = traitlets.Int().tag(sync=True)
+    """The number of the newest output, from 1."""
     _footnote = ""
 
-    def _ipython_display_(self) -> None:
+    def _display(self, *, is_stand_in: bool = False) -> None:
+        if (shell := running_shell()) is not None:
+            _recording.add(self)
+            if _after_cell not in shell.events.callbacks["post_run_cell"]:
+                shell.events.register("pre_run_cell", _before_cell)
+                shell.events.register("post_run_cell", _after_cell)
         self._catch_up()
         self._note_output()
         with _writing:
             previous = self._output
             frames = self._past_frames() if previous is None else [previous.earlier[-1], *previous.later]
-            if previous is not None and previous.later:
+            if previous is not None and (previous.later or not self._shown):
+                self._shown = True  # In VS Code, the stored picture takes the place of the widget.
                 previous.later = []
                 previous.bundle = None
                 self._keep()
-            self._output = _Output(current_run(), key_frames([*frames, self._shot().frame]))
-            super()._ipython_display_()
-        if (shell := running_shell()) is not None:
-            _recording.add(self)
-            if _after_cell not in shell.events.callbacks["post_run_cell"]:
-                shell.events.register("post_run_cell", _after_cell)
+            self._output = _Output(key_frames([*frames, self._shot().frame]))
+            self._output_number += 1
+            super()._display(is_stand_in=is_stand_in)
+            self._output.is_cell_running = self._shown and is_cell_running()
 
     @traitlets.observe("picture", "walkthrough")
     def _record_frame(self, _: object) -> None:
@@ -94,15 +100,15 @@ class RecordedView(PictureView, RecordSource):
             if len(output.later) > FRAMES_MAX:
                 output.later = key_frames(output.later, FRAMES_MAX // 2)
 
-    def _is_shown_by(self, run: object) -> bool:
-        return self._output is not None and self._output.run is run
+    def _is_shown_by_cell(self) -> bool:
+        return self._output is not None and self._output.is_cell_running
 
-    def _end_cell(self, run: object) -> None:
+    def _end_cell(self) -> None:
         with _writing:
             output = self._output
             if output is None or output.is_sent_by_cell:
                 return
-            if output.run is run:
+            if output.is_cell_running:
                 output.earlier = output.earlier + output.later
                 output.later = []
                 output.bundle = None
@@ -129,7 +135,7 @@ class RecordedView(PictureView, RecordSource):
             self._keep()
 
     def stored_html(self) -> str:
-        return str(self._drawn_output(_Output(None, [*self._past_frames(), self._shot().frame]))["text/html"])
+        return str(self._drawn_output(_Output([*self._past_frames(), self._shot().frame]))["text/html"])
 
     def _bundle(self) -> dict[str, Any]:
         output = self._output
@@ -147,7 +153,8 @@ class RecordedView(PictureView, RecordSource):
             html += _folded_film(EARLIER, earlier)
         if later and output.is_folded:
             html += _folded_film(LATER, later)
-        html = live(self.place, html + self._footnote)
+        number = f' class="gostore-output-{self._output_number}"' if output is self._output else ""
+        html = live(self.place, f"<div{number}>{html}{self._footnote}</div>")
         return {"text/plain": self._first_text, "text/html": volatile(html), "image/svg+xml": volatile(svg)}
 
 
@@ -159,12 +166,19 @@ def _content(frame: Frame) -> list[Any]:
     return [picture_content(frame.picture), frame.ring, frame.walkthrough]
 
 
+def _before_cell(*_: object) -> None:
+    for view in list(_recording):
+        if view._output is not None and not is_cell_running():  # JupyterLite does not report the end of every cell.
+            view._output.is_cell_running = False
+
+
 def _after_cell(result: Any) -> None:
-    run = getattr(result, "info", None)  # A cell that was cancelled has no result.
+    if is_cell_running():  # This cell has run within another, as under %%capture.
+        return
     views = list(_recording)
     behind = [view for view in views if view._shown and view is not getattr(result, "result", None)]
-    look_together(view._follow_cell for view in behind if not view._is_shown_by(run))
+    look_together(view._follow_cell for view in behind if not view._is_shown_by_cell())
     for view in views:
-        if view in behind and view._is_shown_by(run):
+        if view in behind and view._is_shown_by_cell():
             try_look(view._catch_up)  # however long it takes, because a moment cannot be corrected later
-        view._end_cell(run)
+        view._end_cell()

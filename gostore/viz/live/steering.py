@@ -19,6 +19,7 @@ from gostore.viz.cluster.view_model import Picture
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.run_navigator import RunNavigator, notice
 from gostore.viz.live.simulation_clock import SimulationClock
+from gostore.viz.static_image import can_be_replaced
 
 if TYPE_CHECKING:
     from gostore.testbed.protocol_cluster import ProtocolCluster
@@ -292,7 +293,7 @@ class Steering:
 
     def _debugger_at(self, time_s: float | None, title: str) -> Any:
         """Return the debugger of the whole run, opened at the last step up to ``time_s``, or else at the cursor."""
-        from gostore.viz.debugger.widget import Debugger
+        from gostore.viz.debugger.widget import Debugger, DebuggerPage
 
         runs = self._runs()
         diagram = runs.present.space_time(title=title)
@@ -307,7 +308,7 @@ class Steering:
             self._debugged_step = cursor["step"]
         else:
             self._debugged_step = None
-        return Debugger(diagram, start=max(count - 1, 0))
+        return (Debugger if can_be_replaced() else DebuggerPage)(diagram, start=max(count - 1, 0))
 
 
 def _check_count(name: str, value: object) -> None:

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 import traitlets
 
 from gostore.core.errors import BadRequest
+from gostore.core.notebook_markup import is_cell_running
 from gostore.core.plural import plural
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.view_arguments import UPDATE_S, Layout
@@ -35,7 +36,6 @@ from gostore.viz.film.export import is_film_path, save_film
 from gostore.viz.film.frames import Film, Frame
 from gostore.viz.film.picture_view import PictureView
 from gostore.viz.film.playback import Shot
-from gostore.viz.live.cell_tracker import current_run
 from gostore.viz.live.controller import LiveViewController
 from gostore.viz.live.film_player import FilmPlayer
 from gostore.viz.live.recorded_view import RecordedView
@@ -52,7 +52,9 @@ if TYPE_CHECKING:
 
 __all__ = ["ClusterView", "GraphView", "PictureView"]
 
-NOT_LIVE: Final = "<p><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>"
+NOT_LIVE: Final = (
+    '<p class="gostore-not-live"><i>Not live: this is a saved picture. Run the cell for the live view.</i></p>'
+)
 
 
 class _Reported(str):
@@ -189,7 +191,7 @@ class ClusterView(RecordedView, LiveViewController):
     def dock(self) -> None:
         """Move the displayed view into the dock beside the notebook, where it stays in sight while the cells scroll.
 
-        There is one dock, which each newer view takes over. VS Code, Colab and narrow windows have none.
+        There is one dock, which each newer view takes over. Only a wide window of Jupyter has it.
         """
         self.docking = {"wanted": True, "since_s": time.time()}
         super().send_state("docking")  # also if the view is out of sight
@@ -232,7 +234,7 @@ class ClusterView(RecordedView, LiveViewController):
 
     def graph(self) -> nx.DiGraph:
         """Return the cluster state that the live view currently shows, as a networkx graph."""
-        self._resume()
+        self._resume_for_picture()
         if getattr(self._source, "topology", None) is not None:
             return self.cluster.graph()
         with self._drawing:
@@ -284,8 +286,12 @@ class ClusterView(RecordedView, LiveViewController):
             raise BadRequest("a still shows one moment; since_s=, until_s= and every_step= need an .html or .gif file")
         return super().save(path)
 
+    def _final_film(self, since_s: float | None, until_s: float | None, *, every_step: bool = False) -> Film:
+        self._resume_for_picture()
+        return super()._final_film(since_s, until_s, every_step=every_step)
+
     def _shot(self) -> Shot:
-        self._resume()
+        self._resume_for_picture()
         frame = Frame(Position(self.picture["time_s"]), self.picture, self.ring, walkthrough=self.walkthrough)
         return Shot(frame, 0.0, hop=len(self.walkthrough.get("steps", ())))
 
@@ -391,7 +397,7 @@ class GraphView(RecordedView):
         annotate_store_graph(picture, graph)
         self.ring = _graph_ring(graph)
         self.picture = picture
-        if IN_TAB or current_run() is None:  # Otherwise the end of the cell stores it, once for all its graphs.
+        if IN_TAB or not is_cell_running():  # Otherwise the end of the cell stores it, once for all its graphs.
             self._keep()
 
     def _picture_of(self, graph: nx.Graph) -> Picture:

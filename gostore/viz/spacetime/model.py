@@ -228,6 +228,9 @@ class SpaceTime:
     def _ipython_display_(self) -> None:
         open_debugger(self)._ipython_display_()
 
+    def _display_(self) -> object:
+        return open_debugger(self)  # what marimo shows
+
     @html_output
     def _repr_html_(self) -> str:
         """Return the static image, which the debugger replaces on screen if a kernel can serve it."""

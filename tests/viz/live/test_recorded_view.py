@@ -1,6 +1,7 @@
 """What a notebook stores of its views, and what becomes of a view whose cell runs again."""
 
 import base64
+import gc
 import re
 import sys
 import threading
@@ -17,20 +18,24 @@ from gostore.testbed import last_looks
 from gostore.viz.live import controller, live_graph, simulated_moments
 from gostore.viz.live.recorded_view import LATER
 
+WIDGET = "application/vnd.jupyter.widget-view+json"
 FOLLOW = "view = cluster.view(); view.follow('bob')\n"
 
 
 class Notebook:
-    """Runs cells, and keeps their outputs. Like nbconvert, it ignores the updates that other threads send."""
+    """Runs cells, and keeps their outputs. Like nbconvert, it ignores the updates that other threads send.
+
+    It also leaves out the outputs of ipywidgets' own widgets.
+    """
 
     def __init__(self, shell):
         self.shell = shell
         self._outputs = {}
         shell.display_pub.publish = self._publish
 
-    def _publish(self, data, transient, **_):
-        if threading.current_thread() is threading.main_thread():
-            self._outputs[transient["display_id"]] = data
+    def _publish(self, data, transient=None, **_):
+        if threading.current_thread() is threading.main_thread() and (transient or WIDGET not in data):
+            self._outputs[(transient or {}).get("display_id") or object()] = data
 
     @property
     def outputs(self):
@@ -296,3 +301,123 @@ def test_a_graph_out_of_sight_records_each_cell_and_updates_during_a_long_one(no
     assert "7002" in parts(notebook.outputs[0])[1]
     monkeypatch.setattr(live_graph, "LONG_CELL_S", -1.0)
     notebook.run("assert view.seen")
+
+
+# cells within a cell
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        "%run $folder/nothing.ipy\ndisplay(view)\n",
+        "display(view)\n%run $folder/nothing.ipy\n",
+        "%run $folder/display.ipy\n",
+        "display(view)\nget_ipython().run_cell('pass', cell_id='inner')\n",
+    ],
+)
+def test_a_cell_that_runs_other_cells_keeps_the_moment_of_its_own_end(notebook, tmp_path, cell):
+    (tmp_path / "nothing.ipy").write_text("names = []")
+    (tmp_path / "display.ipy").write_text("display(view)")
+    notebook.run(f"folder = {tmp_path.as_posix()!r}\n{FOLLOW}", cell + write(7002), write(7003))
+    moment, later = parts(notebook.outputs[0])
+    assert ("7002" in moment, "7003" in moment, "7003" in later) == (True, False, True)
+
+
+# views within other widgets
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        "display(HBox([view, graph]))",
+        "display(Tab([VBox([Label(), view]), graph, view]))",
+        "box = HBox([view]); display(box); box.children += (graph,)",
+    ],
+)
+def test_views_in_a_container_keep_their_moments_in_outputs_that_nbval_ignores(notebook, cell):
+    notebook.run("from ipywidgets import *", FOLLOW + "graph = gs.GraphView(nx.path_graph(['ann']))")
+    notebook.run(f"{cell}\n{write(7002)}", write(7003))
+    (moment, later), (graph, _) = map(parts, notebook.outputs)
+    assert ("7002" in moment, "7003" in moment, "7003" in later, "ann" in graph) == (True, False, True, True)
+    for content in (content for output in notebook.outputs for content in output.values()):
+        assert re.sub(r"(?s)<!--gostore-volatile-->.*?<!--/gostore-volatile-->", "", content) == ""
+
+
+def test_a_container_keeps_its_own_output(notebook):
+    notebook.run("from ipywidgets import *; box = HBox([Label()]); gs.GraphView(nx.Graph());")
+    box = notebook.shell.user_ns["box"]
+    assert notebook.shell.display_formatter.format(box)[0] == box._repr_mimebundle_()
+    assert notebook.outputs == []
+
+
+def test_a_view_that_an_output_widget_has_captured_leaves_its_picture_in_the_cell(notebook):
+    notebook.run("from ipywidgets import Output; out = Output()", FOLLOW)
+    notebook.run(f"out.msg_id = 'as in a kernel'; display(view); out.msg_id = ''\n{write(7002)}")
+    _, stand_in = notebook.outputs
+    assert "7002" in parts(stand_in)[0]
+    assert "text/plain" not in stand_in
+
+
+# views that only give a picture
+
+
+@pytest.mark.parametrize(
+    "cell",
+    [
+        "cluster.view().still()",
+        "cluster.view('ring').still()",
+        "own.view().svg()",
+        "own.ask_sync('n1', 'add'); own.view().film()",
+        "def draw():\n    view = cluster.view()\n    view.follow('bob')\n    return view.still()\ndraw()",
+    ],
+)
+def test_a_view_that_was_made_for_a_picture_leaves_no_thread(notebook, cell):
+    notebook.run("own = gs.simulate(Counter, 3).start_sync()")
+    before = view_threads()
+    notebook.run(cell)
+    assert view_threads() <= before
+    notebook.run("own.stop_sync()")
+
+
+@pytest.mark.parametrize("holder", ["view", "[view]", "(lambda view: lambda: view)(view)"])
+def test_a_view_that_has_given_a_picture_goes_on_until_the_program_drops_it(notebook, holder):
+    before = view_threads()
+    notebook.run(f"{FOLLOW}view.still(); kept = {holder}; del view")
+    assert len(view_threads() - before) == 2
+    notebook.run("del kept")
+    assert view_threads() <= before
+
+
+def test_a_loop_of_stills_ends_its_earlier_views_but_none_that_a_function_has(cluster):
+    gc.unfreeze()  # The suite hides its older objects from the collector.
+    before = view_threads()
+    local, enclosed, draw = cluster.view(), cluster.view(), cluster.view().still
+    for take in (local.still, lambda: enclosed.still(), draw):  # noqa: PLW0108
+        take()
+    for _ in range(3):
+        cluster.view().still()
+    assert len(view_threads() - before) == 2 * len([local, enclosed, "the latest"])
+    cluster.faults.kill_sync("n2")
+    assert "1 down" in repr(draw())
+
+
+# VS Code
+
+
+def test_in_vs_code_an_earlier_output_becomes_its_stored_picture(notebook, monkeypatch):
+    monkeypatch.setenv("VSCODE_PID", "1")
+    notebook.run(FOLLOW + "view", write(7002) + "view")
+    assert [WIDGET in output for output in notebook.outputs] == [False, True]
+    assert "7002" not in parts(notebook.outputs[0])[0]
+    assert "7002" in words(notebook.outputs[1]["image/svg+xml"])
+
+
+@pytest.mark.parametrize(
+    ("widget", "content"), [("own.space_time()", "<img"), ("gs.predict('Who wins?', ['n1', 'n2'])", "Who wins?")]
+)
+def test_in_vs_code_every_widget_leaves_its_picture(notebook, monkeypatch, widget, content):
+    monkeypatch.setenv("VSCODE_PID", "1")
+    notebook.run("own = gs.simulate(Counter, 2).start_sync(); own.ask_sync('n1', 'add');", widget, "own.stop_sync()")
+    (output,) = notebook.outputs
+    assert WIDGET in output
+    assert content in output["text/html"]

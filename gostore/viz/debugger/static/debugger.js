@@ -22,8 +22,7 @@ class Debugger {
     this.build();
     this.root.addEventListener("keydown", (event) => this.onKey(event));
     new ResizeObserver(() => this.refresh()).observe(this.diagram.element);
-    new MutationObserver(() => this.refresh()).observe(document.body, { attributeFilter: ["data-jp-theme-light", "data-vscode-theme-kind"] });
-    matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => this.refresh());
+    followEditor(this.root, () => this.refresh());
     this.root.addEventListener("fullscreenchange", () => model?.send({ type: "screen", full: Boolean(document.fullscreenElement) }));
     model?.on("change:data", () => this.load(model.get("data")));
     model?.on("msg:custom", (message) => this.onMessage(message));
@@ -276,13 +275,17 @@ class Debugger {
     return TYPE_COLORS[this.root.dataset.theme][type % TYPE_COLORS.light.length];
   }
 
+  shapeOf(type) {
+    return TYPE_SHAPES[type % TYPE_SHAPES.length];
+  }
+
   rowColor(row) {
     const message = this.trace.received[row];
     return message < 0 ? this.colors.muted : this.colorOf(this.trace.messages.type[message]);
   }
 
   typeLabel(type, text = this.trace.types[type]) {
-    return make("span", { class: "gd-type", style: `color: ${this.colorOf(type)}` }, text);
+    return make("span", { class: "gd-type", style: `color: ${this.colorOf(type)}; --shape: path("${this.shapeOf(type)}")` }, text);
   }
 
   sentenceOf(row) {
@@ -296,9 +299,7 @@ class Debugger {
   // Draw everything, after a change of the run, the filters, the theme or the size.
   refresh() {
     if (!this.shown || !this.root.isConnected) return;
-    const { jpThemeLight, vscodeThemeKind } = document.body.dataset;
-    const isDark = jpThemeLight ? jpThemeLight === "false" : vscodeThemeKind ? !vscodeThemeKind.includes("light") : matchMedia("(prefers-color-scheme: dark)").matches;
-    Object.assign(this.root.dataset, { theme: isDark ? "dark" : "light", mode: this.trace.key, narrow: this.root.clientWidth <= 600 });
+    Object.assign(this.root.dataset, { mode: this.trace.key, narrow: this.root.clientWidth <= 600 });
     const style = getComputedStyle(this.root);
     const names = ["paper", "ink", "muted", "line", "lane", "accent", "bad", "turning", "found"];
     this.colors = Object.fromEntries(names.map((name) => [name, style.getPropertyValue(`--gd-${name}`)]));

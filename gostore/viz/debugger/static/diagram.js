@@ -205,11 +205,11 @@ class Diagram {
       for (const [what, message] of rowHeight >= 8 ? trace.itemsOf(row) : [])
         if (what <= RECEIVE && !(places[(what === SEND ? trace.arrivedIn : trace.sentIn)[message]] >= 0)) this.stub(x, y, message, what === RECEIVE);
       const radius = Math.min(rowHeight / 2.4, this.isCurrent(row) ? 5 : 3.5);
-      context.beginPath();
-      if (trace.received[row] >= 0) context.arc(x, y, radius, 0, 7);
-      else context.rect(x - radius, y - radius, 2 * radius, 2 * radius);
+      const shape = new Path2D();
+      if (trace.received[row] < 0) shape.rect(x - radius, y - radius, 2 * radius, 2 * radius);
+      else shape.addPath(new Path2D(app.shapeOf(trace.messages.type[trace.received[row]])), new DOMMatrix().translate(x, y).scale(radius / 6));
       context.fillStyle = app.rowColor(row);
-      context.fill();
+      context.fill(shape);
     }
     for (const [kind, row] of trace.marks) {
       if (places[row] < 0 || ["fact", "event", "origin"].includes(kind)) continue;

@@ -22,9 +22,10 @@ function nameOf({ type, fields }) {
 }
 
 export class MessageLayer {
-  /** @param {Map<string, Point>} nodes @param {(id: string) => void} onOpen */
-  constructor(nodes, onOpen) {
+  /** @param {Map<string, Point>} nodes @param {string[]} shapes @param {(id: string) => void} onOpen */
+  constructor(nodes, shapes, onOpen) {
     this.nodes = nodes;
+    this.shapes = shapes.map((path) => ({ path, drawn: new Path2D(path) }));
     this.onOpen = onOpen;
     this.radius = this.frame = this.width = this.height = 0;
     /** @type {string[]} */
@@ -67,6 +68,11 @@ export class MessageLayer {
   /** @param {string} id */
   pointOf(id) {
     return this.nodes.get(id) ?? CLIENTS;
+  }
+
+  /** @param {number} type its index, or -1 for a client's request */
+  shapeOf(type) {
+    return this.shapes[Math.max(type, 0) % this.shapes.length];
   }
 
   /** @param {Motion} motion @param {string | null} selected */
@@ -123,7 +129,8 @@ export class MessageLayer {
     const degrees = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI;
     const color = tone(flight.from ? this.types.indexOf(flight.type) : -1);
     put(element, { style: `transform: translate(${px(at.x)}px, ${px(at.y)}px); --c: ${color}` });
-    put(element.children[0], { transform: `rotate(${px(degrees)}) scale(${this.scale})` });
+    const shape = this.shapeOf(flight.from ? this.types.indexOf(flight.type) : -1);
+    put(element.children[0], { d: shape.path, transform: `rotate(${px(degrees)}) scale(${this.scale})` });
     put(element.children[1], { r: px(14 * this.scale) });
     return at;
   }
@@ -155,7 +162,7 @@ export class MessageLayer {
     const element = svg(
       "g",
       { class: "gs-flight", role: "button", tabindex: 0, "data-type": type, "aria-label": label },
-      svg("path", { d: "M13 0L3.5 6.6A7.5 7.5 0 1 1 3.5-6.6Z" }),
+      svg("path"),
       svg("circle"),
       svg("text", { y: -12, "text-anchor": "middle" }, nameOf(flight)),
     );
@@ -200,16 +207,21 @@ export class MessageLayer {
   paintDot(from, to, kind, fraction) {
     const { pen } = this;
     const reached = kind === "drop" ? Math.min(1.6 * fraction, 0.6) : fraction;
-    const { x, y } = between(this.pointOf(from), this.pointOf(to), this.radius, reached, 3 * this.scale);
+    const [start, end] = [this.pointOf(from), this.pointOf(to)];
+    const { x, y } = between(start, end, this.radius, reached, 3 * this.scale);
     if (kind === "drop") {
       Object.assign(pen, { strokeStyle: "#d55e00", lineWidth: 2 });
       pen.stroke(new Path2D(`M${x} ${y}m-5-5l10 10m-10 0l10-10`));
       return;
     }
-    pen.fillStyle = this.tones[this.types.findIndex((type) => kind === `type:${type}`)] ?? "gray";
-    pen.beginPath();
-    pen.arc(x, y, 6 * this.scale, 0, 2 * Math.PI);
-    pen.fill();
+    const type = this.types.findIndex((name) => kind === `type:${name}`);
+    pen.fillStyle = this.tones[type] ?? "gray";
+    pen.save();
+    pen.translate(x, y);
+    pen.rotate(Math.atan2(end.y - start.y, end.x - start.x));
+    pen.scale(0.8 * this.scale, 0.8 * this.scale);
+    pen.fill(this.shapeOf(type).drawn);
+    pen.restore();
   }
 
   clearPulses() {

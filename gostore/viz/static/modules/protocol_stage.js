@@ -29,7 +29,7 @@ const ARROW_KEYS = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 };
  */
 
 export class ProtocolStage {
-  /** @param {HTMLElement} root @param {{ light: string[], dark: string[] }} palette @param {StageListener} listener */
+  /** @param {HTMLElement} root @param {Record<string, string[]>} palette @param {StageListener} listener */
   constructor(root, palette, listener) {
     this.root = root;
     this.palette = palette;
@@ -52,7 +52,7 @@ export class ProtocolStage {
     /** @type {Demand} */
     this.demand = { letters: [], nodeLetters: [], valueLetters: 0, hasTimers: false };
     this.links = new LinkLayer();
-    this.messages = new MessageLayer(this.nodes, listener.onMessage);
+    this.messages = new MessageLayer(this.nodes, palette.shapes, listener.onMessage);
     this.nodeLayer = svg("svg", { class: "gs-svg gs-front", role: "group", "aria-label": "Nodes" });
     this.tip = html("div", { class: "gs-tip", role: "tooltip", hidden: "" });
     const layers = [this.links.element, this.messages.canvas, this.nodeLayer, this.messages.element];

@@ -63,6 +63,13 @@ class Edge {
     this.show(DOCK.dragged ?? (isProtocol ? Math.min(BESIDE_PROTOCOL, 0.43 * window.innerWidth) : BESIDE[1]));
   }
 
+  // After the window's width has changed, leave the notebook its room.
+  fit(isProtocol) {
+    this.open(isProtocol);
+    this.show(Math.min(DOCK.width, window.innerWidth - DOCK_WINDOW_MIN + BESIDE[1]));
+    this.fold();
+  }
+
   show(width) {
     DOCK.width = Math.round(Math.max(BESIDE[0], Math.min(width, 0.7 * window.innerWidth)));
     if (!document.documentElement.classList.contains("gs-beside")) this.fold();

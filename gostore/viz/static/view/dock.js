@@ -6,14 +6,33 @@ extend(
     // Take the dock if the kernel asks for it or an older view has it. Each request is considered once.
     considerDock() {
       const docking = this.model.get("docking");
-      if (!docking || docking.since_s === this.dockedSince) return;
+      if (!docking || docking.since_s === this.dockedSince || !this.editor.hasDock || !this.root.isConnected) return;
       this.dockedSince = docking.since_s;
-      if (this.picture.mode === "graph" && !docking.wanted) return; // a graph accompanies the docked view
+      const isBoxed = this.home.parentElement?.closest(".jupyter-widgets");
+      if ((isBoxed || this.picture.mode === "graph") && !docking.wanted) return; // these accompany the docked view
       const isNewest = DOCK.view ? docking.since_s >= (DOCK.view.dockedSince ?? 0) : docking.wanted && window.innerWidth >= DOCK_WINDOW_MIN;
       if (isNewest && this.layout === "page") this.setLayout("beside");
     }
 
+    // Follow the editor. After zooming in, a window may be too narrow for the dock; the view returns to it later.
+    adaptTo(editor) {
+      const hasAppeared = this.editor && !this.wasConnected;
+      [this.editor, this.wasConnected] = [editor, this.root.isConnected];
+      this.stage.readColors();
+      if (hasAppeared) this.considerDock();
+      if (this.windowPx === innerWidth) return;
+      const hasRoom = innerWidth - (document.getElementById("jp-right-stack")?.offsetWidth ?? 0) >= DOCK_WINDOW_MIN;
+      const isNarrower = innerWidth < this.windowPx;
+      this.windowPx = innerWidth;
+      if (this.layout === "beside" && isNarrower && !hasRoom) {
+        this.setLayout("page");
+        this.wasCrowdedOut = true;
+      } else if (this.layout === "beside") this.edge.fit(Boolean(this.picture.motion));
+      else if (this.layout === "page" && this.wasCrowdedOut && hasRoom && !DOCK.view) this.setLayout("beside");
+    }
+
     enterDock() {
+      this.wasCrowdedOut = false;
       const before = DOCK.view;
       DOCK.view = this;
       before?.setLayout("page");

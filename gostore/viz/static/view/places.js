@@ -18,13 +18,14 @@ if (!customElements.get("gostore-view"))
 
 // JupyterLab strips <gostore-view> from an untrusted notebook, and keeps the class of the element inside it. Such an
 // element is wrapped again. An empty animation reports when one appears, which costs nothing until then.
-const STRIPPED = "div[class^=gostore-place-]:not(gostore-view > *)";
+const STRIPPED = "div[class^=gostore-place-]:not(gostore-view > *, .gostore-stand-in *)";
 
 function restorePlace(element) {
   const place = element.className.slice("gostore-place-".length);
   if (!element.matches(STRIPPED) || !PLACES.has(place)) return;
   const wrapper = Object.assign(document.createElement("gostore-view"), { style: "display: block" });
   wrapper.dataset.view = place;
+  wrapper.append(element.cloneNode(true));
   element.replaceWith(wrapper);
 }
 
@@ -54,7 +55,9 @@ const NO_FORMULAS = ["mathjax_ignore", "tex2jax_ignore"];
 function claimPlace(place, draw) {
   const mount = (element) => {
     element.classList.add(...NO_FORMULAS);
-    draw(element);
+    const standIn = element.closest(".gostore-stand-in"); // another widget shows this one (../../containers.py)
+    if (standIn) (standIn.closest(".jp-OutputArea-child:has(> * > .gostore-stand-in)") ?? standIn).style.display = "none";
+    else draw(element);
   };
   PLACES.set(place, mount);
   for (const element of document.querySelectorAll("gostore-view")) if (element.dataset.view === place) mount(element);

@@ -185,6 +185,8 @@ class ProtocolPanels {
   openDebugger({ place, html: page }) {
     if (!this.view.root.isConnected) return;
     this.debugger.replaceChildren(place ? html("gostore-view", { "data-view": place }) : html("iframe", { srcdoc: page, title: "Debugger", sandbox: "allow-scripts allow-downloads" }));
+    // The middle of a frame that is as tall as the notebook may be far from the screen.
+    if (this.view.editor.isFramed) this.dialog.style.marginTop = `${this.view.root.getBoundingClientRect().top}px`;
     if (!this.dialog.open) this.dialog.showModal();
     this.frameStep = undefined;
     window.addEventListener("message", this.onFrameMessage);

@@ -3,7 +3,6 @@
 const TOLD_MS = 8000;
 const POINTING_MS = 3000; // for how long a lecture shows its buttons after the pointer has moved
 const HINTED_LETTERS_MAX = 105; // after a longer headline, the hint to press Play would move the ring
-const LAYOUTS = ["page", "beside", "lecture"];
 // Keyboard shortcuts that work anywhere in the view: key -> selector of the button that it presses.
 const KEYS = { w: ".gs-ask-why", k: "[data-act=kill]", r: "[data-act=restart]", c: "[data-act=cut]", h: "[data-act=heal]", p: ".gs-play", l: ".gs-to-lecture", m: ".gs-more", s: ".gs-to-scenes", e: ".gs-to-election", t: ".gs-clock-toggle", n: ".gs-clock-step", b: ".gs-clock-back", 1: "[data-row=files]", 2: "[data-row=database]", 3: "[data-row=members]" };
 const KEY_OF = Object.fromEntries(Object.entries(KEYS).map(([key, selector]) => [selector, key]));
@@ -30,7 +29,7 @@ class View {
     const send = (message) => this.request("working…", message);
     if (this.picture.motion) {
       const onLink = (link) => this.protocol.isLive() && send(toggleLink(link));
-      this.stage = new ProtocolStage(this.root, TYPE_COLORS, { onSelect, onLink, onMessage: (id) => this.protocol.selectMessage(id), onDrawn: () => this.state.draw() });
+      this.stage = new ProtocolStage(this.root, { ...TYPE_COLORS, shapes: TYPE_SHAPES }, { onSelect, onLink, onMessage: (id) => this.protocol.selectMessage(id), onDrawn: () => this.state.draw() });
       this.state = new StatePanels(this.stage, send);
     } else this.stage = new Stage(this.root, onSelect);
     this.gauges = new Gauges();
@@ -222,7 +221,8 @@ class View {
   // Switch between the inline, docked and full-screen layouts. The last two attach the view to the document's body,
   // because an output's ancestors may clip it or remove it from the page.
   setLayout(layout) {
-    if (!LAYOUTS.includes(layout) || layout === this.layout) return;
+    const isOffered = { page: true, beside: this.editor.hasDock, lecture: this.editor.hasLecture }[layout];
+    if (!isOffered || layout === this.layout) return;
     const before = this.layout;
     this.layout = layout;
     put(this.root, { "data-layout": layout });
@@ -232,14 +232,14 @@ class View {
     say(this.lecture, layout === "lecture" ? "Back" : "Lecture");
     if (layout === "page") {
       this.home.replaceChildren(this.root);
-    } else if (before === "page") {
+    } else if (before === "page" && !this.editor.isEnclosed) {
       this.home.replaceChildren(this.away());
       document.body.append(this.root);
     }
     if (layout === "beside") this.enterDock();
     else this.leaveDock();
-    if (layout === "lecture") this.root.requestFullscreen?.().catch(() => {}); // if this fails, the view still fills the window
-    else if (document.fullscreenElement === this.root) document.exitFullscreen();
+    if (layout === "lecture") this.root.requestFullscreen?.().catch(() => this.editor.isFramed && this.setLayout("page")); // elsewhere, it still fills the window
+    else if (this.root.matches(":fullscreen")) document.exitFullscreen();
     this.resize();
     this.protocol.figures.layout();
     this.bar.draw();
@@ -291,7 +291,7 @@ class View {
     const onFullscreen = () => {
       // Escape leaves full-screen mode without sending a key event to the view.
       if (!document.fullscreenElement && this.layout === "lecture" && this.wasFull) this.toggleLayout("lecture");
-      this.wasFull = document.fullscreenElement === this.root;
+      this.wasFull = this.root.matches(":fullscreen");
     };
     this.model.on("change:picture", onPicture);
     this.model.on("change:ring", onRing);
@@ -303,8 +303,7 @@ class View {
     this.model.on("msg:custom", onMessage);
     this.observer = new ResizeObserver(() => this.resize());
     this.observer.observe(this.stage.element);
-    this.theme = new MutationObserver(() => this.stage.readColors());
-    this.theme.observe(document.body, { attributes: true, attributeFilter: ["data-jp-theme-light", "data-jp-theme-name", "class"] });
+    const leaveEditor = followEditor(this.root, (editor) => this.adaptTo(editor));
     this.id = Math.random().toString(36).slice(2);
     this.inSight = true;
     this.eye = new IntersectionObserver((entries) => {
@@ -342,7 +341,7 @@ class View {
       this.model.off("msg:custom", onMessage);
       this.observer.disconnect();
       this.sketch.observer.disconnect();
-      this.theme.disconnect();
+      leaveEditor();
       this.bar.halt();
       this.leaveDock();
       clearInterval(this.timer);

@@ -153,8 +153,8 @@ class Legend {
     put(this.element, { "data-typed": Boolean(types) });
     while (this.types.children.length > (types ?? []).length) this.types.lastChild.remove();
     (types ?? []).forEach(([type, sent], i) => {
-      const key = this.types.children[i] ?? this.types.appendChild(html("span", { class: "gs-type", style: `--c: ${tone(i)}` }));
-      say(key, type.replace(/^([A-Z_]\w*\/)+/, "")); // without the classes of its layers
+      const key = this.types.children[i] ?? this.types.appendChild(html("span", { class: "gs-type", style: `--c: ${tone(i)}` }, svg("svg", { viewBox: "-10 -10 24 20", "aria-hidden": true }, svg("path", { d: TYPE_SHAPES[i % TYPE_SHAPES.length] })), html("span", {})));
+      say(key.lastChild, type.replace(/^([A-Z_]\w*\/)+/, "")); // without the classes of its layers
       put(key, { title: `${type}: ${sent.toLocaleString("en")} sent` });
     });
   }
