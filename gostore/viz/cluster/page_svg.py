@@ -190,8 +190,9 @@ class _Page(Sheet):
         else:
             self._draw_ring(size_px)
         side = Sheet(WIDTH_PX / 2 + MARGIN_PX, self.y, COLUMN_PX - MARGIN_PX)
-        if picture.get("types") and self.y + 30 < self._bottom:
-            self.write("Types of message sent so far:", MUTED)
+        motion = picture.get("motion", {})
+        if self._is_compact and "types" in picture and not (pulses or motion.get("flights") or motion.get("dots")):
+            picture = picture | {"types": []}  # No message is drawn, so none needs a legend.
         if "types" in picture:
             self._add_panel(self, *svg.protocol_panels(picture, 0, 12))
         for figure in picture.get("figures") or ():

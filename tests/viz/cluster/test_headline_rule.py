@@ -119,9 +119,11 @@ def test_a_removal_is_named_until_the_next_fault():
 
 def test_a_protocol_names_the_loss_of_messages():
     with gs.simulate(gs.algorithms.Raft, 3, seed=1) as cluster, contextlib.closing(cluster.view()) as view:
+        cluster.faults.kill_sync("n1")  # in the instant of its start
         cluster.faults.loss_sync(0.2)
-        cluster.sleep_sync(1)
+        cluster.sleep_sync(0.3)
         assert "20 % of the messages are lost" in " ".join(texts(view))
+        assert view.picture["faults"].startswith("n1 was killed.")
 
 
 @pytest.mark.slow

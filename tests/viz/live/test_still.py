@@ -189,7 +189,8 @@ def test_a_protocol_fits_a_page(count):
     with gs.simulate(count, seed=1, protocol=gs.algorithms.Raft) as cluster, closing(cluster.view()) as view:
         cluster.sleep_sync(1)
         cluster.faults.kill_sync("n2")
-        check(view, f"{count} nodes: {count - 1} up, 1 down", "RequestVote")
+        check(view, f"{count} nodes: {count - 1} up, 1 down", "leader")
+        assert "RequestVote" in printed_texts(page_svg(view._shot().frame))
 
 
 @pytest.mark.slow
