@@ -102,7 +102,7 @@ def test_each_write_to_a_followed_key_has_a_picture_until_the_budget_is_spent(st
     cluster.run(write(100))
     assert len(pictures) < 20
     cluster.faults.kill_sync("n1")
-    assert pictures[-1]["story"]["head"] == "n1 is down."
+    assert "n1 was killed." in pictures[-1]["story"]["more"]
 
 
 def test_an_observer_of_the_picture_may_call_the_cluster_and_may_fail(store):

@@ -189,7 +189,7 @@ def test_a_protocol_fits_a_page(count):
     with gs.simulate(count, seed=1, protocol=gs.algorithms.Raft) as cluster, closing(cluster.view()) as view:
         cluster.sleep_sync(1)
         cluster.faults.kill_sync("n2")
-        check(view, f"{count} nodes: {count - 1} up, 1 down", "leader")
+        check(view, f"{count} nodes: {count - 1} up, 1 down", "n2")
         assert "RequestVote" in printed_texts(page_svg(view._shot().frame))
 
 
