@@ -38,7 +38,7 @@ def find_original(owner: Any, name: str) -> Any:
     # Most modules have aliases, so any standard object passes. A clock or a draw may be replaced by another one.
     if owner not in (time, random) and _package_of(named) in sys.stdlib_module_names - {"unittest", "functools"}:
         return named
-    packages = (package, _IMPLEMENTED_BY.get(package))
+    packages = (package.lstrip("_"), _IMPLEMENTED_BY.get(package))
 
     def is_original(thing: Any) -> bool:
         if type(thing) not in (BuiltinFunctionType, FunctionType, MethodType) and not issubclass(type(thing), type):

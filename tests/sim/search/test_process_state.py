@@ -33,6 +33,7 @@ def state():
                     found[f"{module.__name__}: {owner.__name__}.{name}"] = [value, *inside]
     return found
 
+random.Random("text")  # Newer versions of the module import their hash function only now.
 signal.signal(signal.SIGTERM, print)
 before = state()
 import gostore as gs
