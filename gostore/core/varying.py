@@ -71,10 +71,10 @@ class Notes:
 
     def add_value(self, value: object, before: str = "", after: str = "") -> None:
         """Note a number, or the last one in a text such as a URL. A usual number needs the words around it."""
-        if isinstance(value, float) and round(value, 5) != value:
-            self.readings.append(value)
-        is_usual = not value or (isinstance(value, float) and round(value, 5) == value)  # such as 0 or 0.5
-        if (before or not is_usual) and (tokens := TOKEN.findall(str(value))):
+        if isinstance(value, float) and not before:
+            if round(value, 5) != value:  # A round number, such as 0.5, could be the user's.
+                self.readings.append(value)
+        elif (value or before) and (tokens := TOKEN.findall(str(value))):
             self.values.append((tokens[-1], before, after))
 
     def add_result(self, runner: object, result: object, varying: Varying) -> None:

@@ -236,4 +236,4 @@ class AttachedCluster(Testbed):
         return f"http://{address.shown_host}:{port}"
 
     def _time(self) -> tuple[float, int]:
-        return machine_time_s() - self._begun_s, self._begun_ms
+        return self._noted(machine_time_s() - self._begun_s), self._begun_ms

@@ -189,7 +189,7 @@ class ClusterQueries(ClusterState):
             verdict = CheckResult("fine", f"true after {waited} s")
         bounds = {"within_s": within_s} | overridden_bounds(self) | caveat_bounds(self)
         checked = CheckCoverage((name_of(predicate),), bounds)
-        return replace(verdict, time_s=waited_s, checked=checked, run=self, properties=checked.properties)
+        return replace(verdict, time_s=self._noted(waited_s), checked=checked, run=self, properties=checked.properties)
 
     eventually_sync = sync_twin(eventually)
 

@@ -8,7 +8,7 @@ import warnings
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
-from gostore.client.status.varying_reports import BACKGROUND_FIGURES
+from gostore.client.status.varying_reports import TOTALS
 from gostore.client.status.wait_conditions import successful_statuses
 from gostore.core.errors import ConfigError, MeasurementWarning, NotSupported
 from gostore.core.sync_wrappers import Runner, shown_as_table, sync_twin, varies
@@ -248,7 +248,7 @@ class StoreInstruments(Cluster):
         return generator
 
     @shown_as_table(*TOTALS_SHOWN)
-    @varies(Varying(f"{BACKGROUND_FIGURES} sent received packets bytes requests dropped"))
+    @varies(TOTALS)
     async def totals(self) -> Report:
         """Return the :meth:`statistics` summed over all nodes; ``docs/reference/statistics.md`` has the keys.
 

@@ -84,7 +84,8 @@ def comparable_outputs(saved: str, new: str) -> tuple[str, str]:
         number = re.findall(r"\d+", version)[-1]  # 0 would mean that the object is absent.
         saved = re.sub(r"\b[1-9]\d*(?=\)?\s*$)", number, saved)
     for cluster in list(NOTES.clusters):
-        cluster.pids()  # This notes them. A user's class may have reported its own.
+        for value in (cluster.ready_s, *cluster.pids()):  # A notebook can get these without a call.
+            NOTES.add_value(value)
     for kind, pattern, stable_part in _PASSAGES:
         saved = _excuse_passages(saved, new, kind, pattern, stable_part)
     saved, new = _excuse_values(*_excuse_fields(saved, new))

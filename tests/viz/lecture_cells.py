@@ -197,6 +197,7 @@ await cluster.ask("n1", "send")
 await cluster.eventually(lambda nodes: nodes["n2"].count == 1)
 cluster
 cluster.delivered("n2")
+list(cluster.history)
 {"pid": 5, "time_s": 0.25, "mtime": 3}
 await cluster.attributes()
 await cluster.totals()

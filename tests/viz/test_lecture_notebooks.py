@@ -207,6 +207,7 @@ def test_only_what_a_real_cluster_has_produced_is_excused_whichever_way_it_arriv
         lecture.run('pd.DataFrame(real.fs.to_fsspec().ls("/d"))')
         lecture.run("real.events.recent(1, kinds=['node_ready'])[0].stamp")
         lecture.run('table = await real.load(None, "ycsb-a", clients=1, count=70, keys=2)\ntable')
+        lecture.run("table.attrs['totals'], real.ready_s, real.time_s")
         lecture.run_edited("table.assign(mine=77)", ("77", "78"), is_wrong=True)
         lecture.run_edited('await real.db.set("c", "k", 1)\n2 / 3', ("0.6", "0.7"), is_wrong=True)
         lecture.run('version = await real.db.set("c", "k", 2)')

@@ -72,7 +72,8 @@ def validate(folder, *options):
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_the_plugin_changes_no_verdict_and_no_report(tmp_path):
+def test_the_plugin_changes_no_verdict_and_no_report(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONHASHSEED", "0")  # nbval's reports contain sets.
     traces = "import os\nraise TypeError([name for name in [*os.environ, *sys.modules] if 'gostore' in name.lower()])"
     listing = v4.new_code_cell(traces, execution_count=1, outputs=[saved_output("error", "")], metadata=RAISES)
     cells = [*map(random_cell, range(PAIRS)), listing]
@@ -81,4 +82,6 @@ def test_the_plugin_changes_no_verdict_and_no_report(tmp_path):
     verdicts, reports = validate(tmp_path, "-p", "no:gostore_nbval")
     assert len(verdicts) == len(cells)
     assert min(verdicts.count("PASSED"), verdicts.count("FAILED")) > PAIRS / 4
-    assert validate(tmp_path) == (verdicts, reports)
+    verdicts_with_plugin, reports_with_plugin = validate(tmp_path)
+    assert verdicts_with_plugin == verdicts
+    assert reports_with_plugin == reports

@@ -6,11 +6,13 @@ from typing import Final
 
 from gostore.core.varying import NOTES, Varying, are_notes_wanted
 
-BACKGROUND_FIGURES: Final = (
+_BACKGROUND_FIGURES: Final = (
     "comm cls wal db.commits db.transactions db.retries db.leaderless db.objects db.size_bytes "
     "fs.collections fs.chunks_scrubbed tasks.running"
 )
 """The statistics that include the store's own work."""
+
+TOTALS: Final = Varying(f"{_BACKGROUND_FIGURES} sent received packets bytes requests dropped")
 
 _REPORTS: Final = {
     # Nodes that join at the same moment share an epoch, so a launch takes a varying number of epochs.
@@ -21,7 +23,7 @@ _REPORTS: Final = {
     ),
     # The client chooses any node, so only the totals of the requests for files repeat.
     "statistics": Varying(
-        f"{BACKGROUND_FIGURES} fs.reads fs.read_bytes fs.writes fs.written_bytes fs.deletes messages.*.delay_s"
+        f"{_BACKGROUND_FIGURES} fs.reads fs.read_bytes fs.writes fs.written_bytes fs.deletes messages.*.delay_s"
     ),
 }
 

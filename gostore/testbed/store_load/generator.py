@@ -13,11 +13,13 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.connection import TASK_TIMEOUT_S
+from gostore.client.status.varying_reports import TOTALS
 from gostore.comm.call_constants import BACKOFF_S
 from gostore.core import errors, retry_hints
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
 from gostore.core.limits import size_at_least
 from gostore.core.user_arguments import accepted_arguments
+from gostore.core.varying import NOTES, are_notes_wanted
 from gostore.testbed.load import ARGUMENTS, BaseLoadGenerator, LoadOptions, RequestRow, is_request
 from gostore.testbed.store_load import workloads
 from gostore.testbed.store_load.cost_meter import CostMeter
@@ -125,6 +127,8 @@ class StoreLoadGenerator(BaseLoadGenerator):
                 warmup.cancel()
                 await self._meter.begin()
             self._totals = table.attrs["totals"] = await self._meter.end()
+            if are_notes_wanted():
+                NOTES.add_result(self._cluster._runner, self._totals, TOTALS)
             return table
         finally:
             warmup.cancel()
