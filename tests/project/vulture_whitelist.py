@@ -83,11 +83,8 @@ _.maxstring
 
 # Of IPython and pytest
 _._repr_svg_
-_.comparison_traceback
 _.load_ipython_extension
 _.pytest_addhooks
-_.pytest_collectstart
-_.pytest_itemcollected
 _.pytest_runtest_call
 
 # Of click
