@@ -28,9 +28,8 @@ def choose_story(picture: Picture, subject: Mapping[str, Any]) -> dict[str, str]
     head = subject.get("news") or subject.get("state")
     if not head:
         return cluster if trouble else cluster | {"more": subject.get("words") or cluster["more"]}
-    state = f"Now {subject['state']}" if subject.get("news") and subject.get("state") else ""
-    details = [subject.get("cause"), trouble, state]
-    return {"head": head, "more": " ".join(filter(None, details)) or subject.get("words", "")}
+    more = f"{subject.get('cause', '')} {trouble}".strip()
+    return {"head": head, "more": more or subject.get("words", "")}
 
 
 def is_calm(picture: Picture) -> bool:
@@ -53,7 +52,7 @@ def headline_of(picture: Picture, walkthrough: Mapping[str, Any] | None) -> tupl
         more = step["caption"] if is_step else walkthrough["note"]
         if (past := picture.get("overtaken")) and past["id"] == walkthrough.get("id"):
             return f"{past['label']} {picture.get('caption') or head}", f"{past['since']} {more}"
-        more = f"{more} {picture.get('faults', '')}".strip()
+        more = f"{picture.get('faults', '')} {more}".strip()
     elif story := picture.get("story"):
         head = story["head"]
         more = story["more"]

@@ -101,12 +101,16 @@ def ring_legend(sheet: Sheet, picture: Mapping[str, Any], ring: Mapping[str, Any
     halo = f'<circle cx="0" cy="0" r="7" fill="{LINE}" stroke="{INK}"/>'
     entries = [
         (True, line_paths([(-8, 8)], color, 8), "a range of the hash ring, in the colour of its owner"),
-        (pins, rank_badge(0j, "A"), "the hash of the file's chunk A"),
+        (pins, pins and rank_badge(0j, pins[0][1], DROP if pins[0][2] else INK), "a chunk of this file, at its hash"),
         (mark.get("ticks") and not pins, line_paths([(-8j, 8j)], INK, 3), f"the hash of {mark.get('name')}"),
-        (mark.get("walk"), "".join(arrow_paths([(-8, 9)], 0, INK, 2)), "the walk from there to the next nodes"),
-        (mark.get("owners"), rank_badge(0j, 1), "the order of the owners"),
-        (mark.get("owners"), halo, "an owner" if mark.get("is_key") else "a node with a copy"),
-        (False in dots, chunk_dot(0j), "a chunk of any file"),
+        (
+            mark.get("walk"),
+            "".join(arrow_paths([(-8, 9)], 0, INK, 2)),
+            "the clockwise walk to the owners",
+        ),
+        (mark.get("owners"), rank_badge(0j, 1), "the first owner" if mark.get("is_key") else "the first copy"),
+        (mark.get("halos"), halo, "another node with a copy"),
+        (False in dots, chunk_dot(0j), "a chunk of another file" if pins else "a chunk of a file"),
         (True in dots, chunk_dot(0j, lacks_copy=True), "a chunk that lacks a copy"),
         (joined, line_paths([(-8, 8)], GONE, 4), "along the ring: a range that a new node has taken"),
         (joined, "", joined.get("words", "")),
@@ -127,7 +131,7 @@ def chunk_dot(at: complex, *, lacks_copy: bool = False) -> str:
     return f'{alarm}<circle {centre} r="3.5" fill="{PAPER}" stroke="{INK}" stroke-width="1.5"/>'
 
 
-def rank_badge(at: complex, rank: int | str) -> str:
+def rank_badge(at: complex, rank: int | str, color: str = INK) -> str:
     """Return a replica's position in the preference list, or a chunk's letter, in a disc."""
-    disc = f'<circle cx="{at.real:.1f}" cy="{at.imag:.1f}" r="8" fill="{INK}"/>'
+    disc = f'<circle cx="{at.real:.1f}" cy="{at.imag:.1f}" r="8" fill="{color}"/>'
     return disc + text_at(at.real, at.imag + 4, str(rank), size=11, weight=600, color=PAPER, anchor="middle")

@@ -8,6 +8,9 @@ from typing import Any, Final
 
 from gostore.viz.cluster.view_model import Picture
 
+ENTRIES_MAX: Final = 4
+REQUESTS_PER_KEY_MAX: Final = 5
+
 Line = dict[str, Any]
 
 _MESSAGES: Final = {
@@ -58,6 +61,12 @@ def essential_lines(picture: Picture, replay: Mapping[str, Any]) -> tuple[list[s
         # The header has other holders than the chunks, and matters only if it is in trouble.
         return columns, [line for line in lines if line["kind"] != "shard" or _explains_trouble(line, lines)]
     lines = [line for line in lines if not line.get("is_aside") and line.get("id") != "masters"]
+    keys = sum(line["kind"] == "value" for line in lines)
+    for kind, count in (("entry", ENTRIES_MAX), ("request", REQUESTS_PER_KEY_MAX * keys)):
+        ranks = sorted({line["rank"] for line in lines if line["kind"] == kind})[:count]
+        lines = [line for line in lines if line["kind"] != kind or line["rank"] in ranks]
+    if keys:  # A key's heading names its shard.
+        lines = [line | {"label": "role", "note": ""} if line["kind"] == "shard" else line for line in lines]
     terms = {term for line in lines if line["kind"] in ("role", "entry") for term in line["notes"].values()}
     if len(terms) == 1:  # Terms matter only where they differ.
         lines = [line | {"notes": {}} if line["kind"] in ("role", "entry") else line for line in lines]

@@ -38,6 +38,8 @@ STEM_PX: Final = 8
 FONT: Final = "font-family:system-ui,'DejaVu Sans',sans-serif"
 ON_RING_MIN: Final = 31
 """With at least this many nodes, the nodes are drawn on the ring itself instead of inside it."""
+STATE_DISC_PX: Final = 24
+"""The radius from which a disc has room for its node's state."""
 EVENTS_SHOWN: Final = 7
 LOG_CELLS_SHOWN: Final = 5
 HEADLINE_PX: Final = 30
@@ -217,6 +219,10 @@ def ring_stage(
         data = row.get("key_ring", row["ring"]) | ({"dots": ()} if picture.get("chunks") else {})
         parts += draw_ring_data(data, complex(*MIDDLE), radius, positions)
     parts += draw_nodes(picture, positions, stable=stable)
+    for node in picture["nodes"] if picture["mode"] == "cluster" and len(positions) < ON_RING_MIN else ():
+        x, y, disc = positions[node["id"]]
+        if node["look"] != "ok" and disc < STATE_DISC_PX:
+            parts.append(text_at(x, y + disc + 12, node["state"], size=11, color=TROUBLE, anchor="middle", halo=True))
     for rank, name in enumerate(mark.get("ranks", ()), 1):
         if name in mark["owners"] and name in positions:
             x, y, disc = positions[name]
@@ -248,7 +254,7 @@ def _replica_marks(
         for x, y, _ in (places[name] for name in tick["owners"] if has_threads and name in places):
             out.append(f'<path d="M{x1:.1f} {y1:.1f}L{x:.1f} {y:.1f}" stroke="{INK}" stroke-dasharray="2 4"/>')
     for name, (x, y, disc) in places.items():
-        if name in (mark["owners"] or ()):
+        if name in (mark.get("halos", mark["owners"]) or ()):
             circle = f'cx="{x:.1f}" cy="{y:.1f}" r="{disc + 8:g}"'
             out.append(f'<circle data-replica={quoteattr(name)} {circle} fill="{LINE}" stroke="{INK}"/>')
     return out
@@ -581,7 +587,7 @@ def _label(node: Mapping[str, Any], x: float, y: float, radius: float, *, on_rin
     if len(node["label"]) * 7 > 2 * radius - 4:
         # The label is too long for the disc, so draw it above.
         return [text_at(x, y - radius - 4, node["label"], size=11, color=ink, anchor="middle", halo=True)]
-    if radius < 24 or not node["state"] or len(node["state"]) * 6 > 2 * radius:
+    if radius < STATE_DISC_PX or not node["state"] or len(node["state"]) * 6 > 2 * radius:
         return [text_at(x, y + 4, node["label"], size=12, weight=600, color=ink, anchor="middle")]
     return [
         text_at(x, y + 1, node["label"], size=13, weight=600, color=ink, anchor="middle"),

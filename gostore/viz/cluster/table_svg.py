@@ -190,7 +190,7 @@ class NodeColumns:
         cell = self._cell(node)
         x = self._xs[node]
         if text_px(word) + 16 <= self._pitch:
-            x -= text_px(word) / 2 + 3
+            x -= max(text_px(word) + 8 - self._pitch / 2, 0)
             cell.parts.append(text_at(x + 10, 14, word, size=11, color=TROUBLE if state in looks else INK))
         else:
             self._legend[symbol] = word

@@ -58,10 +58,12 @@ class RequestLines:
         writes = [one for one in kept if one.verb != "get"]
         if writes and writes[-1].begun_ms >= self._fault_ms and not row["is_event"]:
             before = kept[: kept.index(writes[-1]) + 1]
-            row["news"] = self._describe_overwrite(before) or self._describe_discarded(writes) or row["news"]
+            if overwrite := self._describe_overwrite(before):
+                row |= {"news": overwrite, "cause": "If both writes were based on those reads, this is a lost update."}
+            row["news"] = self._describe_discarded(writes) or row["news"]
         if kept and (last := kept[-1]).verb == "get" and last.error and last.begun_ms >= self._fault_ms:
             via = "".join(f" via {node}" for node in last.operation.nodes[-1:])
-            row |= {"news": f"A read{via} has failed: {last.error}.", "cause": row["news"] or row["cause"]}
+            row["news"] = f"A read{via} has failed: {last.error}."
         is_outdated = stale and (stale.begun_ms < self._fault_ms or any(one.number > stale.number for one in writes))
         if stale and stale in shown and not is_outdated:
             self._explain(stale, row, is_latest=stale in kept[-1:])
@@ -85,7 +87,8 @@ class RequestLines:
         if len(targets) > 1 or last[0].answer != last[1].answer:
             return ""
         lost, winner = map(self._text, sorted(last[2:], key=lambda write: list(write.versions.values())))
-        return f'Two reads answered {self._answer(last[0])}, then "{winner}" overwrote "{lost}".'
+        writes = f'one "{winner}" overwrote another' if lost == winner else f'"{winner}" overwrote "{lost}"'
+        return f"Two reads answered {self._answer(last[0])}, then {writes}."
 
     def _explain(self, read: KeyRequest, row: Row, *, is_latest: bool) -> None:
         assert read.missed is not None

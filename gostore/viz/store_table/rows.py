@@ -91,19 +91,22 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "", replicas: int |
     state = f"{shorten(path)}: {lines[0]['note']}." if path else ""
     cause = ""
     if path and first is not None:
-        state = _describe_file(first, shards[first.shard])
+        state = _describe_file(first, shards[first.shard], replicas)
         if replicas == 1 and not first.access.is_possible:
             cause = "This cluster is configured to keep only one copy."
     return {"lines": lines, "ring": ring, "words": words, "state": state, "cause": cause}
 
 
-def _describe_file(file: File, header: Shard) -> str:
-    if trouble := _trouble_of(file):
-        return f"{shorten(file.path)} {trouble.predicate}."
+def _describe_file(file: File, header: Shard, replicas: int | None) -> str:
     parts: Sequence[Shard | Chunk] = file.chunks or [header]
     holders = [[node for node, state in part.copies.items() if state == "held"] for part in parts]
+    fewest = min(map(len, holders))
+    if trouble := _trouble_of(file):
+        is_counted = not trouble.verdict and fewest < (replicas or 0)
+        predicate = f"has only {fewest} of {replicas} copies, but is readable" if is_counted else trouble.predicate
+        return f"{shorten(file.path)} {predicate}."
     if file.chunk_count > 1:
-        return f"{shorten(file.path)} has {file.chunk_count:,} chunks, and {copies(min(map(len, holders)))} of each."
+        return f"{shorten(file.path)} has {file.chunk_count:,} chunks, and {copies(fewest)} of each."
     return f"{shorten(file.path)} is on {names_of(holders[0] or ['no node'])}."
 
 

@@ -115,7 +115,7 @@ def test_a_conflict_is_an_entry_without_effect():
         advance(view)
         assert log_of(view, "n1")[-2:] == [("set x = 5", "applied"), ("set x = 3", "no effect")]
         assert lines(view, "heading")[-1]["note"] == "aborted"
-        assert view.picture["story"]["more"] == "Transaction on x: aborted. Now x is 5."
+        assert view.picture["story"]["more"] == "Transaction on x: aborted."
 
 
 def test_each_transaction_of_a_batch_has_its_own_effect_even_beside_malformed_ones():

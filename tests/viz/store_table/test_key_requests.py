@@ -230,7 +230,8 @@ def test_a_lost_update_is_shown_whole_and_is_the_news_until_a_fault_follows():
         cluster.db.get_sync("bank", "bob")
         assert texts(view) == ["set 100 → ok", "get → 100", "get → 100", "set 70 → ok", "set 20 → ok", "get → 20"]
         news = 'Two reads answered 100, then "set 20" overwrote "set 70".'
-        assert view.picture["story"] == {"head": news, "more": "Now bob is 20."}
+        assert view.picture["story"]["head"] == news
+        assert view.picture["story"]["more"].endswith("this is a lost update.")
         view.step(0.1)
         cluster.faults.kill_sync(follower)
         assert row(view)["story"] == {"head": "bob is 20.", "more": f"{follower} was killed."}

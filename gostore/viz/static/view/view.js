@@ -527,7 +527,7 @@ class View {
   storyOf(picture) {
     const isAsked = this.scenes.open || (this.layout === "beside" && this.panel?.querySelector(".gs-predict[data-skipped=false] button:enabled"));
     const past = picture.overtaken?.id === this.walk.data?.id ? picture.overtaken : undefined;
-    const replayed = (head, more) => (past ? { head: `${past.label} ${head}`, more: `${past.since} ${more}` } : { head, more: `${more} ${picture.faults ?? ""}`.trim() });
+    const replayed = (head, more) => (past ? { head: `${past.label} ${head}`, more: `${past.since} ${more}` } : { head, more: `${picture.faults ?? ""} ${more}`.trim() });
     if (this.store.step) return replayed(this.store.step.head, this.store.step.caption);
     if (picture.mode === "graph" && this.isReplaying()) return { head: this.walk.data.steps[this.walk.index].head ?? this.walk.data.title, more: this.walk.data.steps[this.walk.index].caption };
     if (picture.caption) return { head: picture.caption, more: isAsked ? "" : picture.story.head };
