@@ -57,7 +57,7 @@ block()
 KINDS = ("store", "box", "protocol", "film", "live graph", "graph", "game", "question", "bars", "grade", "situations")
 TEXT = """
 const cell = jupyterapp.shell.currentWidget.content.widgets[1];
-const output = cell.node.querySelectorAll(".jp-OutputArea-child")[arguments[0]];
+const output = cell.node.querySelectorAll(".jp-OutputArea-child:not(:has(.gostore-stand-in))")[arguments[0]];
 output?.scrollIntoView();
 return output?.querySelector(".gs-view, .gd, .gs-predict, .gs-bars, .gs-graded, .gs-passed")?.textContent ?? "";
 """
