@@ -16,6 +16,7 @@ import pytest
 from gostore.testbed.index import StoreIndex
 from gostore.viz.assets import script, style
 from gostore.viz.cluster.networkx_graph import graph_of
+from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import cluster_picture, ring_of
 from gostore.viz.live.event_downsampling import Gauges, with_traffic
 from gostore.viz.live.event_ticker import Ticker
@@ -52,7 +53,8 @@ def scene_with_shards(feed: ModuleType, groups: list[dict[str, Any]]) -> dict[st
     ]
     index = StoreIndex()
     index.update(snapshot | {"health": {"shards": shards}})
-    found["picture"]["table"] = live_table(index, found["picture"], Selection(), "database") | {"choices": 0}
+    table = live_table(index, found["picture"], Selection(), "database", RecentEvents())
+    found["picture"]["table"] = table | {"choices": 0}
     return found
 
 

@@ -33,7 +33,7 @@ NAMESAKES: Final = {
     "explore": ("monitor._stopped", "Execution._ask"),
     "services/user": ("task._fut_waiter._children", "value._tasks"),
     "sim": ("handle._simulated", "handle._target", "own._threads", "part._initial_value"),
-    "viz": ("view._ended", "view._shown", "ipywidgets.widgets.widget._instances"),
+    "viz": ("view._shown", "ipywidgets.widgets.widget._instances"),
 }
 """The members of a package's own objects, or of Python's, whose names a class of another package happens to have."""
 

@@ -81,7 +81,8 @@ _.maxlevel
 _.maxother
 _.maxstring
 
-# Of IPython and pytest
+# Of IPython, marimo and pytest
+_._display_
 _._repr_svg_
 _.load_ipython_extension
 _.pytest_addhooks

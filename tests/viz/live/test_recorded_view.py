@@ -117,7 +117,7 @@ def test_each_output_keeps_its_moment_and_only_the_newest_has_the_later_film(not
 
 def test_a_fault_between_two_outputs_stays_in_the_film_of_the_second(notebook):
     notebook.run(FOLLOW + "view", "cluster.faults.kill_sync('n2')", "cluster.nodes['n2'].restart_sync(); view")
-    assert ["n2 is down" in words(images(output)[-1]) for output in notebook.outputs] == [False, True]
+    assert ["n2 was killed" in words(images(output)[-1]) for output in notebook.outputs] == [False, True]
 
 
 def test_the_last_display_of_a_cell_shows_the_end_of_the_cell(notebook, monkeypatch):
@@ -162,7 +162,7 @@ def test_a_long_run_has_a_short_film_with_its_fault_and_its_end(notebook):
     fault = "cluster.faults.kill_sync('n2'); view.step(0.1); cluster.nodes['n2'].restart_sync()"
     notebook.run(FOLLOW + "view", f"{writes}\n{fault}\n{writes}\n{write(9000)}")
     _, later = parts(notebook.outputs[0])
-    assert "n2 is down" in later
+    assert "n2 was killed" in later
     assert "9000" in later
     assert images(notebook.outputs[0])[0].count("<animate ") <= 10
 
