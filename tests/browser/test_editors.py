@@ -65,7 +65,7 @@ def show(tools, window, states, tmp_path):
 def test_without_a_dock_the_view_stays_in_its_cell_and_leaves_room_for_the_next(show, editor, kind):
     page = show(editor, kind)
     assert 400 < page.execute_script(HEIGHT) <= 900 - NEXT_CELL_PX
-    assert page.execute_script("return view.querySelector('.gs-stage').offsetHeight") >= 200
+    assert page.execute_script("return view.querySelector('.gs-main').offsetHeight") >= 200
     offered = {"Dock", "Undock", "Lecture"} & set(page.execute_script(BUTTONS))
     assert offered == ({"Lecture"} if editor == MARIMO else set())
 

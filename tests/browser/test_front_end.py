@@ -326,7 +326,7 @@ for (let number = 1; number <= 200; number++) {
   model.set("picture", { ...model.get("picture"), title: `picture ${number}` });
   await null;
 }
-while (title.textContent !== "picture 200") await new Promise(requestAnimationFrame);
+while (!title.textContent.endsWith("picture 200")) await new Promise(requestAnimationFrame);
 return titles.length;
 """
 

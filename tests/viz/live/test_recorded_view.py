@@ -421,3 +421,13 @@ def test_in_vs_code_every_widget_leaves_its_picture(notebook, monkeypatch, widge
     (output,) = notebook.outputs
     assert WIDGET in output
     assert content in output["text/html"]
+
+
+def test_without_jupyter_the_debugger_button_opens_no_widget_which_marimo_would_refuse(monkeypatch):
+    with gs.simulate(Counter, 2) as own:
+        view, sent = own.view(), []
+        own.ask_sync("n1", "add")
+        monkeypatch.setattr(view, "send", sent.append)
+        monkeypatch.setattr("ipywidgets.Widget._widget_construction_callback", lambda _: pytest.fail("a new widget"))
+        view.receive({"type": "debug", "time_s": None})
+    assert any("showPage(" in message.get("html", "") for message in sent), sent
