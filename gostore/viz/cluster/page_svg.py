@@ -156,7 +156,8 @@ class _Page(Sheet):
 
     def _draw_explained_ring(self) -> None:
         """Draw the ring without the master and the rows that are not followed, and a legend beside or below it."""
-        picture = self._picture | {"nodes": [node | {"master": False} for node in self._picture["nodes"]]}
+        nodes = [node | {"master": False} for node in self._picture["nodes"]]
+        picture: dict[str, Any] = {**self._picture, "nodes": nodes}
         if (mark := picture["mark"]) and mark["owners"]:  # A numbered owner needs no halo.
             picture["mark"] = mark | {"halos": [node for node in mark["owners"] if node not in mark["ranks"]]}
         if not followed_lines(picture):

@@ -97,11 +97,12 @@ def ring_legend(sheet: Sheet, picture: Mapping[str, Any], ring: Mapping[str, Any
     joined = ring.get("joined") or {}
     table = picture.get("table")
     pins = table["rows"][table["open"]]["ring"].get("pins") if table else ()
+    _, letter, is_short = pins[0] if pins else (0, "", False)
     color = picture["nodes"][0]["color"] if picture["nodes"] else GONE
     halo = f'<circle cx="0" cy="0" r="7" fill="{LINE}" stroke="{INK}"/>'
     entries = [
         (True, line_paths([(-8, 8)], color, 8), "a range of the hash ring, in the colour of its owner"),
-        (pins, pins and rank_badge(0j, pins[0][1], DROP if pins[0][2] else INK), "a chunk of this file, at its hash"),
+        (pins, rank_badge(0j, letter, DROP if is_short else INK), "a chunk of this file, at its hash"),
         (mark.get("ticks") and not pins, line_paths([(-8j, 8j)], INK, 3), f"the hash of {mark.get('name')}"),
         (
             mark.get("walk"),

@@ -65,12 +65,22 @@ def essential_lines(picture: Picture, replay: Mapping[str, Any]) -> tuple[list[s
     for kind, count in (("entry", ENTRIES_MAX), ("request", REQUESTS_PER_KEY_MAX * keys)):
         ranks = sorted({line["rank"] for line in lines if line["kind"] == kind})[:count]
         lines = [line for line in lines if line["kind"] != kind or line["rank"] in ranks]
-    if keys:  # A key's heading names its shard.
-        lines = [line | {"label": "role", "note": ""} if line["kind"] == "shard" else line for line in lines]
+    if keys:
+        has_one_container = len({line["container"] for line in lines if line["kind"] == "value"}) == 1
+        lines = [_without_place(line) if has_one_container else line for line in lines]
     terms = {term for line in lines if line["kind"] in ("role", "entry") for term in line["notes"].values()}
     if len(terms) == 1:  # Terms matter only where they differ.
         lines = [line | {"notes": {}} if line["kind"] in ("role", "entry") else line for line in lines]
     return columns, lines
+
+
+def _without_place(line: Line) -> Line:
+    """Return a line of a key without its shard and its container, unless these are in trouble."""
+    if line.get("is_troubled"):
+        return line
+    if line["kind"] == "heading" and "key" in line:
+        return line | {"label": f'Replicas of the key "{line["key"]}"', "note": ""}
+    return line | {"label": "role", "note": ""} if line["kind"] == "shard" else line
 
 
 def _explains_trouble(header: Line, lines: Sequence[Line]) -> bool:

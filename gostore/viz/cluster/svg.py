@@ -226,7 +226,7 @@ def ring_stage(
     for rank, name in enumerate(mark.get("ranks", ()), 1):
         if name in mark["owners"] and name in positions:
             x, y, disc = positions[name]
-            parts.append(rank_badge(complex(x + 0.8 * disc, y - 0.8 * disc), rank))
+            parts.append(rank_badge(complex(x, y) + max(0.8 * disc, 15) * (1 - 1j), rank))
     return parts
 
 
@@ -353,7 +353,8 @@ def _textures(body: str) -> str:
 
 
 def _ring(ring: Mapping[str, Any], picture: Picture, middle: tuple[float, float], outer: float) -> list[str]:
-    tints = {node["id"]: node["color"] for node in picture["nodes"]}
+    is_store = picture["mode"] == "cluster"
+    tints = {node["id"]: node["color"] for node in picture["nodes"] if not (is_store and node["look"] == "gone")}
     inner = outer - BAND_PX
     paths: dict[int, list[str]] = {}
     for start, width, owner in merge_arcs(ring.get("arcs", ())):

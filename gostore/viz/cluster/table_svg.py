@@ -71,7 +71,6 @@ class NodeColumns:
         self._pitch = (sheet.width - self._label_px) / max(len(nodes), 1)
         self._xs = {node: self._label_px + self._pitch * (number + 0.5) for number, node in enumerate(nodes)}
         self._legend: dict[str, str] = {}
-        self._terms: dict[str, str] = {}  # the term that each column has shown last
 
     def draw(self, bottom: float) -> None:
         """Draw the lines that end above ``bottom``. The least important log entries give way first."""
@@ -81,7 +80,6 @@ class NodeColumns:
         kept = sorted(range(len(heights)), key=lambda number: self._lines[number].get("rank", 0))
         while kept and sheet.y + sum(heights[number] for number in kept) > bottom - FOOT_PX:
             kept.pop()
-        self._terms.clear()  # A line that is left out may have had a term.
         above = None
         for line in (self._lines[number] for number in sorted(kept)):
             if gap := line.get("gaps", {}).get(str(above)):
@@ -131,15 +129,15 @@ class NodeColumns:
             return strip
         strip = Sheet(0, 8 if line["kind"] == "step" else 3, self._label_px - 4)
         strip.write(_label_of(line), TROUBLE if line.get("is_troubled") else MUTED)
-        if line["kind"] in ("role", "entry"):
-            terms = line["notes"]
-            line = {**line, "notes": {}} if terms.items() <= self._terms.items() else line
-            self._terms |= terms
         fits = line["kind"] == "entry" and all(text_px(text) <= self._pitch - 8 for text in line["cells"].values())
         for node, text in (line["cells"] if fits else line["cells"] | line.get("brief", {})).items():
             if line["kind"] == "request":
                 cell = Sheet(self._label_px + 2, 2, self._sheet.width - self._label_px)
-                cell.write(f"via {node}: {text} {line['notes'][node]}", _color_of(line["look"]), 12)
+                words = f"via {node}: {text} {line['notes'][node]}"
+                if remark := line.get("remark"):
+                    cell.write(f"{words}, {remark}", TROUBLE, 12)
+                else:
+                    cell.write(words, _color_of(line["look"]), 12)
                 strip.join(cell)
             elif node in self._xs:
                 draw = {"step": self._step, "chunk": self._copy, "shard": self._copy}.get(line["kind"], self._words)
@@ -166,7 +164,7 @@ class NodeColumns:
         weight = 600 if is_large or look == "leader" else 400
         cell.write(text, _color_of(look), size, weight, "middle")
         if line["kind"] == "entry" and look != "applied":
-            notes.append(look)
+            notes.append("only stored" if look == "stored" else look)
         cell.write(", ".join(filter(None, notes)), _color_of(look, MUTED), anchor="middle")
         if line["kind"] == "entry":
             dashes = "" if look in ("committed", "no effect") else ' stroke-dasharray="3 2"'

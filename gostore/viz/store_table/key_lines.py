@@ -64,7 +64,7 @@ def followed_keys(
         causes += [f"Shard {shard.number}: {members['note']}."] if trouble else []
         for number, (key, place) in enumerate(replicas.keys):
             values = _value_line(replicas, number, silent, shard.copies, has_leader=has_leader)
-            lines.append(key_heading(key, place) | trouble | {"id": members["id"]})
+            lines.append(key_heading(key, place) | trouble | {"id": members["id"], "key": key})
             lines += [members, values | {"key": key, "container": place.container}]
             conditions.append(_describe_stale(key, values, has_faults=has_faults))
             newest = {values["cells"][node] for node in reports if node not in values["notes"]}

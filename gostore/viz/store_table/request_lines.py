@@ -60,6 +60,9 @@ class RequestLines:
             before = kept[: kept.index(writes[-1]) + 1]
             if overwrite := self._describe_overwrite(before):
                 row |= {"news": overwrite, "cause": "If both writes were based on those reads, this is a lost update."}
+                lost = min(before[-2:], key=lambda write: list(write.versions.values()))
+                for line in lines:
+                    line |= {"remark": "but overwritten"} if shown[line["rank"]] is lost else {}
             row["news"] = self._describe_discarded(writes) or row["news"]
         if kept and (last := kept[-1]).verb == "get" and last.error and last.begun_ms >= self._fault_ms:
             via = "".join(f" via {node}" for node in last.operation.nodes[-1:])

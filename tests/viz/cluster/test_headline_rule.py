@@ -181,6 +181,16 @@ def test_a_stale_read_and_a_discarded_write_yield_to_later_events():
         assert "set 3" not in story(view)[0]
 
 
+def test_a_still_marks_the_write_that_a_lost_update_has_overwritten():
+    with store() as (cluster, view):
+        view.follow("bob")
+        balances = [cluster.db.get_sync("bank", "bob") for _ in range(2)]
+        for balance, amount in zip(balances, (10, 20), strict=True):
+            cluster.db.set_sync("bank", "bob", balance + amount)
+        (marked,) = [text for text in texts(view) if text.endswith("but overwritten")]
+        assert "set 11" in marked
+
+
 def test_a_node_that_has_just_failed_is_not_headed_by_its_earlier_rumour():
     with store() as (cluster, view):
         cluster.faults.restart_sync("n3")

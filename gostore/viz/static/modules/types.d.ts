@@ -140,6 +140,8 @@ export interface TableLine {
   gaps?: Record<string, string>;
   /** Whether a still omits this log entry, because it is not about the followed keys. */
   is_aside?: boolean;
+  /** What a still adds to the outcome of a request. */
+  remark?: string;
   /** The replicas that lack this value or log entry. */
   absent?: string[];
   /** The node from which a step's message comes, and the message. */
