@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import math
 import re
+from bisect import bisect_left
 from collections import Counter
 from pathlib import Path
 
@@ -102,8 +103,9 @@ def check_words(words, now, before, claims):
 def check_ring(reading, now, before):
     shares = now.shares
     moved = Counter()
-    for end in sorted({arc.end for ring in (now.ring, before.ring) for arc in ring.arcs()}):
-        giver, taker = (next(arc for arc in ring.arcs() if end <= arc.end) for ring in (before.ring, now.ring))
+    rings = list(before.ring.arcs()), list(now.ring.arcs())
+    for end in {arc.end for arcs in rings for arc in arcs}:
+        giver, taker = (arcs[bisect_left(arcs, end, key=lambda arc: arc.end)] for arcs in rings)
         if giver.owners[0] != taker.owners[0]:
             moved.update(
                 dict.fromkeys([giver.owners[0], taker.owners[0], "all"], (end - max(giver.start, taker.start)) / 2**64)
@@ -298,6 +300,9 @@ def check_rumour(reading, now, before):
             assert int(title.words.split()[0]) == len(column)
         else:
             assert {hops_to(name) for name in column} == {int(title.words[4:]) if "hop" in title.words else 0}
+    for word in reading.take_matching("hop"):  # A narrow column has its number on a second line.
+        (number,) = reading.take(lambda text, word=word: math.dist((text.x, text.y), (word.x, word.y + 14)) < 1)
+        assert {hops_to(name) for name, (x, _) in discs.items() if abs(x - word.x) < 1} == {int(number.words)}
     (zero,) = reading.take_matching("0")
     for time in reading.take_matching(TIME):
         is_on_axis = abs(time.y - zero.y - 11) < 1 and time.x > zero.x

@@ -46,6 +46,9 @@ class Activity:
         self._lock = threading.Lock()
         self._writes: deque[Event] = deque(maxlen=EVENTS_MAX)
         self._news: deque[Event] = deque(maxlen=EVENTS_MAX)
+        self._changes: deque[Event] = deque(maxlen=EVENTS_MAX)  # A flood of suspicions must not push out a rumour.
+        self.doubts: dict[str, Event] = {}
+        """The first suspicion of each member's latest suspected incarnation."""
         self._copies: list[Event] = []
         self._copy_count = 0
         self._repair_epoch = 0
@@ -68,7 +71,12 @@ class Activity:
                 self._writes.append(event)
             elif service == "cls":
                 self._news.append(event)
-            if event.kind == "view":
+            if event.kind in ("member", "view"):
+                self._changes.append(event)
+            if event.kind == "suspect":
+                suspicions = event, self.doubts.get(event.data["member"], event)
+                self.doubts[event.data["member"]] = min(suspicions, key=lambda e: (-e.data["incarnation"], e.stamp))
+            elif event.kind == "view":
                 self._epochs[event.node] = event.data["epoch"]
             elif event.kind == "chunk_copied":
                 self._add_copy(event)
@@ -117,13 +125,18 @@ class Activity:
         )
         return Repair(self._repair_epoch, self._time_of(events[0]), self._copy_count, copies, self._follows_failure)
 
+    def decisions(self) -> list[Event]:
+        """Return the master's recent decisions on the membership."""
+        with self._lock:
+            return list(filter(is_decision, self._changes))
+
     def rumour(self, node: str | None = None) -> Rumour | None:
         """Return the spread of the latest membership change, of this node if given, or None if none was observed."""
         return self._cached("cls", self._rumour, node)
 
     def _rumour(self, node: str | None) -> Rumour | None:
         with self._lock:
-            events = list(self._news)
+            events = list(self._changes)
         try:
             return find_rumour(events, node, shared_clock=self._shared_clock)
         except NotFound:

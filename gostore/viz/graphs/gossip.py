@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from gostore.trace.followed_write import format_duration
 from gostore.viz.cluster.svg_text import TROUBLE, text_px
 from gostore.viz.graphs.rumour_report import CUT_OFF, RumourReport
-from gostore.viz.graphs.rumour_tree import draw_tree
+from gostore.viz.graphs.rumour_tree import draw_tree, tree_of
 from gostore.viz.graphs.scene import Scene
 from gostore.viz.graphs.sketch import ACCENT, MARGIN, Box, Sketch, disc_px, point, polyline
 from gostore.viz.palette import DROP, GONE, INK, MUTED
@@ -42,8 +42,10 @@ class GossipPicture:
         right = sketch.width - MARGIN
         left = right - PANEL_PX
         missed_px = self._draw_missed(Sketch(sketch.width, sketch.height), left, 0)
-        if sketch.is_narrow:
-            top = bottom - max(CURVE_PX_MIN, missed_px)
+        top = bottom - max(CURVE_PX_MIN, missed_px)
+        tree = tree_of(report)
+        is_deep = not tree.is_roomy(left - 3 * GUTTER_PX, bottom) and tree.is_roomy(right - MARGIN, top - GUTTER_PX)
+        if sketch.is_narrow or is_deep:
             draw_tree(sketch, Box(MARGIN, 0, right, top - GUTTER_PX), report, self._scene)
             sketch.line(complex(MARGIN, top - 5), complex(right, top - 5))
             self._draw_curve(sketch, Box(MARGIN, top, left - GUTTER_PX if missed_px else right, bottom))

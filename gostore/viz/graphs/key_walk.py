@@ -24,7 +24,7 @@ ROW_PX_MAX: Final = 44
 ROWS_MAX: Final = 5
 """A card with more tokens omits the skipped ones."""
 NAME_PX: Final = 150
-TICKS_MAX: Final = 400
+TICKS_MAX: Final = 200
 """More tokens would merge into a band."""
 SPELLED_MAX: Final = 8
 """The dots of a file with more chunks have only numbers."""
@@ -164,7 +164,8 @@ class KeyWalk:
             sketch.dot(dial.at(turn), 10, INK, PAPER)
             reach = 20 + text_px(words, 11, 600) / 2 * abs(math.sin(math.tau * turn))
             offsets = [-reach - 3, -reach - 17] if is_inside else [reach, -reach, -reach - 30]
-            sketch.label((dial.at(turn, offset) for offset in offsets), words, bold=True)
+            if len(dots) > 1 or not is_inside:  # The card's beam names a single dot.
+                sketch.label((dial.at(turn, offset) for offset in offsets), words, bold=True)
 
 
 def _walk(tokens: Sequence[Token], turn: float, owners: list[str]) -> list[tuple[Token, int]]:

@@ -18,7 +18,7 @@ from gostore.viz.cluster.svg_text import TROUBLE, text_px
 from gostore.viz.cluster.view_model import copies
 from gostore.viz.graphs.replica_rows import ReplicaRows, Row, names_of_kind
 from gostore.viz.graphs.scene import Scene
-from gostore.viz.graphs.sketch import ACCENT, LINE_PX, MARGIN, Box, Sketch, box_around, polyline
+from gostore.viz.graphs.sketch import ACCENT, MARGIN, NOTE_PX, Box, Sketch, box_around, polyline
 from gostore.viz.graphs.wording import fit, in_order
 from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, ON_MARKER, PAPER
 
@@ -66,8 +66,8 @@ class ReplicasPicture:
         is_table = spare_px >= min(max(label_px, LABEL_PX_MIN), 0.2 * sketch.width)
         limit_px = min(LABEL_SHARE * sketch.width, spare_px if is_table else right)
         left = MARGIN + min(max(label_px, LABEL_PX_MIN), limit_px)
-        foot_px = 2 * KEY_PX + 5 * LINE_PX if sketch.is_narrow else KEY_PX + 3 * LINE_PX
-        room_px = sketch.height - HEAD_PX - foot_px - (TOTALS_PX if is_table else LINE_PX + 4)
+        foot_px = 2 * KEY_PX + 5 * NOTE_PX if sketch.is_narrow else KEY_PX + 3 * NOTE_PX
+        room_px = sketch.height - HEAD_PX - foot_px - (TOTALS_PX if is_table else NOTE_PX + 4)
         shown, folded = self._choose(int(room_px / ROW_PX_MIN))
         row_px = min(ROW_PX_MAX, room_px / (len(shown) + bool(folded)))
         y = HEAD_PX + row_px * len(shown)
@@ -205,7 +205,7 @@ class ReplicasPicture:
         if not any(loads):
             return top + 4
         sketch.notes([f"The nodes hold {min(loads):,} to {max(loads):,} {self._stored} each."], top + 2)
-        return top + LINE_PX + 4
+        return top + NOTE_PX + 4
 
 
 def _suffix(row: Row) -> str:

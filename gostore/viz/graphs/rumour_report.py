@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Final
 from gostore.core.plural import plural
 from gostore.services.membership.gossip import PROFILES
 from gostore.trace.followed_write import format_duration
-from gostore.trace.rumour import is_decision
 from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.recent_events import HARMLESS, affected_nodes
 from gostore.viz.graphs.scene import NAMED_MAX, Scene
 from gostore.viz.graphs.wording import has, in_order
 
 if TYPE_CHECKING:
+    from gostore.core.events import Event
     from gostore.trace.rumour import Rumour
 
 CUT_OFF: Final = "cut off by a partition"
@@ -102,6 +103,21 @@ class RumourReport:
         reason = next((reason for reason, names in self.missed.items() if name in names), None)
         return f"{name}: {reason}." if reason else f"{name} is not among the nodes that could hear it."
 
+    def _tell_origin(self, fault: Event) -> list[str]:
+        """Return the master's other decisions since a fault, or else the suspicion that has led to this one."""
+        scene = self._scene
+        member = self._rumour.member
+        decisions = (one.data for one in scene.decisions if one.stamp > fault.stamp)
+        decided = in_order({data["member"] for data in decisions if data["state"] == "offline"})
+        if len(decided) > 1:
+            who = names_of(decided, NAMED_MAX)
+            return [f"The master has declared {who} offline. This is the latest of {len(decided)} decisions."]
+        doubt = scene.doubts.get(member)
+        if doubt is None or doubt.stamp < fault.stamp:
+            return []
+        waited = format_duration(scene.cluster.past.seconds(doubt) - scene.cluster.past.seconds(fault))
+        return [f"{doubt.node} was the first to suspect {member}, {waited} after the fault."]
+
     def notes(self) -> list[str]:
         """Return sentences on the origin of the news, and on what the nodes believe that have not heard it."""
         if self._scene.is_old_news:
@@ -109,17 +125,9 @@ class RumourReport:
         rumour = self._rumour
         past = self._scene.cluster.past
         decision = rumour.arrivals[0].event
-        notes = []
-        fault = past.blow(rumour.member, decision) if rumour.state == "offline" else None
-        since = [event for event in past.events if fault is not None and fault.stamp < event.stamp <= decision.stamp]
-        decided = in_order({one.data["member"] for one in since if is_decision(one) and one.data["state"] == "offline"})
-        doubt = next((one for one in since if one.kind == "suspect" and one.data["member"] == rumour.member), None)
-        if len(decided) > 1:
-            who = names_of(decided, NAMED_MAX)
-            notes.append(f"The master has declared {who} offline. This is the latest of {len(decided)} decisions.")
-        elif doubt is not None and fault is not None:
-            waited = format_duration(past.seconds(doubt) - past.seconds(fault))
-            notes.append(f"{doubt.node} was the first to suspect {rumour.member}, {waited} after the fault.")
+        harmful = (one for one in past.injected if one.stamp < decision.stamp and one.data["fault"] not in HARMLESS)
+        blows = [one for one in harmful if rumour.member in affected_nodes(one.data["arguments"])]
+        notes = self._tell_origin(blows[-1]) if blows and rumour.state == "offline" else []
         beliefs: dict[str, list[str]] = {}
         for name in (*self.missed.get(CUT_OFF, ()), *self.missed.get(WAITING, ())):
             if self._scene.graph.has_edge(name, rumour.member):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from statistics import fmean
-from typing import Final
+from typing import Final, NamedTuple
 
 from gostore.core.plural import plural
 from gostore.trace.followed_write import format_duration
@@ -23,22 +23,41 @@ NAMED_ROW_PX: Final = 15
 COLUMN_PX_MAX: Final = 170
 TIMED_COLUMN_PX: Final = 46
 NAMED_COLUMN_PX: Final = 34
+ROOMY_COLUMN_PX: Final = 52
 DOT_PX: Final = 6
+
+
+class Tree(NamedTuple):
+    """The nodes that have heard. One whose source is unknown hangs from the master."""
+
+    parents: dict[str, str]
+    children: dict[str, list[str]]
+    columns: list[list[str]]
+
+    def is_roomy(self, width: float, height: float) -> bool:
+        """Return whether a box of this size has room for all names, and for clear arrows between them."""
+        rows = max(map(len, self.columns))
+        return width / len(self.columns) >= ROOMY_COLUMN_PX and (height - HEADS_PX) / rows >= NAMED_ROW_PX
+
+
+def tree_of(report: RumourReport) -> Tree:
+    root, *others = report.times
+    parents = {}
+    children: dict[str, list[str]] = {root: []}
+    for name in others:
+        source = report.sources[name]
+        parents[name] = source if source is not None and source in children else root
+        children[parents[name]].append(name)
+        children[name] = []
+    return Tree(parents, children, rows_by_hop(children, [root]))
 
 
 def draw_tree(sketch: Sketch, box: Box, report: RumourReport, scene: Scene) -> None:
     """Lay out all arrivals, so that a replay moves nothing."""
     steps = {name: step for step, name in enumerate(report.times)}
-    root, *others = steps
-    last = len(others)
-    parents = {
-        name: source if (source := report.sources[name]) in steps and steps[source] < steps[name] else root
-        for name in others
-    }
-    children: dict[str, list[str]] = {name: [] for name in steps}
-    for name, parent in parents.items():
-        children[parent].append(name)
-    columns = rows_by_hop(children, [root])
+    root = next(iter(steps))
+    last = len(steps) - 1
+    parents, children, columns = tree_of(report)
     gap = min(ROW_PX_MAX, (box.bottom - box.top - HEADS_PX) / max(map(len, columns)))
     room = (box.right - box.left) / len(columns)
     is_named = gap >= NAMED_ROW_PX and room >= NAMED_COLUMN_PX
@@ -56,7 +75,11 @@ def draw_tree(sketch: Sketch, box: Box, report: RumourReport, scene: Scene) -> N
 
     for hop, column in enumerate(columns):
         top = complex(first_x + pitch * hop, box.top + 10)
-        sketch.label([top], "master" if not hop else f"hop {hop}" if pitch >= 44 else str(hop), bold=True)
+        if hop and pitch < 44:
+            sketch.label([top], "hop", bold=True)
+            sketch.label([top + 14j], str(hop), bold=True)
+            continue
+        sketch.label([top], f"hop {hop}" if hop else "master", bold=True)
         if hop and pitch >= text_px(plural(max(map(len, columns)), "node")) + 2:
             arrivals = sorted(steps[name] for name in column)
             for count, step in enumerate(arrivals, 1):

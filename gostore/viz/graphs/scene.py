@@ -17,6 +17,7 @@ from gostore.viz.palette import GONE, NODE_COLORS, node_identities
 if TYPE_CHECKING:
     import networkx as nx
 
+    from gostore.core.events import Event
     from gostore.trace.rumour import Rumour
 
 FAULTS: Final = ("down", "stopped", "paused", "cut off")
@@ -42,6 +43,10 @@ class Scene:
     rumour: Rumour | None = None
     is_old_news: bool = False
     """Whether later events have overtaken the rumour."""
+    decisions: Sequence[Event] = ()
+    """The master's recent changes of the membership."""
+    doubts: Mapping[str, Event] = field(default_factory=dict)
+    """The first suspicion of each member."""
     has_regions: bool = False
     """Whether some links are slower than others by design."""
     sequences: Mapping[str, Sequence[str]] = field(default_factory=dict)

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from gostore.viz.cluster.svg_text import text_px
-from gostore.viz.graphs.sketch import ACCENT, LINE_PX, Box, Sketch
+from gostore.viz.graphs.sketch import ACCENT, NOTE_PX, Box, Sketch
 from gostore.viz.graphs.wording import fit, percent
 from gostore.viz.palette import GONE, INK, MUTED
 
 ROW_PX_MIN: Final = 13.5
 ROW_PX_MAX: Final = 26
-TITLE_PX: Final = 2 * LINE_PX + 4
+TITLE_PX: Final = 2 * NOTE_PX + 4
 EVEN_PX: Final = 20
 NAME_PX_MAX: Final = 76
 NUMBER_PX: Final = 56
@@ -47,7 +47,7 @@ def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str) 
 
     sketch.text(numbers_x, top - 10, "share of the ring" + " now" * bool(change_title), MUTED, "end")
     for number, words in enumerate(change_title.split(" ", 1) if change_title else ()):
-        sketch.text(box.right, top - 10 + LINE_PX * (number - 1), words, ACCENT, "end")
+        sketch.text(box.right, top - 10 + NOTE_PX * (number - 1), words, ACCENT, "end")
     half = min(7, pitch / 2 - 2)
     for number, bar in enumerate(shown):
         y = top + pitch * (number + 0.5)

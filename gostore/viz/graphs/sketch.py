@@ -18,7 +18,7 @@ from gostore.viz.palette import GONE, INK, LINE, MUTED, OKABE_ITO, PAPER
 
 ACCENT: Final = OKABE_ITO[0]
 MARGIN: Final = 10
-LINE_PX: Final = 14
+NOTE_PX: Final = 14
 NARROW_PX: Final = 520
 """Below this width, a picture's side panel stands underneath."""
 FIELDS: Final = {"path": ("d",), "rect": ("x", "y", "width", "height"), "text": ("x", "y", "text")}
@@ -99,12 +99,12 @@ class Sketch:
 
     def notes(self, lines: Iterable[str], top: float) -> None:
         for number, line in enumerate(lines):
-            self.text(MARGIN, top + LINE_PX * (number + 0.5), line, MUTED)
+            self.text(MARGIN, top + NOTE_PX * (number + 0.5), line, MUTED)
 
     def footnotes(self, sentences: Iterable[str]) -> float:
         """Write sentences along the lower edge, and return the height at which they begin."""
         lines = self.wrap(sentences)
-        top = self.height - 2 - LINE_PX * len(lines)
+        top = self.height - 2 - NOTE_PX * len(lines)
         self.notes(lines, top)
         return top - 4
 

@@ -389,8 +389,9 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _scene(self) -> Scene | None:
         """Return the facts for a picture of the store's own graph, or None if another graph is shown."""
-        if self._episode is None or self._episode[1].graph is not self._own_graph:
+        if self._store is None or self._episode is None or self._episode[1].graph is not self._own_graph:
             return None
+        activity = self._store.activity
         before, now = self._episode
         before = before if before.graph.graph.get("store_graph") == self._kind else now
         # A rumour that the user has chosen takes the place of the news.
@@ -405,6 +406,8 @@ class LiveGraphView(GraphView, LiveViewController):
             marks=self._marks,
             rumour=rumour,
             is_old_news=rumour is not None and (self._news is None or rumour.epoch != self._news.epoch),
+            decisions=activity.decisions() if rumour else (),
+            doubts=dict(activity.doubts),
             has_regions=isinstance(self._source, SimulatedCluster) and bool(self._source.regions),
             sequences=self._reader.sequences,
         )
@@ -490,7 +493,7 @@ class LiveGraphView(GraphView, LiveViewController):
         rumour = None if self._store is None else self._store.activity.rumour()
         if rumour is None or rumour.news != graph.graph.get("news"):
             return None
-        causes = filter(None, map(self._past.last, ("fault", "node_started")))
+        causes = filter(None, [*self._past.injected[-1:], *map(self._past.last, ("fault", "node_started"))])
         return None if any(cause.stamp > rumour.arrivals[0].event.stamp for cause in causes) else rumour
 
     def _play_rumour(self) -> None:

@@ -9,6 +9,8 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import NotSupported, Unavailable
+from gostore.testbed.index import cluster_index
+from gostore.testbed.index.activity import EVENTS_MAX
 from gostore.viz.graphs.wording import fit, wrap_evenly
 from gostore.viz.live import live_graph
 from tests.support.sketch_oracle import check_key
@@ -182,6 +184,18 @@ def test_a_full_disk_message_loss_and_the_clusters_name_are_shown(start):
     for view in views:
         assert all(words in read(view).story for words in ("disk", "loses 10 % of all messages"))
         assert "Cluster west" in view.svg()
+
+
+def test_a_flood_of_suspicions_does_not_hide_the_news(start):
+    cluster, _, _, gossip = start(4)
+    cluster.faults.kill_sync("n4")
+    cluster.wait_settled_sync()
+    before = read(gossip).rest()
+    assert "was the first to suspect n4" in before
+    suspicion = cluster.events.recent(1, kinds=["suspect"])[0]
+    for _ in range(EVENTS_MAX):
+        cluster_index(cluster).activity.add(suspicion)
+    assert read(gossip).rest() == before
 
 
 def test_a_partition_without_a_majority_is_named(start):
