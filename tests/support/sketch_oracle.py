@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
+from gostore.core.hlc import stamp_wall_ms
 from gostore.viz.graphs.sketch import ACCENT
 from gostore.viz.palette import DROP, INK, MUTED, ON_MARKER
 from tests.support.index_oracle import Holdings
@@ -194,7 +195,11 @@ def check_replicas(reading, now, before):
         crossed = {name for name in columns if any(math.dist((columns[name], label.y - 4), at) < 1 for at in crosses)}
         assert crossed <= now.faults.keys() & (now.stored_on(chunk) | set(now.ring.owners(chunk.encode())))
         for remark in (text for text in cells if text not in tiles):
-            assert names_in(remark.words) <= before.stored_on(chunk) - holders[label.words], remark.words
+            named = names_in(remark.words)
+            if remark.words.startswith("→"):
+                assert named <= by_color[ON_MARKER] | by_color[MUTED], remark.words
+                named = {name for name in columns if abs(columns[name] - remark.x) < 1}
+            assert named <= before.stored_on(chunk) - holders[label.words], remark.words
         shown.add(label.words)
     chunks = {chunk for _, chunk in now.rows.values()}
     loads = {name: sum(name in now.holders(chunk) for chunk in chunks) for name in now.nodes.keys() - now.faults.keys()}
@@ -219,6 +224,11 @@ def check_replicas(reading, now, before):
         r"(\d+) files? ha(?:s|ve) only (\d) of (\d) copies": lambda count, left, wanted: (
             (int(count), int(wanted)) == (count_files(short), now.wanted) and is_worst(len(short), left)
         ),
+        r"(\d+) chunks? ha(?:s|ve) only (\d) of (\d) copies": lambda count, left, wanted: (
+            (int(count), int(wanted)) == (len(short), now.wanted) and is_worst(count, left)
+        ),
+        r"(\d+) chunks? ha(?:s|ve) too few": lambda count: int(count) == len(short),
+        r"This affects (\d+) file": lambda count: int(count) == count_files(short),
         r"(\d+) files? ha(?:s|ve) too few": lambda count: int(count) == count_files(short),
         r"(\d+) (?:chunk|file)s? ha(?:s|ve) only (\d) cop\w+ left": is_worst,
         r"(\d+) files? ha(?:s|ve) got a new copy": lambda count: int(count) == count_files(filter(new.get, new)),
@@ -283,7 +293,7 @@ def check_rumour(reading, now, before):
     total = len(reports) + len(missed)
 
     hollow = [one for one in reading.elements if one.get("stroke-dasharray") and one.tag == "rect"]
-    boxed = [(float(one.get("x")) + float(one.get("width")) / 2, float(one.get("y")) + 13) for one in hollow]
+    boxed = [(float(one.get("x")) + float(one.get("width")) / 2, float(one.get("y")) + 15) for one in hollow]
     listed = reading.take(lambda text: any(math.dist((text.x, text.y), at) < 1 for at in boxed))
     assert {text.words for text in listed} == missed
     discs = {text.words: (text.x, text.y - 4) for text in reading.take_matching(NAME)}
@@ -310,11 +320,13 @@ def check_rumour(reading, now, before):
     assert [text.words for text in reading.take_matching(r"\d+")] == [str(total)]
     assert [text.words for text in reading.take_matching(r"\d+ of \d+")] == [f"{len(reports)} of {total}"]
 
-    def is_first_doubt(name, subject, _):
-        faults = [event for event in now.events if event.kind == "fault" and subject in str(event.data["arguments"])]
-        since = max(event.stamp for event in faults if event.node == "testbed")
-        doubts = (event for event in now.events if event.kind == "suspect" and event.stamp > since)
-        return subject == member and name == next(event.node for event in doubts if event.data["member"] == member)
+    def is_first_doubt(name, subject, suspected, decided):
+        faults = [event for event in now.events if event.kind == "fault" and event.node == "testbed"]
+        fault = [event for event in faults if subject in names_in(str(event.data["arguments"]))][-1]
+        doubts = (event for event in now.events if event.kind == "suspect" and event.stamp > fault.stamp)
+        doubt = next(event for event in doubts if event.data["member"] == member)
+        waits_s = [(stamp_wall_ms(event.stamp) - stamp_wall_ms(fault.stamp)) / 1000 for event in (doubt, decision)]
+        return (subject, name) == (member, doubt.node) and all(map(is_time, (suspected, decided), waits_s))
 
     beliefs = now.snapshot["beliefs"]
     ordered = sorted(times.values())
@@ -327,12 +339,12 @@ def check_rumour(reading, now, before):
         rf"from reaching ({NAMES})": lambda names: (
             names_in(names) == {one for one in missed if now.faults.get(one) == "cut off"}
         ),
-        rf"Half had heard it after ({TIME})": lambda time: is_time(time, ordered[(total - 1) // 2]),
+        rf"half: ({TIME})": lambda time: is_time(time, ordered[(total - 1) // 2]),
         rf"({NAME}) heard it (?:last|most recently), after ({TIME})": lambda name, time: (
             is_time(time, times[name]) and is_time(time, ordered[-1])
         ),
         rf"({NAME}), the master, has decided": lambda name: name == decision.node,
-        rf"({NAME}) was the first to suspect ({NAME}), ({TIME})": is_first_doubt,
+        rf"({NAME}) was the first to suspect ({NAME}), ({TIME}) after the fault. .* after ({TIME})": is_first_doubt,
         rf"declared ({NAMES}) offline. This is the latest of (\d) decisions": lambda names, count: (
             names_in(names) == {event.data["member"] for event in decisions[-int(count) :]}
         ),

@@ -14,20 +14,24 @@ from gostore.viz.cluster.svg_text import TROUBLE, text_px
 from gostore.viz.graphs.dial import BAND_PX, Dial, Token, next_token, tokens_of
 from gostore.viz.graphs.scene import Scene
 from gostore.viz.graphs.sketch import Box, Sketch, box_around, disc_px, polyline
-from gostore.viz.graphs.wording import are, fit, percent
-from gostore.viz.palette import GONE, INK, LINE, MUTED, PAPER
+from gostore.viz.graphs.wording import fit, percent
+from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED, PAPER
 
-CARD_PX: Final = 232
+CARD_PX: Final = 200
 TITLE_PX: Final = 24
 ROW_PX_MIN: Final = 20
 ROW_PX_MAX: Final = 44
 ROWS_MAX: Final = 5
 """A card with more tokens omits the skipped ones."""
 NAME_PX: Final = 150
-TICKS_MAX: Final = 200
+TICKS_MAX: Final = 400
 """More tokens would merge into a band."""
 SPELLED_MAX: Final = 8
 """The dots of a file with more chunks have only numbers."""
+
+SKIPPED: Final = 0
+LOST: Final = -1
+"""The ranks of a repeated node's token, and of one that has left the ring in this episode."""
 
 _ORDINALS: Final = {1: "1st", 2: "2nd", 3: "3rd"}
 
@@ -46,6 +50,8 @@ class KeyWalk:
         had = old[next_token(old, self._turn)].owners
         # The arc's owners are the key's only if the placement follows the ring.
         self._new = [name for name in self._owners if name not in had] if self._stops else []
+        present = {token.node for token in tokens}
+        self._lost = [token for token, rank in _walk(old, self._turn, list(had)) if rank and token.node not in present]
         self._name = fit(mark["name"], NAME_PX)
 
     def story(self) -> tuple[str, str]:
@@ -75,8 +81,14 @@ class KeyWalk:
             return head, f"{place} The class {self._scene.cluster.snapshot['placement']} has chosen the nodes."
         count = len(self._owners)
         takers = f"{count} different nodes clockwise get" if count > 1 else "node clockwise gets"
-        news = f" {names_of(self._new)} {are(len(self._new))} new." if self._new else ""
-        return head, f"{place} The next {takers} a copy.{news}"
+        return head, f"{place} The next {takers} a copy."
+
+    def draw_inside(self, sketch: Sketch, bottom: float) -> None:
+        """Draw a plain ring that fills the picture, with the card in its centre."""
+        dial = Dial(complex(sketch.width, bottom + 12) / 2, min(sketch.width - 40, bottom - 46) / 2)
+        dial.draw_band(sketch)
+        height = 2 * math.sqrt((dial.radius - 12) ** 2 - (CARD_PX / 2) ** 2)
+        self.draw(sketch, dial, box_around(dial.centre, CARD_PX, height), {})
 
     def draw(self, sketch: Sketch, dial: Dial, panel: Box, discs: Mapping[float, float]) -> None:
         """Draw the card in the panel. ``discs`` are the positions of the named tokens, if the ring has them."""
@@ -92,7 +104,7 @@ class KeyWalk:
                 polyline([dial.at(one.turn, -BAND_PX / 2), dial.at(one.turn, BAND_PX / 2)]) for one in self._tokens
             )
             if len(self._tokens) <= TICKS_MAX:
-                sketch.path("".join(ticks), GONE, 0.7)
+                sketch.path("".join(ticks), GONE, 0.5)
             _draw_beam(sketch, dial, card, self._turn + length / 2, length)
         sketch.begin_layer()
         title = f"{'a walk over' if discs else 'zoom on'} {percent(length)} of the ring" if self._stops else "its nodes"
@@ -100,16 +112,20 @@ class KeyWalk:
         sketch.rect(Box(card.left, card.top, card.right, card.top + TITLE_PX), GONE, fill_opacity=0.2)
         sketch.text(middle.real, card.top + TITLE_PX / 2, title, INK, "middle")
         self._draw_rows(sketch, card, rows, pitch)
-        self._draw_dots(sketch, dial, is_inside=not discs)
+        sketch.reserve(card)
+        self._draw_dots(sketch, dial)
 
     def _rows(self, room: int) -> list[tuple[str, int]]:
-        """Return a name and a rank for each row. Consecutive skipped tokens share one, whose rank is 0."""
+        """Return a name and a rank for each row. Consecutive skipped tokens share one."""
+        stops = [*self._stops, *((token, LOST) for token in self._lost if self._stops)]
+        stops.sort(key=lambda stop: (stop[0].turn - self._turn) % 1)
         rows = []
-        for rank, run in groupby(self._stops, key=lambda stop: stop[1]):
+        for rank, run in groupby(stops, key=lambda stop: stop[1]):
             names = list(dict.fromkeys(token.node for token, _ in run))
             rows.append((names[0] if len(names) == 1 else plural(len(names), "node"), rank))
-        if 0 < len(rows) <= ROWS_MAX:
-            return rows
+        for choice in (rows, [row for row in rows if row[1] != SKIPPED]):
+            if 0 < len(choice) <= ROWS_MAX:
+                return choice
         return [(name, rank) for rank, name in enumerate(self._owners, 1)][:room]
 
     def _draw_rows(self, sketch: Sketch, card: Box, rows: list[tuple[str, int]], pitch: float) -> None:
@@ -129,13 +145,17 @@ class KeyWalk:
             sketch.cover(box)
             sketch.tip(complex(at.real, box.top), 1j)
         for (name, rank), box in zip(rows, boxes, strict=True):
-            fault = self._scene.faults.get(name) if rank else None
+            y = (box.top + box.bottom) / 2
+            if rank == SKIPPED:
+                sketch.disc(box, name, GONE, is_hollow=True)
+                sketch.text(words_x, y, "repeat: skipped", MUTED)
+                continue
+            fault = self._scene.faults.get(name, "gone" if rank == LOST else "")
             remark = fault or ("new" if name in self._new else "")
-            words = f"{_rank(rank)}{f': {remark}' if remark else ''}" if rank else "repeat: skipped"
-            sketch.disc(box, name, self._scene.color_of(name) if rank else GONE, is_hollow=not rank or bool(fault))
-            color = TROUBLE if fault else INK if rank else MUTED
-            sketch.text(words_x, (box.top + box.bottom) / 2, words, color, bold=bool(rank and remark))
-            if rank:
+            words = f"{fault}: had a copy" if rank == LOST else f"{_rank(rank)}: {remark}".rstrip(": ")
+            sketch.disc(box, name, DROP if fault else self._scene.color_of(name), is_hollow=bool(fault))
+            sketch.text(words_x, y, fit(words, card.right - words_x), TROUBLE if fault else INK, bold=remark == "new")
+            if name in self._owners:
                 sketch.target("node", name, box)
 
     def _label(self) -> str:
@@ -152,20 +172,17 @@ class KeyWalk:
             places = (dial.at(discs[token.turn], -inset) for inset in range(46, int(dial.radius), 6))
             sketch.label(places, _rank(rank) if rank else "skipped", INK if rank else MUTED, bold=True)
 
-    def _draw_dots(self, sketch: Sketch, dial: Dial, *, is_inside: bool) -> None:
-        """Mark each chunk and each followed key. Their labels stand inside a plain ring, and otherwise outside."""
-        dots: list[tuple[float, str]] = []
+    def _draw_dots(self, sketch: Sketch, dial: Dial) -> None:
+        """Mark each chunk and each followed key. A label stands outside the ring if it has room there."""
         for mark in self._scene.marks:
             ticks: list[Mapping[str, Any]] = mark.get("ticks", [])
-            name = fit(mark["name"], 70, 11, 600)
             noun = "chunk " if len(ticks) <= SPELLED_MAX else ""
-            dots += [(one["turn"], f"{noun}{number}" if ticks[1:] else name) for number, one in enumerate(ticks, 1)]
-        for turn, words in dots:
-            sketch.dot(dial.at(turn), 10, INK, PAPER)
-            reach = 20 + text_px(words, 11, 600) / 2 * abs(math.sin(math.tau * turn))
-            offsets = [-reach - 3, -reach - 17] if is_inside else [reach, -reach, -reach - 30]
-            if len(dots) > 1 or not is_inside:  # The card's beam names a single dot.
-                sketch.label((dial.at(turn, offset) for offset in offsets), words, bold=True)
+            for number, tick in enumerate(ticks, 1):
+                turn = tick["turn"]
+                words = f"{noun}{number}" if ticks[1:] else fit(mark["name"], 100, 11, 600)
+                reach = 24 + text_px(words, 11, 600) / 2 * abs(math.sin(math.tau * turn))
+                sketch.dot(dial.at(turn), 10, INK, PAPER)
+                sketch.label((dial.at(turn, offset) for offset in (reach, reach + 14, -reach)), words, bold=True)
 
 
 def _walk(tokens: Sequence[Token], turn: float, owners: list[str]) -> list[tuple[Token, int]]:

@@ -119,7 +119,7 @@ class ReplicaRows:
     def story(self) -> tuple[str, str]:
         head, more = self._tell_all()
         if subject := self._tell_subject():
-            head, more = subject, head
+            head, more = subject, self._tell_followed_change() or head
         if not self.scene.graph.graph["complete"]:
             more = f"{more} Some files may be missing from this list.".lstrip()
         return head, more
@@ -163,14 +163,17 @@ class ReplicaRows:
         left = [len(row.holders) for row in short]
         fewest = min(left)
         amount = f"only {fewest} of {copies(self.wanted)}" if 0 < fewest == max(left) else "too few copies"
-        head = f"{f'{cause}, so ' if cause else ''}{plural(count, self.noun)} {has(count)} {amount}."
+        because = f"{cause}, so " if cause else ""
+        head = f"{because}{plural(count, self.noun)} {has(count)} {amount}."
         more = []
+        if any(row.part for row in short):  # Other chunks of these files may be complete.
+            head = f"{because}{self._count_rows(short)} {has(len(short))} {amount}."
+            more.append(f"This affects {plural(count, 'file')}.")
         if self.unreadable:
             more.append(f"{plural(len(self.unreadable), self.noun)} cannot be read.")
         if 0 < fewest < max(left):
             worst = [row for row in short if len(row.holders) == fewest]
-            noun = "chunk" if any(row.part for row in worst) else self.noun
-            more.append(f"{plural(len(worst), noun)} {has(len(worst))} only {copies(fewest)} left.")
+            more.append(f"{self._count_rows(worst)} {has(len(worst))} only {copies(fewest)} left.")
         if new:
             more.append(f"The repair has made {copies(new)} so far.")
         elif len(scene.cluster.states) - len(self.away) < self.wanted:
@@ -178,6 +181,21 @@ class ReplicaRows:
         elif scene.cluster.master and any(scene.cluster.node(name)["state"] == "online" for name in self.away):
             more.append("The repair begins once the master has noticed.")
         return head, " ".join(more)
+
+    def _count_rows(self, rows: Sequence[Row]) -> str:
+        if not any(row.part for row in rows):
+            return plural(len(rows), self.noun)
+        tiny = sum(row.is_tiny for row in rows)
+        return plural(len(rows) - tiny, "chunk") + (f" and {plural(tiny, 'tiny file')}" if tiny else "")
+
+    def _tell_followed_change(self) -> str:
+        """Return a sentence on the new copies of the followed file, if it has some and no file lacks any."""
+        own = [row for row in self.files if row.name in self.followed[:1]]
+        new = sum(row.number_of("new") for row in own)
+        cause = self.scene.cause(node for row in own for node, mark in row.marks.items() if mark == "down")
+        if not new or not cause or self.scene.selected or any(row.is_short or row.is_unknown for row in self.rows):
+            return ""
+        return f"{cause}, so {new:,} of its copies {are(new)} new."
 
     def _tell_subject(self) -> str:
         scene = self.scene
@@ -197,13 +215,11 @@ class ReplicaRows:
             return f"The key “{name}” is in {self.followed[0]}, which is on {where}."
         if not own:
             return f"{name} is a directory. Follow one of its files."
-        new = sum(row.number_of("new") for row in own)
-        news = f" {new:,} of its copies {are(new)} new." if new else ""
-        return (
-            f"The {len(own):,} chunks of {name} are on {where}.{news}"
-            if len(own) > 1
-            else f"{name} is on {where}.{news}"
-        )
+        if len(own) == 1:
+            return f"{name} is on {where}."
+        if len(holders) > NAMED_MAX and all(len(row.holders) == self.wanted for row in own):
+            return f"Each of the {len(own):,} chunks of {name} has {copies(self.wanted)}."
+        return f"The {len(own):,} chunks of {name} are on {where}."
 
     def notes(self, *, has_tiny: bool) -> list[str]:
         """Define the words that the picture uses, and report the shards if they are in trouble."""
@@ -214,7 +230,7 @@ class ReplicaRows:
             troubles.append(f"{electing} {are(electing)} electing a new leader")
         if self.unusable:
             troubles.append(f"{len(self.unusable)} cannot be used")
-        state = f"Of its {plural(len(self.shards), 'shard')}, {names_of(troubles)}." if troubles else ""
+        state = f"Of its {plural(len(self.shards), 'shard')} (parts), {names_of(troubles)}." if troubles else ""
         if not self.files:
             return ["No file is listed. A shard is one part of the database.", state]
         tiny = " * A tiny file has no chunk: it is kept in the database." if has_tiny else ""

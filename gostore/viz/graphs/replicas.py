@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from heapq import nsmallest
+from heapq import nlargest, nsmallest
 from itertools import groupby
 from typing import Final
 
@@ -59,8 +59,9 @@ class ReplicasPicture:
 
     def draw(self, sketch: Sketch) -> None:
         name_px = max(map(text_px, self._states))
-        longest = max(self._rows, key=lambda row: len(row.name) + len(_suffix(row)))
-        label_px = text_px(longest.name + _suffix(longest), 11, 600 if self._data.followed else 400) + 8
+        longest = nlargest(4, self._rows, key=lambda row: (row.name in self._data.followed, len(_label(row))))
+        longest += nlargest(4, self._rows, key=lambda row: len(_label(row)))
+        label_px = 8 + max(text_px(_label(row), 11, 600 if self._data.followed else 400) for row in longest)
         right: float = sketch.width - MARGIN
         spare_px = right - COPIES_PX - MARGIN - (name_px + 6) * len(self._states)
         is_table = spare_px >= min(max(label_px, LABEL_PX_MIN), 0.2 * sketch.width)
@@ -81,14 +82,12 @@ class ReplicasPicture:
         sketch.text(MARGIN, HEAD_PX - 10, self._data.noun, MUTED)
         sketch.text(right, HEAD_PX - 10, "copies", MUTED, "end")
         sketch.line(complex(MARGIN, HEAD_PX), complex(right, HEAD_PX), MUTED, 0.8)
-        sketch.path(
-            "".join(f"M{MARGIN} {HEAD_PX + row_px * row:.0f}H{right:.0f}" for row in range(1, len(shown) + 1)),
-            LINE,
-            0.6,
-        )
         for number, row in enumerate(shown):
             middle = HEAD_PX + row_px * (number + 0.5)
-            self._draw_ends(sketch, row, Box(MARGIN, middle - row_px / 2, right, middle + row_px / 2), left)
+            box = Box(MARGIN, middle - row_px / 2, right, middle + row_px / 2)
+            self._draw_ends(sketch, row, box, left)
+            if row.name not in [one.name for one in shown[number + 1 : number + 2]]:  # A file's chunks form one block.
+                sketch.path(f"M{MARGIN} {box.bottom:.0f}H{right:.0f}", LINE, 1)
             if is_table:
                 _draw_cells(sketch, row, middle, xs, min(pitch - 2, name_px + 14))
             else:
@@ -96,10 +95,11 @@ class ReplicasPicture:
         if folded:
             sketch.text(MARGIN, y + row_px / 2, self._sum_up(folded), MUTED)
             y += row_px
-        y = self._draw_totals(sketch, xs, pitch, y) if is_table else self._write_loads(sketch, y)
+        has_tiny = any(row.is_tiny for row in shown)
+        y = self._draw_totals(sketch, xs, pitch, y, has_tiny=has_tiny) if is_table else self._write_loads(sketch, y)
         marks = {mark for row in shown for mark in row.marks.values() if is_table or mark in TILES}
         y = _draw_key(sketch, marks, y)
-        sketch.notes(sketch.wrap(self._data.notes(has_tiny=any(row.is_tiny for row in shown))), y)
+        sketch.notes(sketch.wrap(self._data.notes(has_tiny=has_tiny)), y)
 
     def _choose(self, room: int) -> tuple[list[Row], list[Row]]:
         """Return the most urgent rows, and the others. Both stay in the order of their names."""
@@ -157,6 +157,8 @@ class ReplicasPicture:
         y = (box.top + box.bottom) / 2
         is_followed = row.name in data.followed
         weight = 600 if is_followed else 400
+        if is_followed:
+            sketch.rect(box, ACCENT, fill_opacity=0.08)
         label = fit(row.name, left - MARGIN - 6 - text_px(_suffix(row), 11, weight), 11, weight) + _suffix(row)
         sketch.text(MARGIN, y, label, TROUBLE if row.is_short else INK, bold=is_followed)
         count = len(row.holders)
@@ -183,7 +185,9 @@ class ReplicasPicture:
                 sketch.text(x, start.imag, words, TROUBLE if row.number_of("down") else MUTED)
                 break
 
-    def _draw_totals(self, sketch: Sketch, xs: Mapping[str, float], pitch: float, top: float) -> float:
+    def _draw_totals(
+        self, sketch: Sketch, xs: Mapping[str, float], pitch: float, top: float, *, has_tiny: bool
+    ) -> float:
         """Draw the table's last row, which sums up each column, including the folded rows. Return its lower edge."""
         if not self._loads:
             return top + 4
@@ -192,7 +196,7 @@ class ReplicasPicture:
         scale = (TOTALS_PX - 21) / max(self._loads.values())
         sketch.line(complex(MARGIN, top), complex(sketch.width - MARGIN, top), MUTED, 0.8)
         sketch.text(MARGIN, top + 12, f"{self._stored} held")
-        sketch.text(MARGIN, top + 26, "in all", MUTED)
+        sketch.text(MARGIN, top + 26, "without *" if has_tiny else "in all", MUTED)
         for name, x in xs.items():
             if name not in self._data.away and self._states[name] not in ("removed", "silent"):
                 bar_px = scale * self._loads[name]
@@ -212,11 +216,19 @@ def _suffix(row: Row) -> str:
     return f" chunk {row.part}" if row.part else "*" * row.is_tiny
 
 
+def _label(row: Row) -> str:
+    return row.name + _suffix(row)
+
+
 def _draw_cells(sketch: Sketch, row: Row, y: float, xs: Mapping[str, float], width: float) -> None:
-    targets = [xs[node] for node, mark in row.marks.items() if mark in ("new", "planned")]
+    targets = [node for node, mark in row.marks.items() if mark in ("new", "planned")]
     for node, mark in row.marks.items():
-        direction = -1 if targets and targets[0] < xs[node] else 1
-        _draw_mark(sketch, complex(xs[node], y), mark, node, width, direction)
+        words = f"→{targets[0]}" if mark == "former" and len(targets) == 1 else ""
+        if words and text_px(words) <= width + 2:
+            sketch.text(xs[node], y, words, MUTED, "middle")
+        else:
+            direction = -1 if targets and xs[targets[0]] < xs[node] else 1
+            _draw_mark(sketch, complex(xs[node], y), mark, node, width, direction)
 
 
 def _draw_mark(sketch: Sketch, at: complex, mark: str, name: str, width: float, direction: int = 1) -> None:

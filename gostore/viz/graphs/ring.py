@@ -52,6 +52,8 @@ class RingPicture:
         self._moves: list[Move] = []
         self._changes: dict[str, float] = defaultdict(float)
         self._change_title = ""
+        self._kind = ""
+        """The kind of the moves: "join", "departure" or "mixed"."""
         self.story = self._choose_subject()
 
     def _choose_subject(self) -> tuple[str, str]:
@@ -105,9 +107,10 @@ class RingPicture:
         others = plural(len(self._changes), "other node")
         is_short = text_px(who) <= SHORT_NAME_PX
         if not is_minimal or (joined and left):
-            self._change_title = "given or taken"
+            self._kind, self._change_title = "mixed", "given or taken"
             rest = " Some have moved between the other nodes." if not is_minimal and (joined or left) else ""
             return head, f"The marked arcs (ranges of hashes) have a new owner.{rest}"
+        self._kind = "join" if joined else "departure"
         if joined:
             self._change_title = f"given to {who}" if is_short else "given away"
             return head, f"{who} took the marked arcs (ranges of hashes) from {others}. Nothing else moved."
@@ -121,6 +124,9 @@ class RingPicture:
             panel = Box(MARGIN, dial.centre.imag + dial.radius + 12, sketch.width - MARGIN, bottom)
         else:
             panel = Box(dial.centre.real + dial.radius + 24, 2, sketch.width - MARGIN, bottom)
+        if self._walk is not None and not dial.disc_width(self._tokens):
+            self._walk.draw_inside(sketch, bottom)
+            return
         dial.draw_band(sketch)
         discs = dial.draw_tokens(sketch, self._tokens, self._scene.faults) if dial.disc_width(self._tokens) else {}
         if self._walk is not None:
@@ -141,7 +147,7 @@ class RingPicture:
         ]
         if self._moves:
             bars.sort(key=lambda bar: (not bar.is_subject, -bar.change))
-        draw_bars(sketch, panel, bars, self._change_title)
+        draw_bars(sketch, panel, bars, self._change_title, self._kind)
 
     def _describe_tokens(self) -> str:
         placement = self._scene.cluster.snapshot["placement"]
@@ -157,7 +163,7 @@ class RingPicture:
         subjects = self._subjects
         name = names_of(subjects) if len(subjects) < 3 else plural(len(subjects), "node")
         verb = "owns" if len(subjects) == 1 else "own"
-        if self._change_title == "given or taken":
+        if self._kind == "mixed":
             name, verb = "new owners", "took"
         elif self._moves:
             verb = "took" if subjects[0] in self._shares else "owned"

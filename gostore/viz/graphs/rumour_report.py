@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from statistics import median
+from statistics import median, mode
 from typing import TYPE_CHECKING, Final
 
 from gostore.core.plural import plural
@@ -23,8 +23,7 @@ UNTRACED: Final = "heard; path unknown"
 ROUND_S: Final = 0.8 * min(tunables.period_s for tunables in PROFILES.values())
 """A hop that takes this much longer than usual has waited for the next round of gossip."""
 HALVED_MIN: Final = 8
-"""From this many nodes on, the headline tells when half of them had heard."""
-NOTES_MAX: Final = 3
+"""From this many nodes on, the curve tells when half of them had heard."""
 
 _REASONS: Final = {"cut off": CUT_OFF, "paused": "paused", "silent": "no answer"}
 
@@ -42,6 +41,9 @@ class RumourReport:
         for name in in_order(rumour.uninformed if scene.is_old_news else set(running).difference(self.times)):
             self.missed.setdefault("no report" if scene.is_old_news else self._reason(name), []).append(name)
         self.total = len(self.times) + sum(map(len, self.missed.values()))
+        half = (self.total - 1) // 2
+        self.halfway = half if self.total >= HALVED_MIN and half < len(self.times) - 1 else None
+        """The number of the arrival with which half of the nodes had heard, if that is worth telling."""
         self._noun = "running node" if not scene.is_old_news and self.times.keys() <= set(running) else "node"
 
     def _is_running(self, name: str) -> bool:
@@ -67,6 +69,10 @@ class RumourReport:
         head, more = self.count_heard(heard), self._tell_times()
         if cut := self.missed.get(CUT_OFF):
             head, more = f"A network partition stops the news from reaching {names_of(cut, NAMED_MAX)}.", head
+            if self._scene.changed == {self._rumour.member} and self._rumour.member not in cut:
+                more = f"{self._scene.cause()}. {more}"
+        elif self._rumour.member in self._scene.faults and not self._scene.is_old_news:
+            head = f"{self._scene.cause([self._rumour.member])}. {head}"
         if self._scene.selected:
             head, more = self._tell_node(self._scene.selected), head
         return head, more
@@ -76,11 +82,8 @@ class RumourReport:
         last = arrivals[-1]
         if len(arrivals) == 1:
             return f"{last.node}, the master, has decided it."
-        half = (self.total + 1) // 2
-        has_half = self.total >= HALVED_MIN and half < len(arrivals)
-        start = f"Half had heard it after {format_duration(arrivals[half - 1].time_s)}. " if has_half else ""
         latest = "last" if len(arrivals) == self.total else "most recently"
-        return f"{start}{last.node} heard it {latest}, after {format_duration(last.time_s)}{self._lateness(last.node)}."
+        return f"{last.node} heard it {latest}, after {format_duration(last.time_s)}{self._lateness(last.node)}."
 
     def _lateness(self, name: str) -> str:
         hops = {
@@ -115,27 +118,41 @@ class RumourReport:
         doubt = scene.doubts.get(member)
         if doubt is None or doubt.stamp < fault.stamp:
             return []
-        waited = format_duration(scene.cluster.past.seconds(doubt) - scene.cluster.past.seconds(fault))
-        return [f"{doubt.node} was the first to suspect {member}, {waited} after the fault."]
+        suspected, decided_at = (
+            format_duration(scene.cluster.past.seconds(event) - scene.cluster.past.seconds(fault))
+            for event in (doubt, self._rumour.arrivals[0].event)
+        )
+        first = f"{doubt.node} was the first to suspect {member}, {suspected} after the fault."
+        return [f"{first} The master broke the news after {decided_at}."]
 
     def notes(self) -> list[str]:
-        """Return sentences on the origin of the news, and on what the nodes believe that have not heard it."""
-        if self._scene.is_old_news:
-            return []
+        """Return sentences on the origin of the news."""
         rumour = self._rumour
-        past = self._scene.cluster.past
-        decision = rumour.arrivals[0].event
-        harmful = (one for one in past.injected if one.stamp < decision.stamp and one.data["fault"] not in HARMLESS)
+        stamp = rumour.arrivals[0].event.stamp
+        faults = self._scene.cluster.past.injected
+        harmful = (one for one in faults if one.stamp < stamp and one.data["fault"] not in HARMLESS)
         blows = [one for one in harmful if rumour.member in affected_nodes(one.data["arguments"])]
-        notes = self._tell_origin(blows[-1]) if blows and rumour.state == "offline" else []
-        beliefs: dict[str, list[str]] = {}
-        for name in (*self.missed.get(CUT_OFF, ()), *self.missed.get(WAITING, ())):
-            if self._scene.graph.has_edge(name, rumour.member):
-                beliefs.setdefault(self._scene.graph.edges[name, rumour.member]["belief"], []).append(name)
-        for belief, names in beliefs.items():
-            opinion = describe_belief(belief, rumour.member, is_plural=len(names) > 1)
-            notes.append(f"{names_of(names, NAMED_MAX)} still {opinion}.")
-        return notes[:NOTES_MAX]
+        is_known = blows and rumour.state == "offline" and not self._scene.is_old_news
+        origin = self._tell_origin(blows[-1]) if is_known else []
+        return origin or ["The master decides who is a member, and breaks the news."]
+
+    def remarks(self, reason: str) -> list[str]:
+        """Return sentences on the nodes that have not heard for one reason: their standing, and their belief."""
+        if reason not in (CUT_OFF, WAITING):
+            return []
+        graph = self._scene.graph
+        member = self._rumour.member
+        names = self.missed[reason]
+        remarks = []
+        if all(graph.nodes[name]["state"] == "offline" for name in names):
+            remarks.append(f"Running, but the master has declared {'them' if names[1:] else 'it'} offline.")
+        beliefs = {name: graph.edges[name, member]["belief"] for name in names if graph.has_edge(name, member)}
+        if member not in names and beliefs:
+            belief = mode(beliefs.values())
+            holders = [name for name in beliefs if beliefs[name] == belief]
+            opinion = describe_belief(belief, member, is_plural=len(holders) > 1)
+            remarks.append(f"{names_of(holders, NAMED_MAX)} still {opinion}.")
+        return [" ".join(remarks)]
 
 
 def describe_belief(belief: str, subjects: str, *, is_plural: bool = False) -> str:

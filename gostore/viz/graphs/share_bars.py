@@ -16,7 +16,7 @@ TITLE_PX: Final = 2 * NOTE_PX + 4
 EVEN_PX: Final = 20
 NAME_PX_MAX: Final = 76
 NUMBER_PX: Final = 56
-CHANGE_PX: Final = 96
+CHANGE_PX: Final = 66
 """The width of the column for what each node has given or taken."""
 
 
@@ -30,8 +30,12 @@ class Bar(NamedTuple):
     change: float
 
 
-def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str) -> None:
-    """Draw the bars against the even share. With a ``change_title``, a second column has the changes."""
+def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str, kind: str) -> None:
+    """Draw the bars against the even share. With a ``change_title``, a second column has the changes.
+
+    If the ``kind`` of change is a join, the given share is an outline after the bar. After a departure, the taken share
+    is the bar's end.
+    """
     room_px = box.bottom - box.top - TITLE_PX - EVEN_PX
     room = int(room_px / ROW_PX_MIN)
     chosen = bars if len(bars) <= room else sorted(bars, key=lambda bar: not bar.is_subject)[: room - 1]
@@ -42,8 +46,7 @@ def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str) 
     top = box.top + TITLE_PX + (room_px - pitch * count) / 2
     start = box.left + min(NAME_PX_MAX, max(text_px(bar.name, 11, 600) for bar in shown)) + 6
     numbers_x = box.right - CHANGE_PX * bool(change_title)
-    scale = (numbers_x - NUMBER_PX - start) / max(bar.share for bar in bars)
-    change_scale = (CHANGE_PX - NUMBER_PX - 4) / (max(bar.change for bar in bars) or 1)
+    scale = (numbers_x - NUMBER_PX - start) / max(bar.share + bar.change * (kind == "join") for bar in bars)
 
     sketch.text(numbers_x, top - 10, "share of the ring" + " now" * bool(change_title), MUTED, "end")
     for number, words in enumerate(change_title.split(" ", 1) if change_title else ()):
@@ -58,8 +61,12 @@ def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str) 
         sketch.text(numbers_x, y, percent(bar.share), INK if bar.is_subject else MUTED, "end", bold=bar.is_subject)
         sketch.target("node", bar.name, Box(box.left, y - pitch / 2, box.right, y + pitch / 2))
         if bar.change:
-            change_px = max(1, min(scale, change_scale) * bar.change)
-            sketch.rect(Box(numbers_x + 10, y - half, numbers_x + 10 + change_px, y + half), ACCENT)
+            change_px = scale * bar.change
+            if kind == "join":
+                given = length._replace(left=length.right, right=length.right + change_px)
+                sketch.rect(given, ACCENT, ACCENT, fill_opacity=0.1, stroke_dasharray="2 1.5")
+            elif kind == "departure":
+                sketch.rect(length._replace(left=max(start, length.right - change_px)), ACCENT)
             sketch.text(box.right, y, percent(bar.change), ACCENT, "end")
         elif change_title and not bar.is_subject:
             sketch.text(box.right, y, "nothing", MUTED, "end")

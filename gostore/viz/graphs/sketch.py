@@ -84,6 +84,10 @@ class Sketch:
         style = {"fill": color, "font_size": size, "font_weight": 600 if bold else None, "text_anchor": anchor}
         self._add("text", (x, y + 0.36 * size, words), style)
 
+    def reserve(self, box: Box) -> None:
+        """Keep further labels out of a box."""
+        self._written.append(box)
+
     def label(self, places: Iterable[complex], words: str, color: str = INK, *, bold: bool = False) -> None:
         """Centre words on the first of some places at which they touch no other text and no edge, if there is one."""
         for at in places:

@@ -107,7 +107,8 @@ def test_a_key_names_the_node_that_has_taken_a_dead_ones_place(start):
     cluster.wait_settled_sync()
     reading = read(ring)
     assert reading.story.startswith(f"{before[0]} is down, so the key")
-    assert f"{cluster.locate_sync('dave')['owners'][2]} is new" in reading.story
+    assert {"3rd copy: new", "down: had a copy", before[0]} <= set(reading.words)
+    check_key(reading, cluster.locate_sync("dave"))
 
 
 def test_following_reaches_a_folded_file_and_a_click_selects(start):
