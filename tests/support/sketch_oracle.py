@@ -180,6 +180,7 @@ def check_replicas(reading, now, before):
         nearest = min(columns, key=lambda name: abs(columns[name] - title.x))
         assert title.words == now.faults.get(nearest, "" if nearest in now.nodes else "removed")
     crosses = [(numbers[0] + 3.5, numbers[1] + 3.5) for numbers in reading.paths(stroke=DROP)]
+    arrows = reading.paths(stroke=MUTED, **{"stroke-width": "1.1"})
     shown = set()
     for label in reading.take_matching("/.*"):
         *cells, count = reading.take_line(label.y)
@@ -200,6 +201,9 @@ def check_replicas(reading, now, before):
                 assert named <= by_color[ON_MARKER] | by_color[MUTED], remark.words
                 named = {name for name in columns if abs(columns[name] - remark.x) < 1}
             assert named <= before.stored_on(chunk) - holders[label.words], remark.words
+        for start, *_ in (line for line in arrows if abs(line[1] - label.y + 4) < 1):
+            source = min(columns, key=lambda name, start=start: abs(columns[name] - start))
+            assert source in before.stored_on(chunk) - holders[label.words], label.words
         shown.add(label.words)
     chunks = {chunk for _, chunk in now.rows.values()}
     loads = {name: sum(name in now.holders(chunk) for chunk in chunks) for name in now.nodes.keys() - now.faults.keys()}
@@ -228,7 +232,7 @@ def check_replicas(reading, now, before):
             (int(count), int(wanted)) == (len(short), now.wanted) and is_worst(count, left)
         ),
         r"(\d+) chunks? ha(?:s|ve) too few": lambda count: int(count) == len(short),
-        r"This affects (\d+) file": lambda count: int(count) == count_files(short),
+        "No data is lost": lambda: all(holders.values()),
         r"(\d+) files? ha(?:s|ve) too few": lambda count: int(count) == count_files(short),
         r"(\d+) (?:chunk|file)s? ha(?:s|ve) only (\d) cop\w+ left": is_worst,
         r"(\d+) files? ha(?:s|ve) got a new copy": lambda count: int(count) == count_files(filter(new.get, new)),

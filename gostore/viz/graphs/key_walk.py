@@ -47,7 +47,7 @@ class KeyWalk:
         self._owners: list[str] = mark["ranks"]
         self._stops = _walk(tokens, self._turn, self._owners)
         old = tokens_of(scene.before)
-        had = old[next_token(old, self._turn)].owners
+        self._had = had = old[next_token(old, self._turn)].owners
         # The arc's owners are the key's only if the placement follows the ring.
         self._new = [name for name in self._owners if name not in had] if self._stops else []
         present = {token.node for token in tokens}
@@ -81,7 +81,8 @@ class KeyWalk:
             return head, f"{place} The class {self._scene.cluster.snapshot['placement']} has chosen the nodes."
         count = len(self._owners)
         takers = f"{count} different nodes clockwise get" if count > 1 else "node clockwise gets"
-        return head, f"{place} The next {takers} a copy."
+        past = f" Before, these were {names_of(self._had)}." if self._new else ""
+        return head, f"{place} The next {takers} a copy.{past}"
 
     def draw_inside(self, sketch: Sketch, bottom: float) -> None:
         """Draw a plain ring that fills the picture, with the card in its centre."""

@@ -168,9 +168,10 @@ class ReplicaRows:
         more = []
         if any(row.part for row in short):  # Other chunks of these files may be complete.
             head = f"{because}{self._count_rows(short)} {has(len(short))} {amount}."
-            more.append(f"This affects {plural(count, 'file')}.")
         if self.unreadable:
             more.append(f"{plural(len(self.unreadable), self.noun)} cannot be read.")
+        elif not self.unusable and not any(row.is_unknown for row in self.rows):
+            more.append("No data is lost.")
         if 0 < fewest < max(left):
             worst = [row for row in short if len(row.holders) == fewest]
             more.append(f"{self._count_rows(worst)} {has(len(worst))} only {copies(fewest)} left.")
@@ -195,7 +196,7 @@ class ReplicaRows:
         cause = self.scene.cause(node for row in own for node, mark in row.marks.items() if mark == "down")
         if not new or not cause or self.scene.selected or any(row.is_short or row.is_unknown for row in self.rows):
             return ""
-        return f"{cause}, so {new:,} of its copies {are(new)} new."
+        return f"{cause}, so this file has got {new:,} new {'copy' if new == 1 else 'copies'}."
 
     def _tell_subject(self) -> str:
         scene = self.scene

@@ -6,6 +6,7 @@ that nothing moves during a repair.
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from heapq import nlargest, nsmallest
@@ -82,12 +83,15 @@ class ReplicasPicture:
         sketch.text(MARGIN, HEAD_PX - 10, self._data.noun, MUTED)
         sketch.text(right, HEAD_PX - 10, "copies", MUTED, "end")
         sketch.line(complex(MARGIN, HEAD_PX), complex(right, HEAD_PX), MUTED, 0.8)
+        is_mixed = any(row.name not in self._data.followed for row in shown)
         for number, row in enumerate(shown):
             middle = HEAD_PX + row_px * (number + 0.5)
             box = Box(MARGIN, middle - row_px / 2, right, middle + row_px / 2)
             self._draw_ends(sketch, row, box, left)
-            if row.name not in [one.name for one in shown[number + 1 : number + 2]]:  # A file's chunks form one block.
-                sketch.path(f"M{MARGIN} {box.bottom:.0f}H{right:.0f}", LINE, 1)
+            is_continued = row.name in [one.name for one in shown[number + 1 : number + 2]]
+            sketch.path(f"M{MARGIN} {box.bottom:.0f}H{right:.0f}", LINE, 0.4 if is_continued else 1.2)
+            if is_mixed and row.name in self._data.followed:
+                sketch.rect(box, ACCENT, fill_opacity=0.08)
             if is_table:
                 _draw_cells(sketch, row, middle, xs, min(pitch - 2, name_px + 14))
             else:
@@ -95,18 +99,20 @@ class ReplicasPicture:
         if folded:
             sketch.text(MARGIN, y + row_px / 2, self._sum_up(folded), MUTED)
             y += row_px
-        has_tiny = any(row.is_tiny for row in shown)
-        y = self._draw_totals(sketch, xs, pitch, y, has_tiny=has_tiny) if is_table else self._write_loads(sketch, y)
+        y = self._draw_totals(sketch, xs, pitch, y) if is_table else self._write_loads(sketch, y)
         marks = {mark for row in shown for mark in row.marks.values() if is_table or mark in TILES}
         y = _draw_key(sketch, marks, y)
-        sketch.notes(sketch.wrap(self._data.notes(has_tiny=has_tiny)), y)
+        sketch.notes(sketch.wrap(self._data.notes(has_tiny=any(row.is_tiny for row in shown))), y)
 
     def _choose(self, room: int) -> tuple[list[Row], list[Row]]:
         """Return the most urgent rows, and the others. Both stay in the order of their names."""
         rows = self._rows
+        data = self._data
+        own = sum(row.name in data.followed for row in rows)
         if len(rows) <= room:
             return rows, []
-        data = self._data
+        if own >= room / 2:  # A few rows of other files would only distract from a long one.
+            room = min(room, own + 1)
         node = self._scene.selected
 
         def urgency(index: int) -> tuple[bool | int, ...]:
@@ -127,7 +133,9 @@ class ReplicasPicture:
             "with a new copy": sum(bool(row.number_of("new")) for row in folded),
         }
         facts = ", ".join([f"{count:,} {words}" for words, count in counts.items() if count][:2])
-        return f"+ {plural(len(folded), f'more {noun}')}, {facts or 'each with ' + copies(self._data.wanted)}"
+        are_others = self._data.followed and all(row.name not in self._data.followed for row in folded)
+        whose = " of other files" if are_others and noun == "chunk" else ""
+        return f"+ {plural(len(folded), f'more {noun}')}{whose}, {facts or 'each with ' + copies(self._data.wanted)}"
 
     def _draw_columns(self, sketch: Sketch, xs: Mapping[str, float], pitch: float, bottom: float) -> None:
         for name, x in xs.items():
@@ -157,8 +165,6 @@ class ReplicasPicture:
         y = (box.top + box.bottom) / 2
         is_followed = row.name in data.followed
         weight = 600 if is_followed else 400
-        if is_followed:
-            sketch.rect(box, ACCENT, fill_opacity=0.08)
         label = fit(row.name, left - MARGIN - 6 - text_px(_suffix(row), 11, weight), 11, weight) + _suffix(row)
         sketch.text(MARGIN, y, label, TROUBLE if row.is_short else INK, bold=is_followed)
         count = len(row.holders)
@@ -185,9 +191,7 @@ class ReplicasPicture:
                 sketch.text(x, start.imag, words, TROUBLE if row.number_of("down") else MUTED)
                 break
 
-    def _draw_totals(
-        self, sketch: Sketch, xs: Mapping[str, float], pitch: float, top: float, *, has_tiny: bool
-    ) -> float:
+    def _draw_totals(self, sketch: Sketch, xs: Mapping[str, float], pitch: float, top: float) -> float:
         """Draw the table's last row, which sums up each column, including the folded rows. Return its lower edge."""
         if not self._loads:
             return top + 4
@@ -196,7 +200,7 @@ class ReplicasPicture:
         scale = (TOTALS_PX - 21) / max(self._loads.values())
         sketch.line(complex(MARGIN, top), complex(sketch.width - MARGIN, top), MUTED, 0.8)
         sketch.text(MARGIN, top + 12, f"{self._stored} held")
-        sketch.text(MARGIN, top + 26, "without *" if has_tiny else "in all", MUTED)
+        sketch.text(MARGIN, top + 26, "of all files" if self._data.files else "in all", MUTED)
         for name, x in xs.items():
             if name not in self._data.away and self._states[name] not in ("removed", "silent"):
                 bar_px = scale * self._loads[name]
@@ -221,23 +225,35 @@ def _label(row: Row) -> str:
 
 
 def _draw_cells(sketch: Sketch, row: Row, y: float, xs: Mapping[str, float], width: float) -> None:
+    """Draw a row's marks. An arrow leads from a former holder to its replacement, or names it if a mark is between."""
     targets = [node for node, mark in row.marks.items() if mark in ("new", "planned")]
     for node, mark in row.marks.items():
-        words = f"→{targets[0]}" if mark == "former" and len(targets) == 1 else ""
-        if words and text_px(words) <= width + 2:
-            sketch.text(xs[node], y, words, MUTED, "middle")
+        at = complex(xs[node], y)
+        if mark != "former" or len(targets) != 1:
+            _draw_mark(sketch, at, mark, node, width)
+            continue
+        low, high = sorted((xs[node], xs[targets[0]]))
+        if not any(low < xs[other] < high for other in row.marks):
+            _draw_move(sketch, at, complex(xs[targets[0]] + math.copysign(width / 2 + 1, at.real - xs[targets[0]]), y))
+        elif text_px(f"→{targets[0]}") <= width + 2:
+            sketch.text(at.real, y, f"→{targets[0]}", MUTED, "middle")
         else:
-            direction = -1 if targets and xs[targets[0]] < xs[node] else 1
-            _draw_mark(sketch, complex(xs[node], y), mark, node, width, direction)
+            _draw_mark(sketch, at, mark, node, width)
 
 
-def _draw_mark(sketch: Sketch, at: complex, mark: str, name: str, width: float, direction: int = 1) -> None:
+def _draw_move(sketch: Sketch, start: complex, end: complex) -> None:
+    direction = (end - start) / abs(end - start)
+    sketch.dot(start, 5, MUTED)
+    sketch.line(start, end - 4 * direction, MUTED, 1.1)
+    sketch.tip(end, direction, MUTED)
+
+
+def _draw_mark(sketch: Sketch, at: complex, mark: str, name: str, width: float) -> None:
     if mark == "down":
         strokes = (polyline([at - corner, at + corner]) for corner in (3.5 + 3.5j, 3.5 - 3.5j))
         sketch.path("".join(strokes), DROP, 2)
     elif mark == "former":
-        sketch.line(at - 8 * direction, at + 4 * direction, MUTED, 1.2)
-        sketch.tip(at + 9 * direction, direction, MUTED)
+        _draw_move(sketch, at - 7, at + 9)
     else:
         fill, stroke = TILES[mark]
         style = {

@@ -153,9 +153,8 @@ class RingPicture:
         placement = self._scene.cluster.snapshot["placement"]
         counts = set(Counter(token.node for token in self._tokens).values())
         if len(counts) == 1:
-            return (
-                f"Each node has {plural(counts.pop(), 'token')} (points on the ring). A token owns the arc before it."
-            )
+            tokens = plural(counts.pop(), "token")
+            return f"Each node has {tokens} (its points on the ring). A token owns the arc before it."
         return f"The class {fit(placement, 120)} places the keys. If it lists no arcs, they are estimated from samples."
 
     def _draw_subject(self, sketch: Sketch, dial: Dial, arcs: Sequence[tuple[float, float]]) -> None:

@@ -51,6 +51,9 @@ def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str, 
     sketch.text(numbers_x, top - 10, "share of the ring" + " now" * bool(change_title), MUTED, "end")
     for number, words in enumerate(change_title.split(" ", 1) if change_title else ()):
         sketch.text(box.right, top - 10 + NOTE_PX * (number - 1), words, ACCENT, "end")
+    if kind == "join":  # The first row is the new node's, which has given nothing.
+        swatch = Box(box.right - 14, top + 2, box.right, top + min(pitch - 2, 12))
+        sketch.rect(swatch, ACCENT, ACCENT, fill_opacity=0.1, stroke_dasharray="2 1.5")
     half = min(7, pitch / 2 - 2)
     for number, bar in enumerate(shown):
         y = top + pitch * (number + 0.5)
