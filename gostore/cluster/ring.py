@@ -25,6 +25,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache
 from itertools import pairwise
 from typing import Any, Final, Protocol, cast
 
@@ -220,11 +221,9 @@ def arcs_of(placement: Placement) -> list[Arc]:
     method = _arcs_method(placement)
     if method is not None:
         return list(method())
-    samples = sorted((token_of(key), key) for key in _sample_keys())
-    ends = [*((a + b) // 2 for (a, _), (b, _) in pairwise(samples)), TOKENS]
     arcs: list[Arc] = []
     start = 0
-    for (_, key), end in zip(samples, ends, strict=True):
+    for end, key in sampled_ranges().items():
         owners = tuple(placement.owners(key))
         if owners and end > start:
             if arcs and arcs[-1].owners == owners:
@@ -233,6 +232,14 @@ def arcs_of(placement: Placement) -> list[Arc]:
                 arcs.append(Arc(start, end, owners))
         start = end
     return arcs
+
+
+@cache
+def sampled_ranges() -> dict[int, bytes]:
+    """Return the ends of the ranges from which :func:`arcs_of` estimates arcs, each with its sampled key."""
+    samples = sorted((token_of(key), key) for key in _sample_keys())
+    ends = [*((a + b) // 2 for (a, _), (b, _) in pairwise(samples)), TOKENS]
+    return {end: key for end, (_, key) in zip(ends, samples, strict=True)}
 
 
 def _arcs_method(placement: Any) -> Callable[[], Iterable[Arc]] | None:

@@ -196,11 +196,7 @@ def check_replicas(reading, now, before):
         crossed = {name for name in columns if any(math.dist((columns[name], label.y - 4), at) < 1 for at in crosses)}
         assert crossed <= now.faults.keys() & (now.stored_on(chunk) | set(now.ring.owners(chunk.encode())))
         for remark in (text for text in cells if text not in tiles):
-            named = names_in(remark.words)
-            if remark.words.startswith("→"):
-                assert named <= by_color[ON_MARKER] | by_color[MUTED], remark.words
-                named = {name for name in columns if abs(columns[name] - remark.x) < 1}
-            assert named <= before.stored_on(chunk) - holders[label.words], remark.words
+            assert names_in(remark.words) <= before.stored_on(chunk) - holders[label.words], remark.words
         for start, *_ in (line for line in arrows if abs(line[1] - label.y + 4) < 1):
             source = min(columns, key=lambda name, start=start: abs(columns[name] - start))
             assert source in before.stored_on(chunk) - holders[label.words], label.words
@@ -271,7 +267,9 @@ def check_gossip(reading, now, before):
     labels = reading.take_matching("down|paused|cut off")
     assert {nearest(discs, (text.x, text.y - 4)): text.words for text in labels} == now.faults
     claims = {
-        rf"({NAME}) is suspected by (\d+) node": lambda name, count: int(count) == sum(b == name for _, b in doubts)
+        rf"({NAME}) is suspected by (\d+) node": lambda name, count: (
+            int(count) == sum(b == name and a not in now.faults for a, b in doubts)
+        )
     }
     check_words(reading.rest(), now, before, claims)
 

@@ -40,6 +40,8 @@ class LiveReader:
         self.own = weakref.ref(cluster)
         self.places: weakref.WeakKeyDictionary[Testbed, Lines] = weakref.WeakKeyDictionary()
         """The places of the vertices of each cluster that the view has read."""
+        self.snapshot: Mapping[str, Any] | None = None
+        """The snapshot from which the latest graph was built."""
         self.sequences: dict[str, list[str]] = {}
         """The chunks' vertices of each file of the latest graph of replicas that has one chunk several times."""
 
@@ -59,6 +61,8 @@ def store_graph(cluster: Testbed, kind: str, *, plain: bool = False) -> nx.DiGra
         snapshot = index.read_all() if kind == "replicas" else cluster.snapshot_sync()
     if not snapshot["running"]:
         raise Unavailable(f"the graph {kind!r} is read from the nodes; ask for it while the cluster runs")
+    if reader is not None:
+        reader.snapshot = snapshot
     members = {
         name: {"kind": "node", "state": node["state"], "color": node["color"], "look": node["look"]}
         for name, node in ClusterGraph(snapshot).nodes()

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from gostore.trace.followed_write import format_duration
 from gostore.viz.cluster.svg_text import TROUBLE, text_px
-from gostore.viz.graphs.rumour_report import RumourReport
+from gostore.viz.graphs.rumour_report import CUT_OFF, RumourReport
 from gostore.viz.graphs.rumour_tree import draw_tree, tree_of
 from gostore.viz.graphs.scene import Scene
 from gostore.viz.graphs.sketch import ACCENT, MARGIN, NOTE_PX, Box, Sketch, box_around, disc_px, point, polyline
@@ -41,6 +41,8 @@ class GossipPicture:
         bottom = sketch.footnotes([*report.notes(), legend])
         for reason in reversed(report.missed):
             bottom = self._draw_missed(sketch, reason, bottom) - 4
+            if reason == CUT_OFF:
+                bottom = _draw_wall(sketch, bottom)
         right = sketch.width - MARGIN
         left = right - PANEL_PX
         top = bottom - CURVE_PX_MIN
@@ -112,7 +114,18 @@ class GossipPicture:
                 sketch.text(at.real, at.imag, f"+ {len(names) - number} more", ink)
                 break
             disc = box_around(at + width / 2, width, 22)
-            sketch.disc(disc, name, color, is_hollow=True)
+            sketch.disc(disc, name, GONE, is_hollow=True)
             sketch.target("node", name, disc)
             at += width + 5
         return box.top
+
+
+def _draw_wall(sketch: Sketch, bottom: float) -> float:
+    """Draw the partition as a line that no news crosses. Return its upper edge."""
+    y = bottom - 6
+    words = "the news cannot cross this line"
+    left = sketch.width / 2 - text_px(words) / 2 - 8
+    for start, end in ((MARGIN, left), (sketch.width - left, sketch.width - MARGIN)):
+        sketch.line(complex(start, y), complex(end, y), DROP, 2, "7 4")
+    sketch.text(sketch.width / 2, y, words, TROUBLE, "middle")
+    return y - 9

@@ -45,7 +45,7 @@ class KeyWalk:
         self._mark = mark = scene.marks[0]
         self._turn: float = mark["ticks"][0]["turn"]
         self._owners: list[str] = mark["ranks"]
-        self._stops = _walk(tokens, self._turn, self._owners)
+        self._stops = [] if scene.is_estimated else _walk(tokens, self._turn, self._owners)
         old = tokens_of(scene.before)
         self._had = had = old[next_token(old, self._turn)].owners
         # The arc's owners are the key's only if the placement follows the ring.
@@ -104,11 +104,14 @@ class KeyWalk:
             ticks = (
                 polyline([dial.at(one.turn, -BAND_PX / 2), dial.at(one.turn, BAND_PX / 2)]) for one in self._tokens
             )
-            if len(self._tokens) <= TICKS_MAX:
+            if len(self._tokens) <= TICKS_MAX and not self._scene.is_estimated:
                 sketch.path("".join(ticks), GONE, 0.5)
+                sketch.label([dial.at(0.875, 52)], "each tick: a token", MUTED)
             _draw_beam(sketch, dial, card, self._turn + length / 2, length)
         sketch.begin_layer()
         title = f"{'a walk over' if discs else 'zoom on'} {percent(length)} of the ring" if self._stops else "its nodes"
+        if len(rows) < len(self._owners):
+            title = f"the first {len(rows)} of {len(self._owners)} copies"
         sketch.rect(card, PAPER, INK)
         sketch.rect(Box(card.left, card.top, card.right, card.top + TITLE_PX), GONE, fill_opacity=0.2)
         sketch.text(middle.real, card.top + TITLE_PX / 2, title, INK, "middle")

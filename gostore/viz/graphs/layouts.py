@@ -40,7 +40,7 @@ def tell(scene: Scene, drawing: Drawing) -> dict[str, str]:
     head, more = drawing.story
     for mark in scene.marks:
         if "error" in mark:
-            more = f"Cannot follow {fit(mark['name'], 200)}: {mark['error']}."
+            more += f" Cannot follow {fit(mark['name'], 200)}: {mark['error']}."
     return {"head": head, "more": " ".join([more, *scene.circumstances()]).strip()}
 
 

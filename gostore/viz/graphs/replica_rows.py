@@ -9,7 +9,7 @@ from gostore.core.health import AVAILABLE, LOST, UNREACHABLE
 from gostore.core.plural import plural
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import copies
-from gostore.viz.graphs.scene import Scene
+from gostore.viz.graphs.scene import SILENT, Scene
 from gostore.viz.graphs.wording import are, fit, has, in_order
 
 if TYPE_CHECKING:
@@ -47,9 +47,7 @@ class ReplicaRows:
         self.wanted: int = scene.cluster.snapshot["health"]["wanted"]
         # Without a majority anywhere, no side's copies count more than another's.
         self.away = {
-            name
-            for name, word in scene.faults.items()
-            if word != "silent" and not (word == "cut off" and scene.is_split)
+            name for name, word in scene.faults.items() if word != SILENT and not (word == "cut off" and scene.is_split)
         }
         self.shards = [self._row(name, name) for name in names_of_kind(scene.graph, "shard")]
         self.files = list(self._file_rows())
@@ -134,13 +132,15 @@ class ReplicaRows:
         if short := [row for row in rows if row.is_short]:
             return self._tell_shortage(short, new)
         if unknown := _count_names([row for row in rows if row.is_unknown]):
-            cause = scene.cause(scene.faults) or "Some nodes have not been read yet"
+            silent = {node for row in rows for node, mark in row.marks.items() if mark == "unknown"}
+            cause = scene.cause(silent) or "Some nodes have not been read yet"
             return (
                 f"{cause}, so the copies of {plural(unknown, self.noun)} are unknown.",
                 "A question mark is a copy that no node confirms.",
             )
         failed = {node for row in rows for node, mark in row.marks.items() if mark == "down"}
-        cause = scene.cause(scene.faults if self.unreadable else failed)
+        blocking = {node for row in self.unusable for node, mark in row.marks.items() if mark == "down"}
+        cause = scene.cause(failed | blocking if self.unreadable else failed)
         because = f"{cause}, so " if cause else ""
         if self.unreadable:
             return f"{because}{plural(len(self.unreadable), self.noun)} cannot be read.", f"{complete}."
@@ -158,7 +158,7 @@ class ReplicaRows:
 
     def _tell_shortage(self, short: Sequence[Row], new: int) -> tuple[str, str]:
         scene = self.scene
-        cause = scene.cause(scene.faults)
+        cause = scene.cause(node for row in short for node, mark in row.marks.items() if mark == "down")
         count = _count_names(short)
         left = [len(row.holders) for row in short]
         fewest = min(left)
@@ -170,13 +170,15 @@ class ReplicaRows:
             head = f"{because}{self._count_rows(short)} {has(len(short))} {amount}."
         if self.unreadable:
             more.append(f"{plural(len(self.unreadable), self.noun)} cannot be read.")
-        elif not self.unusable and not any(row.is_unknown for row in self.rows):
+        elif scene.graph.graph["complete"] and not self.unusable and not any(row.is_unknown for row in self.rows):
             more.append("No data is lost.")
         if 0 < fewest < max(left):
             worst = [row for row in short if len(row.holders) == fewest]
             more.append(f"{self._count_rows(worst)} {has(len(worst))} only {copies(fewest)} left.")
         if new:
             more.append(f"The repair has made {copies(new)} so far.")
+        elif not any(left):
+            more.append("No copy is available for a repair.")
         elif len(scene.cluster.states) - len(self.away) < self.wanted:
             more.append("Too few nodes are left for a repair.")
         elif scene.cluster.master and any(scene.cluster.node(name)["state"] == "online" for name in self.away):
@@ -196,6 +198,8 @@ class ReplicaRows:
         cause = self.scene.cause(node for row in own for node, mark in row.marks.items() if mark == "down")
         if not new or not cause or self.scene.selected or any(row.is_short or row.is_unknown for row in self.rows):
             return ""
+        if not any(row.number_of("down") for row in own) and sum(row.number_of("former") for row in own) == new:
+            return f"{cause}, so {copies(new)} of this file {has(new)} moved."
         return f"{cause}, so this file has got {new:,} new {'copy' if new == 1 else 'copies'}."
 
     def _tell_subject(self) -> str:
@@ -215,7 +219,9 @@ class ReplicaRows:
         if "chunks" not in mark:
             return f"The key “{name}” is in {self.followed[0]}, which is on {where}."
         if not own:
-            return f"{name} is a directory. Follow one of its files."
+            return f"The list has no file {name}."
+        if len(own) > 1 and (absent := sum(not row.holders for row in own)):
+            return f"No available node holds {absent:,} of the {len(own):,} chunks of {name}."
         if len(own) == 1:
             return f"{name} is on {where}."
         if len(holders) > NAMED_MAX and all(len(row.holders) == self.wanted for row in own):

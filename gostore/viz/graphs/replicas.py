@@ -18,7 +18,7 @@ from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.svg_text import TROUBLE, text_px
 from gostore.viz.cluster.view_model import copies
 from gostore.viz.graphs.replica_rows import ReplicaRows, Row, names_of_kind
-from gostore.viz.graphs.scene import Scene
+from gostore.viz.graphs.scene import SILENT, Scene
 from gostore.viz.graphs.sketch import ACCENT, MARGIN, NOTE_PX, Box, Sketch, box_around, polyline
 from gostore.viz.graphs.wording import fit, in_order
 from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, ON_MARKER, PAPER
@@ -202,7 +202,7 @@ class ReplicasPicture:
         sketch.text(MARGIN, top + 12, f"{self._stored} held")
         sketch.text(MARGIN, top + 26, "of all files" if self._data.files else "in all", MUTED)
         for name, x in xs.items():
-            if name not in self._data.away and self._states[name] not in ("removed", "silent"):
+            if name not in self._data.away and self._states[name] not in ("removed", SILENT):
                 bar_px = scale * self._loads[name]
                 sketch.rect(Box(x - half, base - bar_px, x + half, base), GONE, fill_opacity=0.45)
                 sketch.label([complex(x, base - bar_px - 7)], str(self._loads[name]))
@@ -225,7 +225,7 @@ def _label(row: Row) -> str:
 
 
 def _draw_cells(sketch: Sketch, row: Row, y: float, xs: Mapping[str, float], width: float) -> None:
-    """Draw a row's marks. An arrow leads from a former holder to its replacement, or names it if a mark is between."""
+    """Draw a row's marks. An arrow leads from a former holder to its replacement, and passes under other tiles."""
     targets = [node for node, mark in row.marks.items() if mark in ("new", "planned")]
     for node, mark in row.marks.items():
         at = complex(xs[node], y)
@@ -233,19 +233,19 @@ def _draw_cells(sketch: Sketch, row: Row, y: float, xs: Mapping[str, float], wid
             _draw_mark(sketch, at, mark, node, width)
             continue
         low, high = sorted((xs[node], xs[targets[0]]))
-        if not any(low < xs[other] < high for other in row.marks):
-            _draw_move(sketch, at, complex(xs[targets[0]] + math.copysign(width / 2 + 1, at.real - xs[targets[0]]), y))
-        elif text_px(f"→{targets[0]}") <= width + 2:
-            sketch.text(at.real, y, f"→{targets[0]}", MUTED, "middle")
+        side = math.copysign(1, at.real - xs[targets[0]])
+        end = complex(xs[targets[0]] + side * width / 2, y)
+        if any(low < xs[other] < high for other in row.marks):
+            _draw_move(sketch, [at, at + 8.2j - 6 * side, end + 8.2j - width / 2 * side])
         else:
-            _draw_mark(sketch, at, mark, node, width)
+            _draw_move(sketch, [at, end + side])
 
 
-def _draw_move(sketch: Sketch, start: complex, end: complex) -> None:
-    direction = (end - start) / abs(end - start)
-    sketch.dot(start, 5, MUTED)
-    sketch.line(start, end - 4 * direction, MUTED, 1.1)
-    sketch.tip(end, direction, MUTED)
+def _draw_move(sketch: Sketch, points: Sequence[complex]) -> None:
+    direction = (points[-1] - points[-2]) / abs(points[-1] - points[-2])
+    sketch.dot(points[0], 5, MUTED)
+    sketch.path(polyline([*points[:-1], points[-1] - 4 * direction]), MUTED, 1.1)
+    sketch.tip(points[-1], direction, MUTED)
 
 
 def _draw_mark(sketch: Sketch, at: complex, mark: str, name: str, width: float) -> None:
@@ -253,7 +253,7 @@ def _draw_mark(sketch: Sketch, at: complex, mark: str, name: str, width: float) 
         strokes = (polyline([at - corner, at + corner]) for corner in (3.5 + 3.5j, 3.5 - 3.5j))
         sketch.path("".join(strokes), DROP, 2)
     elif mark == "former":
-        _draw_move(sketch, at - 7, at + 9)
+        _draw_move(sketch, [at - 7, at + 9])
     else:
         fill, stroke = TILES[mark]
         style = {

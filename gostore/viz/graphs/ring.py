@@ -65,6 +65,8 @@ class RingPicture:
         ranking = list(shares.items())
         (largest, most), (smallest, least) = ranking[0], ranking[-1]
         more = f"The ring has {plural(len(self._tokens), 'arc')} (ranges of hashes). Each belongs to one node."
+        if scene.is_estimated:
+            more = "The ring is the range of all hashes. Each arc of it belongs to one node."
         if name := scene.selected:
             self._subjects = [name]
             state = "removed" if scene.is_removed(name) else scene.faults.get(name)
@@ -136,7 +138,7 @@ class RingPicture:
         arcs = arcs or [(one.turn - one.share, one.turn) for one in self._tokens if one.node in self._subjects]
         if not discs:
             self._draw_subject(sketch, dial, arcs)
-        elif self._moves:
+        elif self._moves or self._scene.selected or self._color == DROP:
             sketch.path("".join(dial.arc(start, end, 11, 4) for start, end in arcs), INK, 3)
         bar_colors = (
             {token.node: token.color for token in self._tokens} if discs else dict.fromkeys(self._subjects, self._color)
@@ -150,12 +152,13 @@ class RingPicture:
         draw_bars(sketch, panel, bars, self._change_title, self._kind)
 
     def _describe_tokens(self) -> str:
-        placement = self._scene.cluster.snapshot["placement"]
-        counts = set(Counter(token.node for token in self._tokens).values())
-        if len(counts) == 1:
-            tokens = plural(counts.pop(), "token")
-            return f"Each node has {tokens} (its points on the ring). A token owns the arc before it."
-        return f"The class {fit(placement, 120)} places the keys. If it lists no arcs, they are estimated from samples."
+        if self._scene.is_estimated:
+            placement = fit(self._scene.cluster.snapshot["placement"], 120)
+            return f"The class {placement} places the keys. Its arcs and shares are estimated from samples."
+        counts = [*Counter(token.node for token in self._tokens).values()]
+        amount = plural(max(counts), "token")
+        amount = amount if min(counts) == max(counts) else f"{min(counts):,} to {amount}"
+        return f"Each node has {amount} (its points on the ring). A token owns the arc before it."
 
     def _draw_subject(self, sketch: Sketch, dial: Dial, arcs: Sequence[tuple[float, float]]) -> None:
         """Draw the subject in the centre, with a spoke to each of its arcs."""
@@ -171,14 +174,21 @@ class RingPicture:
         if 0 < len(arcs) <= SPOKES_MAX:
             middles = [(start + end) / 2 for start, end in arcs]
             spokes = (polyline([dial.at(turn, hub - dial.radius), dial.at(turn)]) for turn in middles)
-            sketch.path("".join(spokes), self._color, 0.7, stroke_opacity=0.4)
+            sketch.path("".join(spokes), self._color, 0.7, stroke_opacity=0.3)
         if arcs:
             sketch.path("".join(dial.arc(start, end, 0, 1.5) for start, end in arcs), self._color, BAND_PX)
         sketch.dot(dial.centre, 2 * hub, self._color, self._color, fill_opacity=0.08, stroke_opacity=0.6)
         x, y = dial.centre.real, dial.centre.imag
         sketch.text(x, y - 18, name, INK, "middle", size=14, bold=True)
         sketch.text(x, y + 3, verb + {0: "", 1: " this"}.get(len(arcs), " these"), INK, "middle", size=12)
-        sketch.text(x, y + 19, plural(len(arcs), "arc"), INK, "middle", size=12)
+        sketch.text(
+            x,
+            y + 19,
+            "arcs" if arcs[1:] and self._scene.is_estimated else plural(len(arcs), "arc"),
+            INK,
+            "middle",
+            size=12,
+        )
 
 
 def _shares_of(tokens: Sequence[Token]) -> dict[str, float]:

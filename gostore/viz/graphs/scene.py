@@ -7,8 +7,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.cluster.ring import sampled_ranges
 from gostore.viz.cluster.fault_causes import KILLED, cause_of_death, hidden_faults
 from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.networkx_graph import CLASSROOM
 from gostore.viz.cluster.state import DisplayState
 from gostore.viz.graphs.sketch import ACCENT
 from gostore.viz.graphs.wording import in_order
@@ -22,10 +24,12 @@ if TYPE_CHECKING:
 
 FAULTS: Final = ("down", "stopped", "paused", "cut off")
 """The states in which a node is out of service, in the words of the cluster's view."""
+SILENT: Final = "not answering"
+"""The word for a node that should answer this program, but has not."""
 NAMED_MAX: Final = 4
 CIRCUMSTANCES_MAX: Final = 2
 
-_PLURALS: Final = {"is": "are", "has": "have", "does": "do"}
+_PLURALS: Final = {"is": "are", "has": "have"}
 
 
 @dataclass(frozen=True)
@@ -54,14 +58,19 @@ class Scene:
 
     @cached_property
     def faults(self) -> dict[str, str]:
-        """The word for each faulty node. A *silent* one should answer, but has not."""
+        """The word for each faulty node."""
         faults = {}
         for name, state in self.cluster.states.items():
             if state in FAULTS and self.cluster.node(name)["state"] != "left":
                 faults[name] = state
             elif state in ("online", "suspected") and self.cluster.node(name).get("stale"):
-                faults[name] = "silent"
+                faults[name] = SILENT
         return faults
+
+    @cached_property
+    def is_estimated(self) -> bool:
+        """Whether the arcs of the ring's graph come from sampled keys, because the placement class lists none."""
+        return all(int(token, 16) + 1 in sampled_ranges() for token in self.graph)
 
     @property
     def is_split(self) -> bool:
@@ -78,7 +87,8 @@ class Scene:
     @cached_property
     def _colors(self) -> dict[str, str]:
         names = list(self.cluster.states)
-        return {name: color for name, (color, _) in zip(names, node_identities(names), strict=True)}
+        styles = node_identities(names, by_name=self.cluster.snapshot.get("name") == CLASSROOM)
+        return {name: color for name, (color, _) in zip(names, styles, strict=True)}
 
     @cached_property
     def changed(self) -> set[str]:
@@ -107,7 +117,7 @@ class Scene:
         if self.is_removed(name):
             return "has been removed" if earlier not in (None, "stopped") else ""
         if fault := self.faults.get(name):
-            return "does not answer" if fault == "silent" else f"is {fault}"
+            return f"is {fault}"
         if state in ("starting", "joining", "leaving"):
             return f"is {state}"
         if earlier in ("starting", "joining"):

@@ -12,7 +12,7 @@ from gostore.viz.palette import GONE, INK, MUTED
 
 ROW_PX_MIN: Final = 13.5
 ROW_PX_MAX: Final = 26
-TITLE_PX: Final = 2 * NOTE_PX + 4
+TITLE_PX: Final = 3 * NOTE_PX
 EVEN_PX: Final = 20
 NAME_PX_MAX: Final = 76
 NUMBER_PX: Final = 56
@@ -51,8 +51,8 @@ def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str, 
     sketch.text(numbers_x, top - 10, "share of the ring" + " now" * bool(change_title), MUTED, "end")
     for number, words in enumerate(change_title.split(" ", 1) if change_title else ()):
         sketch.text(box.right, top - 10 + NOTE_PX * (number - 1), words, ACCENT, "end")
-    if kind == "join":  # The first row is the new node's, which has given nothing.
-        swatch = Box(box.right - 14, top + 2, box.right, top + min(pitch - 2, 12))
+    if kind == "join":
+        swatch = Box(box.right - 14, top - 42, box.right, top - 33)
         sketch.rect(swatch, ACCENT, ACCENT, fill_opacity=0.1, stroke_dasharray="2 1.5")
     half = min(7, pitch / 2 - 2)
     for number, bar in enumerate(shown):

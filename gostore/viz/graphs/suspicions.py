@@ -42,14 +42,17 @@ class SuspicionsPicture:
                 f"{next(iter(vertices))} is the only node, so it has nobody to tell.",
                 "Add a node to see news spread.",
             )
-        cause = scene.cause(name for name in scene.faults if vertices[name]["state"] == "online")
-        head = f"{cause}. There is no news of it yet." if cause else "No news is spreading."
+        unnoticed = [name for name in scene.faults if vertices[name]["state"] == "online"]
+        cause = scene.cause([*unnoticed, *scene.cluster.named("cut off")])
+        news = "There is no news of it yet." if unnoticed else "No news is spreading."
+        head = f"{cause}. {news}" if cause else news
         if not scene.graph.edges and scene.faults:
             return head, "What the nodes believe is unknown."
         # A node that is cut off suspects all others, which says little about them.
-        counts = Counter(subject for _, subject in self._doubts)
+        deciding = vertices.keys() if scene.is_split else vertices.keys() - scene.faults.keys()
+        counts = Counter(subject for doubter, subject in self._doubts if doubter in deciding)
         if not counts:
-            return head, "No node that answers suspects another."
+            return head, "Only faulty nodes suspect others." if self._doubts else "No node suspects another."
         name = max(counts, key=lambda name: (name in scene.faults, counts[name]))
         verdict = "The master has not decided yet." if scene.cluster.master else "There is no master to decide."
         return head, f"{name} is suspected by {plural(counts[name], 'node')}. {verdict}"

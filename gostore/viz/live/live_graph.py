@@ -55,6 +55,7 @@ from gostore.viz.film.playback import Shot
 from gostore.viz.graphs.layouts import drawing_of, lay_out, tell
 from gostore.viz.graphs.rumour_report import RumourReport
 from gostore.viz.graphs.scene import Scene
+from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.controller import SIGHT_S, SNAPSHOT_REST_S, LiveViewController, checked_interval_s
 from gostore.viz.live.key_markers import Mark, file_mark, key_mark, shown_mark
 from gostore.viz.live.periodic import pump_of_view
@@ -97,9 +98,10 @@ class LiveGraphView(GraphView, LiveViewController):
     """The latest rumour that the view has begun to play by itself."""
     _episode: tuple[Moment, Moment] | None = None
     """The last moment before the present episode, and the latest."""
-    _own_graph: nx.Graph | None = None
-    """The store's graph that the view has read itself, unless the user has assigned one since."""
-    _is_assigning = False
+    _read: nx.Graph | None = None
+    """The store's graph that the view has just read, until it is drawn."""
+    _is_own_graph = False
+    """Whether the view has read the shown graph from the store, as opposed to one that the user has made."""
     _wants_vertices = False
 
     def __init__(self, cluster: Any, graph: Any, *, layout: Any, dock: bool, update_s: float | None) -> None:
@@ -329,8 +331,10 @@ class LiveGraphView(GraphView, LiveViewController):
             finally:
                 ended_s = time.monotonic()
             self.error, self._problem = None, {}
-            self._own_graph = graph if self._kind else None
-            self._is_assigning = True
+            if self._kind and (snapshot := self._reader.snapshot) is not None and snapshot is not self._polled:
+                self._snapshot = with_process_states(dict(snapshot), cluster)  # Another view has polled meanwhile.
+                self._moment = moment_of(self._snapshot, self._recent_past())
+            self._read = graph if self._kind else None
             self.graph = graph
             self._play_rumour()
         except Exception as error:  # The user's function may raise anything, and the view shows it.
@@ -340,7 +344,6 @@ class LiveGraphView(GraphView, LiveViewController):
                 self._publish_picture()
         finally:
             self._asked_s = None
-            self._is_assigning = False
             LIVE_READER.reset(token)
         return ended_s - begun_s
 
@@ -350,8 +353,7 @@ class LiveGraphView(GraphView, LiveViewController):
         self._publish_picture()
 
     def _show_graph(self, graph: nx.Graph) -> None:
-        self._own_graph = self._own_graph if self._is_assigning else None
-        self._is_assigning = False  # An observer may assign another graph.
+        read, self._read = self._read, None
 
         def draw() -> Picture:
             picture = self._picture_of(graph)
@@ -361,8 +363,11 @@ class LiveGraphView(GraphView, LiveViewController):
         if self._moment is None:
             self._marked = draw(), _graph_ring(graph)
             return
-        self._episode = self._changes.advance(graph, self._moment, draw)
-        self._news = self._news_in(graph) if self._kind == "gossip" else None
+        episode = self._changes.advance(graph, self._moment, draw)
+        with self._drawing:
+            self._episode = episode
+            self._is_own_graph = graph is read
+            self._news = self._news_in(graph) if self._kind == "gossip" else None
         if self._news is None and self._played is not None:
             self._close_walkthrough()
         self._lay_out()
@@ -389,7 +394,7 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _scene(self) -> Scene | None:
         """Return the facts for a picture of the store's own graph, or None if another graph is shown."""
-        if self._store is None or self._episode is None or self._episode[1].graph is not self._own_graph:
+        if self._store is None or self._episode is None or not self._is_own_graph:
             return None
         activity = self._store.activity
         before, now = self._episode
@@ -434,8 +439,9 @@ class LiveGraphView(GraphView, LiveViewController):
         return {"received": moved.count("new"), "given up": moved.count("gone")}
 
     def _switch_drawing(self, *, wants_vertices: bool) -> None:
-        self._wants_vertices = wants_vertices
-        self._lay_out()
+        with self._updating:
+            self._wants_vertices = wants_vertices
+            self._lay_out()
 
     def _tell_unknown(self) -> None:
         """Keep the headline of the last picture of the store's graph from passing for the present."""
@@ -509,6 +515,8 @@ class LiveGraphView(GraphView, LiveViewController):
         if not any(node["name"] in self.graph for node in self._snapshot["nodes"]):
             self._rumour = None
             raise NotSupported('this graph has no vertices for the nodes; use cluster.view("gossip")')
+        if self._can_sketch and self._kind != "gossip":
+            self._switch_drawing(wants_vertices=True)  # Only that drawing has the nodes' vertices.
         if (scene := self._scene()) is not None and scene.rumour is not None:
             report = RumourReport(scene, scene.rumour)
             steps = [step | {"head": report.count_heard(count)} for count, step in enumerate(walkthrough["steps"], 1)]
@@ -530,11 +538,12 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _pick(self, kind: str, name: str) -> None:
         """Follow what the user has clicked, or nothing if that is followed already."""
-        self._locator = None
         row = "members" if kind == "node" else "files"
-        self._selection = Selection(name, row) if kind and self._selection.text_in(row) != name else Selection()
-        self._marks = self._followed_marks()
-        self._lay_out()
+        with self._updating:
+            self._locator = None
+            self._selection = Selection(name, row) if kind and self._selection.text_in(row) != name else Selection()
+            self._marks = self._followed_marks()
+            self._lay_out()
         self._nudge_siblings()
 
     def _look_up(self, text: str, container: str | None) -> Selection:
@@ -562,6 +571,7 @@ class LiveGraphView(GraphView, LiveViewController):
     def _set_mark(self, mark: Mark | None) -> None:
         if mark is not None:
             self._check_subject("files" if "chunks" in mark else "database" if "shard" in mark else None)
+            self._selection = Selection() if self._selection.row == "members" else self._selection
             self._draw_snapshot(POLL_S)
 
     def _followed_marks(self) -> list[Mark]:
@@ -572,6 +582,9 @@ class LiveGraphView(GraphView, LiveViewController):
             marks = _marks_of(view, self._store)
             if self._kind == "replicas":  # A bare position on the ring has no data.
                 marks = [mark for mark in marks if mark.keys() & {"shard", "chunks", "error"}]
+            for mark in marks:  # A path has many spellings, and the graph only one.
+                file = self._store.file(mark["name"]) if "chunks" in mark else None
+                mark["name"] = mark["name"] if file is None else file.path
             if marks:
                 return marks
         return []

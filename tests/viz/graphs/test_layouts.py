@@ -124,6 +124,8 @@ def test_following_reaches_a_folded_file_and_a_click_selects(start):
         assert not view.picture["story"]["head"].startswith(words)
         view.follow("n2")
         assert read(view).story.startswith(words)
+    ring.show_key("dave")
+    assert "dave" in read(ring).story
     with pytest.raises(NotSupported):
         gossip.follow("/f1")
 
@@ -199,6 +201,51 @@ def test_a_flood_of_suspicions_does_not_hide_the_news(start):
     assert read(gossip).rest() == before
 
 
+def test_a_fault_that_is_repaired_and_known_is_no_cause_and_no_missing_news(start):
+    cluster, _, replicas, gossip = start(6, files=8)
+    cluster.faults.kill_sync("n6")
+    cluster.wait_settled_sync()
+    cluster.faults.heal_sync()
+    assert "No news is spreading" in read(gossip).story
+    read(replicas)
+    cluster.faults.kill_sync("n5")
+    assert read(replicas).story.startswith("n5 is down, so")
+
+
+def test_a_followed_file_reports_its_absent_chunks_however_its_path_is_spelled(start):
+    cluster, _, replicas, _ = start(4, ring={"replicas": 1}, fs={"chunk_size_bytes": 65_536})
+    cluster.fs.write_sync("/big", b"".join(bytes([part]) * 65_536 for part in range(6)))
+    holders = [chunk["held"][0] for chunk in cluster.locate_file_sync("/big")["chunks"]]
+    victim = max(holders)
+    replicas.follow("//big")
+    cluster.faults.kill_sync(victim)
+    assert read(replicas).story.startswith(f"No available node holds {holders.count(victim)} of the 6 chunks of /big.")
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_connected_program_gets_the_three_pictures():
+    with gs.launch(3, db={"shards": 2}) as cluster, gs.connect(cluster.path) as remote, ExitStack() as stack:
+        cluster.fs.write_sync("/a", bytes(20_000))
+        cluster.wait_settled_sync()
+        views = [stack.enter_context(closing(remote.view(kind))) for kind in KINDS]
+        assert "owns the most" in read(views[0]).story
+        assert "The only file has 3 copies" in read(views[1]).story
+        cluster.faults.kill_sync("n3")
+        cluster.wait_state_sync("n3", "offline", 120)
+        cluster.wait_until_sync(lambda _: all("n3 is down" in read(view).story for view in views), 120)
+
+
+@pytest.mark.parametrize("log", [gs.algorithms.MultiPaxos, pytest.param(gs.algorithms.Raft, marks=pytest.mark.slow)])
+def test_the_replicas_work_on_a_users_log(start, log):
+    cluster, _, replicas, _ = start(4, policies={"replication": log})
+    assert read(replicas).story.startswith("All 2 shards have 3 copies.")
+    victim = cluster.snapshot_sync()["health"]["shards"][0]["holders"][0]
+    cluster.faults.kill_sync(victim)
+    cluster.sleep_sync(5)
+    assert read(replicas).story.startswith(f"{victim} is down, so")
+
+
 def test_a_partition_without_a_majority_is_named(start):
     cluster, *views = start(3, files=2)
     cluster.faults.partition_sync(["n1"], ["n2"], ["n3"])
@@ -241,12 +288,14 @@ def test_a_button_switches_to_the_vertices_which_alone_have_a_limit(start, monke
 
 
 def test_an_assigned_graph_or_a_pulse_gets_the_drawing_of_vertices(start):
-    _, ring, _, gossip = start(3)
+    _, ring, replicas, gossip = start(3)
     ring.graph = nx.path_graph(2)
     assert [node["id"] for node in ring.picture["nodes"] if node.get("change") != "gone"] == ["0", "1"]
     assert "owns the most" in read(ring).story
     gossip.pulse("n1", "n2")
     assert len(gossip.picture["nodes"]) == 3
+    replicas.follow_rumour()
+    assert "n1" in [node["id"] for node in replicas.picture["nodes"]]
 
 
 @pytest.mark.slow

@@ -97,13 +97,15 @@ export class SketchLayer {
   /** Replace the areas that select a node or a file, and keep the keyboard's focus. @param {Target[]} targets */
   drawTargets(targets) {
     const hadFocus = this.targets.matches(":focus-within");
-    const focused = this.targets.querySelector("[tabindex='0']")?.getAttribute("data-node");
+    const index = [...this.targets.children].findIndex((element) => element.matches("[tabindex='0']"));
+    const focused = this.targets.children[index]?.getAttribute("data-node");
     const elements = targets.map(([kind, name, x, y, width, height]) => {
       const about = { class: "gs-target", role: "button", tabindex: -1, "data-kind": kind, "data-node": name };
       return svg("rect", { x, y, width, height, rx: 3, ...about }, svg("title", {}, name));
     });
     this.targets.replaceChildren(...elements);
-    const current = elements.find((element) => element.dataset.node === focused) ?? elements[0];
+    const sameName = elements.filter((element) => element.dataset.node === focused);
+    const current = sameName.includes(elements[index]) ? elements[index] : (sameName[0] ?? elements[0]);
     if (current) put(current, { tabindex: 0 });
     if (hadFocus) current?.focus({ preventScroll: true });
   }
