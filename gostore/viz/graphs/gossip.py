@@ -39,7 +39,7 @@ class GossipPicture:
         is_traced = all(source in report.times for source in list(report.sources.values())[1:])
         legend = "Arrows show who told whom. " + ("Each is one hop." if is_traced else "Dashed: the path is not known.")
         bottom = sketch.footnotes([*report.notes(), legend])
-        for reason in reversed(report.missed):
+        for reason in sorted(report.missed, key=lambda reason: reason != CUT_OFF):
             bottom = self._draw_missed(sketch, reason, bottom) - 4
             if reason == CUT_OFF:
                 bottom = _draw_wall(sketch, bottom)

@@ -84,18 +84,18 @@ class ReplicasPicture:
         sketch.text(right, HEAD_PX - 10, "copies", MUTED, "end")
         sketch.line(complex(MARGIN, HEAD_PX), complex(right, HEAD_PX), MUTED, 0.8)
         is_mixed = any(row.name not in self._data.followed for row in shown)
-        for number, row in enumerate(shown):
-            middle = HEAD_PX + row_px * (number + 0.5)
+        rows = {HEAD_PX + row_px * (number + 0.5): row for number, row in enumerate(shown)}
+        for number, (middle, row) in enumerate(rows.items()):
             box = Box(MARGIN, middle - row_px / 2, right, middle + row_px / 2)
             self._draw_ends(sketch, row, box, left)
             is_continued = row.name in [one.name for one in shown[number + 1 : number + 2]]
             sketch.path(f"M{MARGIN} {box.bottom:.0f}H{right:.0f}", LINE, 0.4 if is_continued else 1.2)
             if is_mixed and row.name in self._data.followed:
                 sketch.rect(box, ACCENT, fill_opacity=0.08)
-            if is_table:
-                _draw_cells(sketch, row, middle, xs, min(pitch - 2, name_px + 14))
-            else:
+            if not is_table:
                 self._draw_list(sketch, row, complex(left, middle), right - COPIES_PX, name_px + 14)
+        if is_table:
+            _draw_cells(sketch, rows, xs, min(pitch - 2, name_px + 14))
         if folded:
             sketch.text(MARGIN, y + row_px / 2, self._sum_up(folded), MUTED)
             y += row_px
@@ -224,21 +224,24 @@ def _label(row: Row) -> str:
     return row.name + _suffix(row)
 
 
-def _draw_cells(sketch: Sketch, row: Row, y: float, xs: Mapping[str, float], width: float) -> None:
-    """Draw a row's marks. An arrow leads from a former holder to its replacement, and passes under other tiles."""
-    targets = [node for node, mark in row.marks.items() if mark in ("new", "planned")]
-    for node, mark in row.marks.items():
-        at = complex(xs[node], y)
-        if mark != "former" or len(targets) != 1:
-            _draw_mark(sketch, at, mark, node, width)
-            continue
-        low, high = sorted((xs[node], xs[targets[0]]))
-        side = math.copysign(1, at.real - xs[targets[0]])
-        end = complex(xs[targets[0]] + side * width / 2, y)
-        if any(low < xs[other] < high for other in row.marks):
-            _draw_move(sketch, [at, at + 8.2j - 6 * side, end + 8.2j - width / 2 * side])
-        else:
-            _draw_move(sketch, [at, end + side])
+def _draw_cells(sketch: Sketch, rows: Mapping[float, Row], xs: Mapping[str, float], width: float) -> None:
+    """Draw the marks of the rows at these heights. An arrow leads from a former holder to its replacement."""
+    moves = []
+    for y, row in rows.items():
+        targets = [xs[node] for node, mark in row.marks.items() if mark in ("new", "planned")]
+        for node, mark in row.marks.items():
+            at = complex(xs[node], y)
+            if mark != "former" or len(targets) != 1:
+                _draw_mark(sketch, at, mark, node, width)
+                continue
+            low, high = sorted((at.real, targets[0]))
+            forward = math.copysign(1, targets[0] - at.real)
+            is_blocked = any(low < xs[other] < high for other in row.marks)
+            detour = [at + 8.2j + 6 * forward, complex(targets[0], y + 8.2)]
+            moves.append([at, *(detour if is_blocked else [complex(targets[0] - forward * (width / 2 + 1), y)])])
+    sketch.begin_layer()
+    for points in moves:
+        _draw_move(sketch, points)
 
 
 def _draw_move(sketch: Sketch, points: Sequence[complex]) -> None:
