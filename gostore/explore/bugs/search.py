@@ -108,10 +108,8 @@ class BugSearch:
         exhaustive = self._search_exhaustively()
         if exhaustive.violation or exhaustive.stopped == INTERRUPTED:
             return exhaustive
-        if self._instances.is_fixed and self._runs == math.inf and exhaustive.complete and exhaustive.vacuous == IDLE:
-            if not self._instances.subject.sometimes:
-                return exhaustive  # No random run could take a step either.
-            self._runs = 1  # Only random runs look for witnesses, and all of them would be alike.
+        if self._runs == math.inf and self._is_idle(exhaustive):
+            self._runs = 1
         reports: list[Report] = []
         deadlines = DeadlineStage(self._sampler)
         try:
@@ -138,6 +136,14 @@ class BugSearch:
             exhaustive, instances, deadlines, self._seed, stopped, wall_s, runs_min=self._runs_so_far, problem=problem,
             omitted=list(self._instances.omitted()),
         )  # fmt: skip
+
+    def _is_idle(self, exhaustive: Exploration) -> bool:
+        """Return whether no run can take a step, whatever the nodes draw, so that one run shows as much as many."""
+        is_exact = exhaustive.complete and exhaustive.checked.approximations == ((Cause.VACUOUS, IDLE),)
+        if not (is_exact and self._instances.is_fixed):
+            return False
+        # Only random runs look for witnesses, and a rare start may be one.
+        return not self._instances.subject.sometimes or exhaustive.distinct_states == 1
 
     def _search_exhaustively(self) -> Exploration:
         limit_s = min(EXHAUSTIVE_SHARE * self._limit_s, EXHAUSTIVE_S_MAX)

@@ -170,8 +170,37 @@ def is_empty(nodes):
 
 def test_the_search_ends_at_once_if_nothing_can_happen():
     result = gs.find_bugs(gs.Specification(Door, 3, check="lock"), limit_s=10, jobs=1)
-    assert (result.outcome, result.checked.seen.get("executions", 0)) == ("inconclusive", 0)
+    assert (result.outcome, result.complete, result.checked.seen["executions"]) == ("inconclusive", False, 1)
     assert "nothing happens without requests" in str(result).splitlines()[0]
     witness = gs.find_bugs(gs.Specification(Door, 3, sometimes=is_empty), limit_s=10, jobs=1)
     assert witness.checked.seen["executions"] <= 2
     assert gs.find_bugs(gs.Specification(Door, 3, check="lock"), runs=7, jobs=1).checked.seen["executions"] == 7
+
+
+class RarelyStarts:
+    has_heard = False
+
+    def on_start(self):
+        if self.me.random.randrange(10**6) % 211 == 77:
+            self.me.send(self.me.peers[0], "hello")
+
+    def on_message(self, sender, message):
+        self.has_heard = True
+
+
+class RollsADie:
+    def on_start(self):
+        self.roll = self.me.random.randint(1, 6)
+
+
+def nobody_has_heard(nodes):
+    return not any(node.has_heard for node in nodes.values())
+
+
+def all_have_a_six(nodes):
+    return all(node.roll == 6 for node in nodes.values())
+
+
+def test_the_search_goes_on_if_another_draw_could_make_something_happen():
+    assert gs.find_bugs(gs.Specification(RarelyStarts, 2, always=nobody_has_heard), jobs=1).outcome == "violated"
+    assert gs.find_bugs(gs.Specification(RollsADie, 2, sometimes=all_have_a_six), jobs=1).witnesses
