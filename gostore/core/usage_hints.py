@@ -6,6 +6,7 @@ import functools
 import inspect
 import types
 from collections.abc import Callable, Collection, Generator, Mapping, Sequence
+from difflib import get_close_matches
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, ParamSpec, Self, TypeVar, cast
 
@@ -181,8 +182,17 @@ def raise_missing_attribute(owner: object, name: str, hint: str) -> NoReturn:
         # Python also calls __getattr__ if a property has raised AttributeError. Reading it again shows that error.
         object.__getattribute__(owner, name)
     message = f"{type(owner).__name__!r} object has no attribute {name!r}"
-    # With ``obj``, Python's traceback would add its own suggestion, such as lock for unlock.
-    raise AttributeError(f"{message}; {hint}" if hint else message, name=name)
+    # Python's traceback suggests any similar member of ``obj``, such as lock for unlock.
+    obj = None if hint and _only_resembles(name, frozenset(dir(owner))) else owner
+    raise AttributeError(f"{message}; {hint}" if hint else message, name=name, obj=obj)
+
+
+@functools.lru_cache(maxsize=256)
+def _only_resembles(name: str, members: frozenset[str]) -> bool:
+    """Return whether ``name`` is similar to one of the ``members``, but misspells none."""
+    # Python allows changes in about a third of the letters.
+    near = [one for one in members if abs(len(one) - len(name)) <= (len(one) + len(name) + 3) // 6]
+    return bool(get_close_matches(name, near, 1)) and not misspelled_members(name, members)
 
 
 def suggests_keywords(function: F) -> F:

@@ -35,7 +35,7 @@ def lazy(
             try:
                 return old_attribute(package, name)
             except AttributeError as error:
-                raise AttributeError(f"{error}; {_hint(name, homes)}", name=name) from None
+                raise AttributeError(f"{error}; {_hint(name, homes)}") from None
         home = homes[name]
         try:
             module = importlib.import_module(home)

@@ -79,3 +79,12 @@ def test_the_traceback_adds_no_suggestion_of_its_own(code):
     traceback = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False).stderr
     assert code.partition(".")[2] in traceback
     assert "did you mean" not in traceback.lower()
+
+
+@pytest.mark.parametrize("code", ["db.delte", "db.put", "db._private", "cluster.nonsense", "gs.nonsense"])
+def test_the_error_has_the_object_and_the_name_as_usual(code, names):
+    owner, name = code.split(".")
+    with pytest.raises(AttributeError) as raised:
+        getattr(names[owner], name)
+    assert raised.value.obj is names[owner]
+    assert raised.value.name == name
