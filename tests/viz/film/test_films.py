@@ -55,7 +55,7 @@ def test_a_film_tells_every_step_and_the_end(view):
 def test_the_live_headline_follows_the_steps_and_offers_a_replay(view):
     view.next_event()
     assert view.picture["story"]["head"] == "n1 receives wave from n0, sends wave to n2."
-    assert "idle (1), reached (2)" in view.picture["story"]["more"]
+    assert "idle (n2), reached (n0 and n1)" in view.picture["story"]["more"]
     assert not view.picture["is_finished"]
     view.step(5)
     assert view.picture["is_finished"]
