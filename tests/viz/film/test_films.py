@@ -306,7 +306,7 @@ def test_the_stored_picture_keeps_the_moment_at_which_two_nodes_share_a_colour()
     with gs.simulate(Relay, 3, latency=0.1) as cluster, closing(cluster.view(color=role)) as view:
         for _ in range(60):
             view.step(0.1)
-        assert "chosen (2)" in stored_animation(view._past_frames())
+        assert re.search(r"chosen \(n\d and n\d\)", stored_animation(view._past_frames()))
 
 
 def test_the_store_is_filmed_also_if_its_view_opens_after_the_crash():
