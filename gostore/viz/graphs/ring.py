@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from gostore.core.plural import plural
 from gostore.viz.cluster.headline import names_of
+from gostore.viz.cluster.state import DisplayState
 from gostore.viz.cluster.svg_text import text_px
 from gostore.viz.graphs.dial import BAND_PX, Dial, Token, next_token, tokens_of
 from gostore.viz.graphs.key_walk import KeyWalk
@@ -45,7 +46,7 @@ class RingPicture:
     def __init__(self, scene: Scene) -> None:
         self._scene = scene
         self._tokens = tokens_of(scene.graph)
-        self._shares = _shares_of(self._tokens)
+        self._shares = _shares_of(self._tokens, scene.cluster)
         self._walk = KeyWalk(scene, self._tokens) if scene.marks and "ticks" in scene.marks[0] else None
         self._color = ACCENT
         self._subjects: list[str] = []
@@ -86,7 +87,7 @@ class RingPicture:
         old = tokens_of(scene.before)
         self._moves = _moves_between(old, self._tokens)
         if self._moves:
-            return self._tell_move(_shares_of(old))
+            return self._tell_move(_shares_of(old, scene.earlier))
         self._subjects = [largest]
         if scene.is_split:
             more = f"{scene.cause()}, so the ring cannot change."
@@ -126,11 +127,12 @@ class RingPicture:
             panel = Box(MARGIN, dial.centre.imag + dial.radius + 12, sketch.width - MARGIN, bottom)
         else:
             panel = Box(dial.centre.real + dial.radius + 24, 2, sketch.width - MARGIN, bottom)
-        if self._walk is not None and not dial.disc_width(self._tokens):
+        has_discs = not self._scene.is_estimated and dial.disc_width(self._tokens)
+        if self._walk is not None and not has_discs:
             self._walk.draw_inside(sketch, bottom)
             return
         dial.draw_band(sketch)
-        discs = dial.draw_tokens(sketch, self._tokens, self._scene.faults) if dial.disc_width(self._tokens) else {}
+        discs = dial.draw_tokens(sketch, self._tokens, self._scene.faults) if has_discs else {}
         if self._walk is not None:
             self._walk.draw(sketch, dial, panel, discs)
             return
@@ -191,9 +193,10 @@ class RingPicture:
         )
 
 
-def _shares_of(tokens: Sequence[Token]) -> dict[str, float]:
-    """Return each node's share of the ring, beginning with the largest."""
-    shares: dict[str, float] = defaultdict(float)
+def _shares_of(tokens: Sequence[Token], cluster: DisplayState) -> dict[str, float]:
+    """Return each node's share of the ring, beginning with the largest. A user's class may give a node nothing."""
+    members = (name for name in cluster.named("online") if cluster.node(name)["state"] == "online")
+    shares: dict[str, float] = defaultdict(float, dict.fromkeys(members, 0.0))
     for token in tokens:
         shares[token.node] += token.share
     return dict(sorted(shares.items(), key=lambda item: -item[1]))

@@ -274,6 +274,17 @@ def test_the_ring_of_a_users_class_claims_no_tokens_and_no_minimal_move(start):
     assert "The class Modulo has chosen" in read(ring).story
 
 
+class FirstNodes(Modulo):
+    def owners(self, key):
+        return self.names[: self.replicas]
+
+
+def test_a_node_to_which_a_users_class_gives_nothing_has_a_bar(start):
+    _, ring, *_ = start(4, placement=FirstNodes)
+    words = read(ring).words
+    assert (words.count("0.0 %"), "even share: 1/4 = 25.0 %" in words) == (3, True)
+
+
 def test_a_button_switches_to_the_vertices_which_alone_have_a_limit(start, monkeypatch):
     cluster, ring, replicas, _ = start(3, files=3)
     cluster.add_node_sync()
