@@ -24,6 +24,8 @@ TOKEN: Final = re.compile(
 )
 """A date, a random identifier or a number: the unit in which two texts may differ."""
 
+_PORT_OR_IDENTIFIER: Final = re.compile(r"[0-9a-f]{4,}")
+
 _Paths = list[tuple[list[str], str]]
 
 
@@ -75,7 +77,10 @@ class Notes:
             if round(value, 5) != value:  # A round number, such as 0.5, could be the user's.
                 self.readings.append(value)
         elif (value or before) and (tokens := TOKEN.findall(str(value))):
-            self.values.append((tokens[-1], before, after))
+            # A text may lack a varying part, as do the host "127.0.0.1" and the root directory's ETag "1-root".
+            is_usual = isinstance(value, str) and not _PORT_OR_IDENTIFIER.fullmatch(tokens[-1])
+            if before or not is_usual:
+                self.values.append((tokens[-1], before, after))
 
     def add_result(self, runner: object, result: object, varying: Varying) -> None:
         """Note a result, if notes are wanted. That of a simulation is noted as one in which nothing varies."""

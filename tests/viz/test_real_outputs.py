@@ -79,6 +79,12 @@ def test_a_simulated_or_stored_value_is_compared_although_it_equals_a_report(run
     assert not passes(status(2, epoch=5), status(2))
 
 
+@pytest.mark.parametrize(("text", "number"), [("127.0.0.1", "0.1"), ("10.0.12.125", "12.125"), ("1-root", "1")])
+def test_a_constant_host_or_etag_excuses_no_number(text, number):
+    NOTES.add_result(REAL, {"name": text}, Varying(values="name"))
+    assert not passes("lost: 0.5", f"lost: {number}")
+
+
 def test_an_unusual_value_is_excused_anywhere_and_a_usual_one_only_between_its_words():
     for value in ("http://127.0.0.1:40123", 1.23456789012, 0.0, 0.5, None):
         NOTES.add_value(value)
