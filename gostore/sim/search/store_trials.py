@@ -339,7 +339,7 @@ class StoreTrialRunner(TrialRunner):
         failure = result._run.failure or result._run.error
         lines = [] if failure is None else result._run.program.log.lines.of_error(failure)
         values["_failed_line"] = lines[0] if lines else None
-        values["_lacks_expiry"] = self._has_met_lease and self.expiry is None
+        values["_lacks_expiry"] = self._has_met_lease and self.expiry is None and not is_scheduled
         return StoreSearchResult(**values, _begin_again=begin_again, call_coverage=self._coverage, _is_replay=is_replay)
 
     def _begin(self, seed: int | str, schedule: list[Any]) -> SimCluster:

@@ -126,6 +126,7 @@ def test_the_token_and_the_schedule_repeat_the_run_with_or_without_the_option():
         search(workload, schedule=found.schedule),
     ]
     assert [(replay.outcome, replay.checked.seen["runs"]) for replay in replays] == [("violated", 1)] * 3
+    assert not any("expiry=True" in replay._repr_html_() for replay in replays)
 
 
 @pytest.mark.slow
