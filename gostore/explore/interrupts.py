@@ -9,12 +9,13 @@ only where that is safe; otherwise the next check of the limits does. A second i
 from __future__ import annotations
 
 import signal
-import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
+
+from gostore.system.caller_signals import ended_by_alarm, handlers_wrapped
 
 if TYPE_CHECKING:
     from gostore.explore.result import Exploration
@@ -31,27 +32,20 @@ class Interrupts:
         self.has_occurred = False
         self._signals = 0
         self._is_allowed = False
-        self._previous: Any = None
 
     def run(self, work: Callable[[], Exploration]) -> Exploration:
         """Return ``work()``, whose ``stopped`` reports any interrupt, even one after the search's last check.
 
         If a first interrupt ends ``work``, it is called again, and must then return at once.
         """
-        self._previous = signal.getsignal(signal.SIGINT)
-        is_handled = callable(self._previous) and threading.current_thread() is threading.main_thread()
-        try:
-            if is_handled:
-                signal.signal(signal.SIGINT, self._handle)
-            result = work()
-        except KeyboardInterrupt:
-            if self._signals > 1:
-                raise
-            self.has_occurred = True
-            result = work()
-        finally:
-            if is_handled:
-                signal.signal(signal.SIGINT, self._previous)
+        with handlers_wrapped([signal.SIGINT], self._handle), ended_by_alarm(self._record):
+            try:
+                result = work()
+            except KeyboardInterrupt:
+                if self._signals > 1:
+                    raise
+                self._record()
+                result = work()
         # The handler records no further interrupt, so none can come after this check and be lost.
         return replace(result, stopped=INTERRUPTED) if self.has_occurred else result
 
@@ -70,11 +64,14 @@ class Interrupts:
         if self.has_occurred:
             raise KeyboardInterrupt
 
-    def _handle(self, number: int, frame: FrameType | None) -> None:
+    def _record(self) -> None:
         self.has_occurred = True
+
+    def _handle(self, previous: Callable[..., object], number: int, frame: FrameType | None) -> None:
+        self._record()
         self._signals += 1
         with suppress(KeyboardInterrupt):
-            self._previous(number, frame)  # for example, asyncio cancels its main task
+            previous(number, frame)  # for example, asyncio cancels its main task
         if self._signals > 1 or (self._is_allowed and not is_changing_process(frame)):
             raise KeyboardInterrupt
 

@@ -41,6 +41,7 @@ from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.clock_readings import ClockReadings
 from gostore.sim.machines.errors import BreakpointReached, SimulationError, seed_time_suffix
 from gostore.sim.machines.trace import Trace
+from gostore.system.caller_signals import ended_by_alarm
 from gostore.usercode.runtime import virtual_time
 
 if TYPE_CHECKING:
@@ -243,21 +244,22 @@ class Scheduler:
         if predicate is not None and predicate():
             return
         limit = sys.maxsize if count_max is None else self.count + count_max
-        with self.stepping():
-            while not self.halted and self.count < limit:
-                if self.count >= self._collect_at:
-                    self._collect()
-                if self.count >= self.break_at:
-                    raise BreakpointReached(f"stopped at event {self.count:,}", seed=self.seed, time_s=self.now)
-                # The inner loop stops at the smallest of these counts, even if a node never becomes idle.
-                self.count_stop = min(limit, self._collect_at, self.break_at)
-                if not self._step():
-                    break
-        self.predicate = None
-        if self.failure is not None:
-            failure = self.failure
-            self.failure = None
-            raise failure
+        with ended_by_alarm(self.halt):
+            with self.stepping():
+                while not self.halted and self.count < limit:
+                    if self.count >= self._collect_at:
+                        self._collect()
+                    if self.count >= self.break_at:
+                        raise BreakpointReached(f"stopped at event {self.count:,}", seed=self.seed, time_s=self.now)
+                    # The inner loop stops at the smallest of these counts, even if a node never becomes idle.
+                    self.count_stop = min(limit, self._collect_at, self.break_at)
+                    if not self._step():
+                        break
+            self.predicate = None
+            if self.failure is not None:
+                failure = self.failure
+                self.failure = None
+                raise failure
         if not self.halted and self.count < limit and self.pause_at < math.inf:
             self.now = max(self.now, self.pause_at)
 

@@ -11,8 +11,7 @@ import signal
 import threading
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
-from functools import partial
+from contextlib import contextmanager
 from types import FrameType, TracebackType
 from typing import Any, Final
 
@@ -22,6 +21,7 @@ from gostore.sim.machines.scheduler import Scheduler
 from gostore.sim.search.faulty_run import RunEnded
 from gostore.sim.search.result import Trial
 from gostore.sim.search.user_lines import is_user_frame
+from gostore.system.caller_signals import handlers_wrapped
 from gostore.usercode.runtime.error_reports import describe_user_error
 
 LOOP_REFUSALS: Final = 1_000
@@ -45,17 +45,11 @@ class SearchInterrupts:
     @contextmanager
     def handled(self) -> Iterator[None]:
         """Let an interrupt end a block in the present run or the next: quietly, or with the exception of a handler."""
-        is_main_thread = threading.current_thread() is threading.main_thread()
-        with ExitStack() as handlers:
-            try:
-                for number in signal.valid_signals() if is_main_thread else ():
-                    if callable(previous := signal.getsignal(number)):
-                        handler = partial(self._handle, previous)
-                        handlers.callback(_restore_handler, number, handler, previous)
-                        signal.signal(number, handler)
+        try:
+            with handlers_wrapped(signal.valid_signals(), self._handle):
                 yield
-            except KeyboardInterrupt:
-                self.has_occurred = True
+        except KeyboardInterrupt:
+            self.has_occurred = True
         if self._handler_error is not None:
             raise self._handler_error
 
@@ -109,11 +103,6 @@ class SearchInterrupts:
 def _may_be_stuck(frame: FrameType) -> bool:
     """Return whether a frame is the user's code or a checker, or waits for the thread of the hosts."""
     return is_user_frame(frame) or frame.f_code in (threading.Event.wait.__code__, check_run.__code__)
-
-
-def _restore_handler(number: int, own: object, previous: Callable[..., object]) -> None:
-    if signal.getsignal(number) is own:  # The test may have installed another one.
-        signal.signal(number, previous)
 
 
 class _Forever(asyncio.Future[None]):
