@@ -26,6 +26,7 @@ TALL_FRAME = '<iframe src="outputs.html" allow="fullscreen \'none\'" style="widt
 MARIMO = '<body data-theme="dark" style="width: 700px">'
 BUTTONS = "return [...view.querySelectorAll('button')].filter((e) => e.checkVisibility()).map((e) => e.textContent)"
 HEIGHT = "return view.offsetHeight"
+SCROLLED_PX = "const sketch = view.querySelector('.gs-sketch'); return sketch.scrollHeight - sketch.clientHeight"
 NEXT_CELL_PX = 400
 """The README's second cell, and an editor's bars."""
 
@@ -66,6 +67,7 @@ def test_without_a_dock_the_view_stays_in_its_cell_and_leaves_room_for_the_next(
     page = show(editor, kind)
     assert 400 < page.execute_script(HEIGHT) <= 900 - NEXT_CELL_PX
     assert page.execute_script("return view.querySelector('.gs-main').offsetHeight") >= 200
+    assert page.execute_script(SCROLLED_PX) == 0
     offered = {"Dock", "Undock", "Lecture"} & set(page.execute_script(BUTTONS))
     assert offered == ({"Lecture"} if editor == MARIMO else set())
 
