@@ -36,7 +36,7 @@ def watch_containers() -> None:
 
 def _bundle_of(widget: Any) -> Any:
     _display_stand_ins([widget], set())
-    return widget._repr_mimebundle_()
+    return widget._repr_mimebundle_(include=None, exclude=None)  # as IPython calls it
 
 
 def _display_stand_ins(widgets: Iterable[Any], known: set[int]) -> None:
