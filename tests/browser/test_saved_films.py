@@ -22,7 +22,7 @@ def ring_under_a_crash(path):
             view.step(5)
             view.follow_rumour("n2")
             view.save(path)
-    return "n2 is down."
+    return "n2 was killed."
 
 
 def gossip(path):

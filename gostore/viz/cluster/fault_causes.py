@@ -24,7 +24,7 @@ _CAUSES: Final = {
     "fail_syncs": ("stopped because its disk fails to sync", "stopped because their disks fail to sync"),
 }
 _DISK_FAULTS: Final = ("full_disk", "fail_syncs")
-_SHOWN_BY_LINKS: Final = ("partition", "isolate", "loss", "delay")
+_SHOWN_BY_LINKS: Final = ("partition", "isolate", "loss")
 """The faults that a snapshot's links describe, with their combined effect."""
 LISTED_MAX: Final = 3
 
@@ -54,8 +54,15 @@ def hidden_faults(moment: DisplayState) -> list[str]:
     return sentences
 
 
+def has_jitter(moment: DisplayState) -> bool:
+    """Return whether a delay in force is random. The links then show only its least value."""
+    return any(fault.data["arguments"].get("jitter_s") for fault in moment.past.in_force)
+
+
 def _is_hidden(fault: Event, moment: DisplayState) -> bool:
     kind = fault.data["fault"]
+    if kind == "delay":
+        return has_jitter(moment)
     node = fault.data["arguments"].get("node")
     if kind in _SHOWN_BY_LINKS or (node is not None and node not in moment.states):
         return False

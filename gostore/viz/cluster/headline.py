@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from gostore.core.events import Event
 from gostore.core.health import AVAILABLE, LOST, UNDER_REPLICATED, UNKNOWN
-from gostore.viz.cluster.fault_causes import Cause, cause_of_death, hidden_faults
+from gostore.viz.cluster.fault_causes import Cause, cause_of_death, has_jitter, hidden_faults
 from gostore.viz.cluster.partitions import is_cut, replica_shortfall
 from gostore.viz.cluster.raft_panel import LEADERLESS
 from gostore.viz.cluster.recent_events import CUTS, HARMLESS
@@ -170,7 +170,7 @@ def _link_faults(moment: DisplayState) -> list[str]:
     sentences = []
     if lossy := [link for link in links if link.get("drop")]:
         sentences.append(f"{_amount(lossy, 'drop', 100).capitalize()} % of the messages are lost {_where(lossy)}.")
-    if slow := [link for link in links if link.get("delay_s")]:
+    if (slow := [link for link in links if link.get("delay_s")]) and not has_jitter(moment):
         sentences.append(f"Messages take {_amount(slow, 'delay_s', 1)} s longer {_where(slow)}.")
     return sentences
 
@@ -184,6 +184,8 @@ def _where(links: Sequence[Mapping[str, Any]]) -> str:
     sources, targets = (list(dict.fromkeys(link[end] for link in links)) for end in ("from", "to"))
     if 1 in (len(sources), len(targets)):
         return f"from {names_of(sources, SHARDS_NAMED_MAX)} to {names_of(targets, SHARDS_NAMED_MAX)}"
+    if len(sources) == 2 and set(sources) == set(targets):
+        return f"between {names_of(sorted(sources))}"
     return f"on {_count(len(links), 'link').lower()}"
 
 

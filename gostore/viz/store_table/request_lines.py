@@ -56,7 +56,10 @@ class RequestLines:
         lines = [self._line(one) | {"rank": shown.index(one)} for one in sorted(shown, key=lambda one: one.number)]
         row["lines"] += [heading("This program's requests", ", ".join(counts)), *lines]
         writes = [one for one in kept if one.verb != "get"]
-        if writes and writes[-1].begun_ms >= self._fault_ms and not row["is_event"]:
+        if kept and (last := kept[-1]).verb == "get" and last.error and last.begun_ms >= self._fault_ms:
+            via = "".join(f" via {node}" for node in last.operation.nodes[-1:])
+            row["news"] = f"A read{via} has failed: {last.error}."
+        elif writes and writes[-1].begun_ms >= self._fault_ms and not row["is_event"]:
             before = kept[: kept.index(writes[-1]) + 1]
             if overwrite := self._describe_overwrite(before):
                 row |= {"news": overwrite, "cause": "If both writes were based on those reads, this is a lost update."}
@@ -64,9 +67,6 @@ class RequestLines:
                 for line in lines:
                     line |= {"remark": "but overwritten"} if shown[line["rank"]] is lost else {}
             row["news"] = self._describe_discarded(writes) or row["news"]
-        if kept and (last := kept[-1]).verb == "get" and last.error and last.begun_ms >= self._fault_ms:
-            via = "".join(f" via {node}" for node in last.operation.nodes[-1:])
-            row["news"] = f"A read{via} has failed: {last.error}."
         is_outdated = stale and (stale.begun_ms < self._fault_ms or any(one.number > stale.number for one in writes))
         if stale and stale in shown and not is_outdated:
             self._explain(stale, row, is_latest=stale in kept[-1:])

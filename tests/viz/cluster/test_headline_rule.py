@@ -92,6 +92,17 @@ def test_a_node_that_is_down_has_its_cause_also_after_later_writes(fault, cause)
         assert story(view) == ("bob is 9.", cause)
 
 
+def test_a_delay_is_told_with_its_jitter_and_a_cut_link_with_its_ends():
+    with store() as (cluster, view):
+        view.follow("bob")
+        for arguments, words in (((0.01,), "0.01"), ((0.01, 0.05), "0.01 to 0.06"), ((0, 0.05), "0 to 0.05")):
+            cluster.faults.delay_sync(*arguments)
+            assert re.findall(r"take (.+?) s longer", story(view)[1]) == [words]
+            cluster.faults.heal_sync()
+        cluster.faults.partition_sync(["n1"], ["n2"])
+        assert "lost between n1 and n2." in story(view)[1]
+
+
 def test_a_full_disk_is_not_blamed_for_a_kill():
     with store() as (cluster, view):
         cluster.faults.kill_sync("n2")
@@ -189,6 +200,12 @@ def test_a_still_marks_the_write_that_a_lost_update_has_overwritten():
             cluster.db.set_sync("bank", "bob", balance + amount)
         (marked,) = [text for text in texts(view) if text.endswith("but overwritten")]
         assert "set 11" in marked
+        assert "lost update" in story(view)[1]
+        with pytest.raises(gs.GoStoreError):
+            cluster.db.get_sync("bank", "bob", consistency="unknown")
+        head, more = story(view)
+        assert "has failed" in head
+        assert "lost update" not in more
 
 
 def test_a_node_that_has_just_failed_is_not_headed_by_its_earlier_rumour():
