@@ -354,7 +354,7 @@ def write_sample_files(cluster: Any) -> None:
 
 
 def side_by_side(images: Sequence[Image.Image]) -> Image.Image:
-    row = Image.new("RGB", (sum(image.width for image in images), images[0].height))
+    row = Image.new("RGB", (sum(image.width for image in images), max(image.height for image in images)), "white")
     for number, image in enumerate(images):
         row.paste(image, (number * image.width, 0))
     row.info = images[0].info
@@ -460,7 +460,7 @@ def photograph_live_graphs(target: Path) -> None:
         cluster.wait_settled_sync()
         for view in views:
             view.refresh()
-            with open_widget(view, 600, 770, scale=1) as page:
+            with open_widget(view, 424, 800, scale=1.4) as page:
                 for _ in view.walkthrough.get("steps", ()):
                     page.click(".gs-walk-next")
                 page.driver.execute_script("document.getAnimations().forEach((one) => one.finish())")
