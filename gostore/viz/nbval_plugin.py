@@ -97,7 +97,9 @@ _RELEASED: Final = {
 """For each text that only earlier releases show, what is ignored in a cell that was saved with it."""
 
 _ADVICE: Final = {
-    r"^(.*? (?:object has no attribute '\w+'|does not have this option|which problem it solves))[;.].*": r"\1",
+    r"^(.*? (?:has no (?:attribute|argument) '\w+'|does not have this option|which problem it solves))[;.].*": r"\1",
+    r"^(fault '\w+' does not exist);.*": r"\1",
+    r"^([\w.]+): (?:(?:there is|\w+ has) no such (?:argument|setting|parameter);|a cluster with protocol=).*": r"\1",
     r"^(?:[\w.]+\.)?(\w+\(\)) (?:got an unexpected keyword|has no) (argument '\w+').*": r"\1 \2",
 }
 """Reduces the message of a cell's error to the mistake that it names, because the advice differs between releases."""

@@ -71,6 +71,20 @@ class Plain:
             "fanout",
         ),
         ("gs.run(Plain)", "Plain does not say which problem it solves. Put a line above the class", "Plain"),
+        ("gs.Service", "module 'gostore' has no attribute 'Service'; did you mean service?", "Service"),
+        ("cluster.faults.unpause", "fault 'unpause' does not exist; did you mean pause? existing faults", "unpause"),
+        ("gs.simulate(3, seeding=1)", "seeding: there is no such argument; did you mean seed?", "seeding"),
+        ("gs.simulate(Plain, 3, seeding=1)", "seeding: there is no such argument; did you mean seed?", "seeding"),
+        (
+            "gs.explore(Plain, 2, crashing=1)",
+            "gs.explore has no argument 'crashing'; did you mean crashes?",
+            "crashing",
+        ),
+        (
+            "gs.run(gs.algorithms.GHS, 3, seeding=1)",
+            "seeding: GHS has no such parameter; did you mean seed?",
+            "seeding",
+        ),
     ],
 )
 def test_a_saved_error_may_lack_advice_but_must_name_the_same_mistake(call, released, name):
