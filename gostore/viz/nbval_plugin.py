@@ -3,7 +3,7 @@
 These are marked by :func:`gostore.core.notebook_markup.volatile`: the pictures of widgets, which have random ids and
 are rewritten while later cells run, and those of real processes. A cell's other outputs are still compared, and so is
 a widget's plain text, such as a verdict or a grade. The addresses of objects and the paths in warnings are ignored too,
-as are the CPU times in a sweep's table. :mod:`gostore.viz.real_outputs` has what varies only on a real cluster.
+as are a sweep's CPU times and GoStore's version. :mod:`gostore.viz.real_outputs` has what varies on a real cluster.
 
 nbval compares first. A cell that it accepts is left alone, and so is a notebook that has not imported GoStore.
 
@@ -107,6 +107,7 @@ _ADVICE: Final = {
 _SWEEP_PATTERNS: Final = {
     r"(?s)<th>cpu_s</th>\s*</tr>.*?</table>": _without_last_cells,
     r"(?m)^.* cpu_s *(?:\n.+)+": _without_last_column,
+    r"\bgostore [\w.+-]+(?=, python \d)| {3,}(?=version  )": "",  # a row's release, and its heading's padding
 }
 
 PATTERNS: Final[dict[str, Any]] = {

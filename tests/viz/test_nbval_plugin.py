@@ -17,6 +17,7 @@ OUTPUTS = [
     lambda run: f" gostore.sim.{'search.' * run}result.Trial ",
     lambda run: "; calls of db and fs are recorded only by cluster.load, for 'register' or 'transactions'" * run,
     lambda run: table(run).to_html(),
+    lambda run: f" gostore 390200f5f5f{run}, python 3.11.2 ",
     lambda run: f"\n{table(run)}\n",
     lambda run: f"\n{table(run * 1234.5).to_string(index=False)}\n",
     lambda run: f"\n{table(run).set_index('nodes')}\n",
