@@ -168,7 +168,7 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     assert text_of(ring, ".gs-caption")
     photograph(ring, "caption")
     page.script(REWIND, ring, 0)
-    assert text_of(ring, ".gs-story b").startswith("/film goes to")
+    assert "owns the most" in text_of(ring, ".gs-story b")
     photograph(ring, "rewound")
     page.run_to_end(7)
     tools.wait_for("the error", lambda: "KeyError in line 1: '<b>'" in text_of(view_of("Graph"), ".gs-legend"))

@@ -233,7 +233,8 @@ def test_a_connected_program_gets_the_three_pictures():
         assert "The only file has 3 copies" in read(views[1]).story
         cluster.faults.kill_sync("n3")
         cluster.wait_state_sync("n3", "offline", 120)
-        cluster.wait_until_sync(lambda _: all("n3 is down" in read(view).story for view in views), 120)
+        assert remote.snapshot_sync()["health"]["state"] != "healthy"
+        assert ["n3 is down" in read(view).story for view in views] == [True] * 3
 
 
 @pytest.mark.parametrize("log", [gs.algorithms.MultiPaxos, pytest.param(gs.algorithms.Raft, marks=pytest.mark.slow)])
