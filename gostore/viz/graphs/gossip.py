@@ -99,8 +99,8 @@ class GossipPicture:
         names = self._report.missed[reason]
         is_fault = all(name in self._scene.faults for name in names)
         color, ink = (DROP, TROUBLE) if is_fault else (GONE, MUTED)
-        width = sketch.width - 2 * MARGIN - 12
-        lines = [line for words in self._report.remarks(reason) for line in wrap_evenly(words, width)]
+        line_px = sketch.width - 2 * MARGIN - 12
+        lines = [line for words in self._report.remarks(reason) for line in wrap_evenly(words, line_px)]
         box = Box(MARGIN, bottom - NAMES_PX - NOTE_PX * len(lines) - 3 * bool(lines), sketch.width - MARGIN, bottom)
         sketch.rect(box, color, color, rx=4, fill_opacity=0.06)
         at = complex(MARGIN + 6, box.top + NAMES_PX / 2)

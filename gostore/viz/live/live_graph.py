@@ -381,7 +381,7 @@ class LiveGraphView(GraphView, LiveViewController):
             scene = self._scene()
             is_too_large = self._wants_vertices and len(graph) > VERTICES_MAX
             if scene is not None and self._can_sketch and (is_too_large or not self._wants_vertices):
-                picture = graph_picture(nx.Graph(), title=self._kind) | lay_out(scene) | {"facts": []}
+                picture: Picture = graph_picture(nx.Graph(), title=self._kind) | lay_out(scene) | {"facts": []}
                 picture["note"] = f"{len(graph):,} vertices exceed {VERTICES_MAX:,}, and are not drawn" * is_too_large
             else:
                 picture = self._draw_vertices(*self._episode)
