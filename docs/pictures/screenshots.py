@@ -41,6 +41,8 @@ FRAME_S: Final = 0.1
 SPEED: Final = 1.5
 """The animation plays this much faster than the cluster ran."""
 GRAPH_FRAME_S: Final = 0.9
+WIDE_GRAPH_PX: Final = 610
+"""In a window of this width, a graph has its wide layout, which is low enough for the animation."""
 PLAYED_FRAMES: Final = 8
 DEMONSTRATION_FRAMES_MAX: Final = 18
 """An animation has the beginning of a demonstration."""
@@ -334,8 +336,8 @@ def film_join_as_graphs(width: int, height: int) -> list[Image.Image]:
     moments += moments[-1:] * (joined + len(rumour["steps"]) - len(moments))
     columns: list[list[Image.Image]] = [[], []]
     for number, traits in enumerate(first):
-        # The view leaves this much of a window's height to JupyterLab.
-        with open_page(script(), style(), traits | {"walkthrough": {}}, width // 2, height + 154, 1) as page:
+        scale = width / 2 / WIDE_GRAPH_PX
+        with open_page(script(), style(), traits | {"walkthrough": {}}, WIDE_GRAPH_PX, 900, scale) as page:
             page.driver.execute_script("window.setInterval = () => 0")  # The rumour advances only on request.
             for index, pictures in enumerate(moments):
                 begun = {"walkthrough": rumour} if number and index == joined else {}
