@@ -9,7 +9,7 @@ from gostore.core.health import AVAILABLE, LOST, UNREACHABLE
 from gostore.core.plural import plural
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.view_model import copies
-from gostore.viz.graphs.scene import SILENT, Scene
+from gostore.viz.graphs.scene import NOT_ANSWERING, Scene
 from gostore.viz.graphs.wording import are, fit, has, in_order
 
 if TYPE_CHECKING:
@@ -47,7 +47,9 @@ class ReplicaRows:
         self.wanted: int = scene.cluster.snapshot["health"]["wanted"]
         # Without a majority anywhere, no side's copies count more than another's.
         self.away = {
-            name for name, word in scene.faults.items() if word != SILENT and not (word == "cut off" and scene.is_split)
+            name
+            for name, word in scene.faults.items()
+            if word != NOT_ANSWERING and not (word == "cut off" and scene.is_split)
         }
         self.shards = [self._row(name, name) for name in names_of_kind(scene.graph, "shard")]
         self.files = list(self._file_rows())

@@ -18,7 +18,7 @@ from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.svg_text import TROUBLE, text_px
 from gostore.viz.cluster.view_model import copies
 from gostore.viz.graphs.replica_rows import ReplicaRows, Row, names_of_kind
-from gostore.viz.graphs.scene import SILENT, Scene
+from gostore.viz.graphs.scene import NOT_ANSWERING, Scene
 from gostore.viz.graphs.sketch import ACCENT, MARGIN, NOTE_PX, Box, Sketch, box_around, polyline
 from gostore.viz.graphs.wording import fit, in_order
 from gostore.viz.palette import DROP, GONE, INK, LINE, MARKER, MUTED, ON_MARKER, PAPER
@@ -202,7 +202,7 @@ class ReplicasPicture:
         sketch.text(MARGIN, top + 12, f"{self._stored} held")
         sketch.text(MARGIN, top + 26, "of all files" if self._data.files else "in all", MUTED)
         for name, x in xs.items():
-            if name not in self._data.away and self._states[name] not in ("removed", SILENT):
+            if name not in self._data.away and self._states[name] not in ("removed", NOT_ANSWERING):
                 bar_px = scale * self._loads[name]
                 sketch.rect(Box(x - half, base - bar_px, x + half, base), GONE, fill_opacity=0.45)
                 sketch.label([complex(x, base - bar_px - 7)], str(self._loads[name]))

@@ -10,7 +10,7 @@ from gostore.services.membership.gossip import PROFILES
 from gostore.trace.followed_write import format_duration
 from gostore.viz.cluster.headline import names_of
 from gostore.viz.cluster.recent_events import HARMLESS, affected_nodes
-from gostore.viz.graphs.scene import NAMED_MAX, SILENT, Scene
+from gostore.viz.graphs.scene import NAMED_MAX, NOT_ANSWERING, Scene
 from gostore.viz.graphs.wording import has, in_order
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ ROUND_S: Final = 0.8 * min(tunables.period_s for tunables in PROFILES.values())
 HALVED_MIN: Final = 8
 """From this many nodes on, the curve tells when half of them had heard."""
 
-_REASONS: Final = {"cut off": CUT_OFF, "paused": "paused", SILENT: "no answer"}
+_REASONS: Final = {"cut off": CUT_OFF, "paused": "paused", NOT_ANSWERING: "no answer"}
 
 
 class RumourReport:
@@ -51,7 +51,10 @@ class RumourReport:
 
     def _reason(self, name: str) -> str:
         fault = self._scene.faults.get(name)
-        if fault not in ("paused", SILENT) and (self._scene.graph.nodes[name]["epoch"] or 0) >= self._rumour.epoch:
+        if (
+            fault not in ("paused", NOT_ANSWERING)
+            and (self._scene.graph.nodes[name]["epoch"] or 0) >= self._rumour.epoch
+        ):
             return UNTRACED
         return _REASONS.get(fault or "", WAITING)
 

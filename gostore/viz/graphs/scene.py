@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 FAULTS: Final = ("down", "stopped", "paused", "cut off")
 """The states in which a node is out of service, in the words of the cluster's view."""
-SILENT: Final = "not answering"
+NOT_ANSWERING: Final = "not answering"
 """The word for a node that should answer this program, but has not."""
 NAMED_MAX: Final = 4
 CIRCUMSTANCES_MAX: Final = 2
@@ -64,7 +64,7 @@ class Scene:
             if state in FAULTS and self.cluster.node(name)["state"] != "left":
                 faults[name] = state
             elif state in ("online", "suspected") and self.cluster.node(name).get("stale"):
-                faults[name] = SILENT
+                faults[name] = NOT_ANSWERING
         return faults
 
     @cached_property
