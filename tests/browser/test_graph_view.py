@@ -179,7 +179,10 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
     assert not tools.errors_of(chromium)
 
     lab.end_kernel(kernel)
-    page.script("arguments[0].scrollIntoView()", page.cell(3))
-    tools.wait_for(
-        "a graph that no longer looks live", lambda: "no update" in text_of(view_of("gossip"), ".gs-status"), 60
-    )
+
+    def looks_disconnected():
+        # The closed ring's stored picture appears later, and pushes this cell out of sight.
+        page.script("arguments[0].scrollIntoView()", page.cell(3))
+        return "no update" in text_of(view_of("gossip"), ".gs-status")
+
+    tools.wait_for("a graph that no longer looks live", looks_disconnected, 60)
