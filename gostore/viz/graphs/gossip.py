@@ -64,7 +64,10 @@ class GossipPicture:
         last = len(times) - 1
         sketch.text(box.left, box.top + 9, "nodes that have heard", bold=True)
         sketch.text((box.left + box.right) / 2 + 4, box.bottom - 7, "time since the news broke", MUTED, "middle")
-        left, top, right, bottom = box.left + text_px(str(total)) + 5, box.top + 38, box.right - 4, box.bottom - 33
+        left = box.left + text_px(str(total)) + 5
+        top = box.top + 38
+        right = box.right - 4
+        bottom = box.bottom - 33
         sketch.line(complex(left, top), complex(right, top), GONE, 0.8, "3 3")
         sketch.path(polyline([complex(left, top), complex(left, bottom), complex(right, bottom)]), MUTED, 0.8)
         sketch.text(left - 5, top, str(total), MUTED, "end")

@@ -109,7 +109,8 @@ class KeyWalk:
                 sketch.label([dial.at(0.875, 52)], "each tick: a token", MUTED)
             _draw_beam(sketch, dial, card, self._turn + length / 2, length)
         sketch.begin_layer()
-        title = f"{'a walk over' if discs else 'zoom on'} {percent(length)} of the ring" if self._stops else "its nodes"
+        subject = "a walk over" if discs else "zoom on"
+        title = f"{subject} {percent(length)} of the ring" if self._stops else "its nodes"
         if len(rows) < len(self._owners):
             title = f"the first {len(rows)} of {len(self._owners)} copies"
         sketch.rect(card, PAPER, INK)

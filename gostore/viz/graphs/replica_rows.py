@@ -119,7 +119,8 @@ class ReplicaRows:
     def story(self) -> tuple[str, str]:
         head, more = self._tell_all()
         if subject := self._tell_subject():
-            head, more = subject, self._tell_followed_change() or head
+            more = self._tell_followed_change() or head
+            head = subject
         if not self.scene.graph.graph["complete"]:
             more = f"{more} Some files may be missing from this list.".lstrip()
         return head, more

@@ -140,14 +140,15 @@ class ReplicasPicture:
     def _draw_columns(self, sketch: Sketch, xs: Mapping[str, float], pitch: float, bottom: float) -> None:
         for name, x in xs.items():
             state = self._states[name]
+            state_color = GONE if state == "removed" else DROP
             band = min(pitch, text_px(name) + 26)
             if state or name == self._scene.selected:
-                fill = GONE if state == "removed" else DROP if state else ACCENT
+                fill = state_color if state else ACCENT
                 sketch.rect(Box(x - band / 2, HEAD_PX - 20, x + band / 2, bottom), fill, fill_opacity=0.12)
             else:
                 sketch.line(complex(x, HEAD_PX), complex(x, bottom), LINE, 0.6)
             head = box_around(complex(x, HEAD_PX - 11), min(pitch - 3, text_px(name) + 14), 16)
-            color = GONE if state == "removed" else DROP if state else self._scene.color_of(name)
+            color = state_color if state else self._scene.color_of(name)
             sketch.disc(head, name, color, is_hollow=bool(state))
             sketch.target("node", name, head)
         for state, run in groupby(xs, key=self._states.__getitem__):
@@ -168,7 +169,8 @@ class ReplicasPicture:
         label = fit(row.name, left - MARGIN - 6 - text_px(_suffix(row), 11, weight), 11, weight) + _suffix(row)
         sketch.text(MARGIN, y, label, TROUBLE if row.is_short else INK, bold=is_followed)
         count = len(row.holders)
-        words = "?" if row.is_unknown else f"{count} of {data.wanted}" if count <= data.wanted else str(count)
+        known = f"{count} of {data.wanted}" if count <= data.wanted else str(count)
+        words = "?" if row.is_unknown else known
         sketch.text(box.right, y, words, TROUBLE if row.is_short else MUTED, "end", bold=row.is_short)
         if row.name != row.vertex:
             sketch.target("file", row.name, box)
@@ -186,7 +188,9 @@ class ReplicasPicture:
             sketch.target("node", node, box_around(at, pitch - 4, 14))
         past = [node for node in nodes if node not in tiles]
         x = start.real + pitch * len(tiles) + 2
-        for words in (f"was on {names_of(past)}", f"was on {plural(len(past), 'node')}") if past else ():
+        if not past:
+            return
+        for words in (f"was on {names_of(past)}", f"was on {plural(len(past), 'node')}"):
             if x + text_px(words) <= right + 2:
                 sketch.text(x, start.imag, words, TROUBLE if row.number_of("down") else MUTED)
                 break

@@ -64,7 +64,8 @@ class RingPicture:
             return self._walk.story()
         failing = [] if scene.is_split else in_order(shares.keys() & scene.faults.keys())
         ranking = list(shares.items())
-        (largest, most), (smallest, least) = ranking[0], ranking[-1]
+        largest, most = ranking[0]
+        smallest, least = ranking[-1]
         more = f"The ring has {plural(len(self._tokens), 'arc')} (ranges of hashes). Each belongs to one node."
         if scene.is_estimated:
             more = "The ring is the range of all hashes. Each arc of it belongs to one node."
@@ -74,7 +75,8 @@ class RingPicture:
             who = f"{name} is {state}, and" if state else name
             return f"{who} owns {percent(shares[name]) if name in shares else 'nothing'} of the ring.", more
         if failing:
-            self._subjects, self._color = failing, DROP
+            self._subjects = failing
+            self._color = DROP
             share = percent(sum(shares[name] for name in failing))
             is_only_cause = len({scene.faults[name] for name in failing}) == 1 and scene.changed <= set(failing)
             who = "" if is_only_cause else f"{names_of(failing, 3)} "
