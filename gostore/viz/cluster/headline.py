@@ -29,6 +29,11 @@ def story_of(moment: DisplayState) -> dict[str, str]:
     return {"head": head, "more": more}
 
 
+def listed_of(moment: DisplayState) -> str:
+    """Return the sentence on a store for ``film.headlines``. A protocol's film lists its headlines, so it gets ""."""
+    return "" if moment.snapshot.get("kind") == "protocol" else _story(moment, has_causes=False)[0]
+
+
 def news_of(moment: DisplayState) -> str:
     """Return the live view's one-sentence cluster summary without the consequences, for the audience to predict."""
     return f"Network partition. {_troubles(moment)}".strip() if moment.sides else _story(moment)[0]
@@ -75,7 +80,8 @@ def _lasting(moment: DisplayState) -> list[str]:
     return sentences
 
 
-def _story(moment: DisplayState) -> tuple[str, str]:
+def _story(moment: DisplayState, *, has_causes: bool = True) -> tuple[str, str]:
+    """Without ``has_causes``, the head tells only the states of nodes, links and data."""
     if not moment.snapshot.get("begun", True):
         return "The cluster has not been started.", "Put await before the call that creates it, then view it again."
     if not moment.snapshot.get("running", True):
@@ -84,7 +90,7 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         return _protocol(moment)
     damage = _damage(moment)
     lasting = [*_deaths(moment), *_lasting(moment)]
-    if stall := _stall(moment):
+    if has_causes and (stall := _stall(moment)):
         return stall, " ".join(filter(None, [_troubles(moment), *lasting, *damage]))
     if moment.sides:
         head, more = _partition(moment)
@@ -101,11 +107,11 @@ def _story(moment: DisplayState) -> tuple[str, str]:
         return damage[0], " ".join([*damage[1:], *lasting, "gostore status gives the details and the remedy."])
     stopped = moment.named("stopped")
     away = [f"{names_of(stopped)} {_is(stopped)} stopped."] if stopped else []
-    head, more = _all_online(moment)
+    head, more = _all_online(moment, has_hidden_faults=has_causes and bool(hidden_faults(moment)))
     return head, " ".join([*lasting, more, *away])
 
 
-def _all_online(moment: DisplayState) -> tuple[str, str]:
+def _all_online(moment: DisplayState, *, has_hidden_faults: bool) -> tuple[str, str]:
     """Describe a cluster in which no node is in trouble, and no data is lost."""
     online = moment.named("online")
     nodes = f"{number_of(len(online)).capitalize()} node{_s(online)}"
@@ -128,7 +134,7 @@ def _all_online(moment: DisplayState) -> tuple[str, str]:
         return f"{head}.", f"{doubt} {master}"
     if any(link.get("drop") for link in moment.snapshot.get("links", ())):
         return f"{head}, but the network loses messages.", master
-    return f"{head}." if hidden_faults(moment) else f"{nodes}, all healthy.", master
+    return f"{head}." if has_hidden_faults else f"{nodes}, all healthy.", master
 
 
 def _lacks_nodes(moment: DisplayState) -> bool:

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.core.plural import format_bytes, plural
 from gostore.viz.cluster.crowded_graphs import thin_out
 from gostore.viz.cluster.explanations import build_explanations
-from gostore.viz.cluster.headline import faults_of, news_of, story_of
+from gostore.viz.cluster.headline import faults_of, listed_of, news_of, story_of
 from gostore.viz.cluster.networkx_graph import circle, turn_of, width_of
 from gostore.viz.cluster.partitions import is_cut
 from gostore.viz.cluster.raft_panel import (
@@ -104,6 +104,7 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
         "uptime": format_clock(about.get("time_s", 0.0)),
         "time_s": about.get("time_s", 0.0),
         "story": story_of(moment),
+        "listed": listed_of(moment),
         "news": news_of(moment),
         "faults": faults_of(moment),
         "replicas": about.get("replicas"),

@@ -93,8 +93,12 @@ class FilmPlayer(PictureView, FinishedResult):
 
     @property
     def headlines(self) -> list[str]:
-        """The caption, or else the headline, of each frame."""
-        return [shot.frame.picture["caption"] or shot.frame.picture["story"]["head"] for shot in self._shots]
+        """The caption, or else the headline, of each frame.
+
+        During a fault of the store, this is the headline about the cluster, even if the picture shows a followed key.
+        """
+        pictures = (shot.frame.picture for shot in self._shots)
+        return [picture["caption"] or picture.get("listed") or picture["story"]["head"] for picture in pictures]
 
     def caption(
         self,

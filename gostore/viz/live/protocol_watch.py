@@ -537,7 +537,8 @@ class ProtocolWatch:
             self._tell_step(picture)
         if labels := labels_in(picture):
             picture["story"] = labelled_story(picture)
-            picture.update({part: with_labels(picture.get(part, ""), labels) for part in ("subject", "faults")})
+            for part in ("subject", "faults", "listed"):
+                picture[part] = with_labels(picture.get(part, ""), labels)
             for node in picture["nodes"]:
                 node["labels"] = [[name, with_labels(text, labels)] for name, text in node["labels"]]
 

@@ -19,7 +19,7 @@ from gostore.viz.live.simulated_moments import GAP_S, SimulatedMoments
 from gostore.viz.live.store_requests import send_request
 from gostore.viz.live.walkthrough import Walkthrough
 from gostore.viz.store_table.key_requests import KeyRequests
-from gostore.viz.store_table.later_events import latest_actions
+from gostore.viz.store_table.later_events import has_unnamed_fault, latest_actions
 from gostore.viz.store_table.open_row import OpenRow
 from gostore.viz.store_table.replays import repair_replay, rumour_replay, transaction_replay
 from gostore.viz.store_table.service_rows import service_rows
@@ -327,9 +327,13 @@ class StoreFollowing(Following):
         picture["table"] = table | {"choices": self._row.choices}
         row = table["rows"][table["open"]]
         picture.update(story=row["story"], subject=row["subject"])
+        picture["listed"] = row["listed"] or picture["listed"]
         if since := self._events_since_replay(index):
             label = "Replay of an earlier moment:"
-            picture["overtaken"] = {"id": self._replayed[0], "label": label, "since": f"Since then: {since}."}
+            since = f"Since then: {since}."
+            if picture["faults"] and has_unnamed_fault(index.activity, self._past, self._replayed[1]):
+                since += f" Now: {picture['faults']}"
+            picture["overtaken"] = {"id": self._replayed[0], "label": label, "since": since}
         if self._requests is not None and picture["status"] != "stopped":
             picture["request_kinds"] = ["get", "set 8"]
         if services := service_rows(self._snapshot, picture["table"]["columns"]):

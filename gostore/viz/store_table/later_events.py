@@ -67,3 +67,9 @@ def latest_actions(activity: Activity, past: RecentEvents, *, has_writes: bool) 
         keys = key_names(sorted(key for keys in write.keys.values() for key in keys))
         actions.append((write.steps[0].order, f"a write of {keys}{' aborts' if write.outcome == 'abort' else ''}"))
     return sorted(actions)
+
+
+def has_unnamed_fault(activity: Activity, past: RecentEvents, order: float) -> bool:
+    """Return whether a fault is in force that the latest actions after an order do not include."""
+    named = {fault.stamp for fault in past.injected[-FAULTS_NAMED_MAX:] if activity.order_of(fault) > order}
+    return any(fault.stamp not in named for fault in past.in_force)

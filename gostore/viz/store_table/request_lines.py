@@ -56,20 +56,23 @@ class RequestLines:
         lines = [self._line(one) | {"rank": shown.index(one)} for one in sorted(shown, key=lambda one: one.number)]
         row["lines"] += [heading("This program's requests", ", ".join(counts)), *lines]
         writes = [one for one in kept if one.verb != "get"]
+        before = kept[: kept.index(writes[-1]) + 1] if writes else []
+        listed = row["listed"]
+        listed["news"] = listed["news"] or self._describe_overwrite(before, names_both=True)
         if kept and (last := kept[-1]).verb == "get" and last.error and last.begun_ms >= self._fault_ms:
             via = "".join(f" via {node}" for node in last.operation.nodes[-1:])
             row["news"] = f"A read{via} has failed: {last.error}."
         elif writes and writes[-1].begun_ms >= self._fault_ms and not row["is_event"]:
-            before = kept[: kept.index(writes[-1]) + 1]
             if overwrite := self._describe_overwrite(before):
                 row |= {"news": overwrite, "cause": "If both writes were based on those reads, this is a lost update."}
                 lost = min(before[-2:], key=lambda write: list(write.versions.values()))
                 for line in lines:
                     line |= {"remark": "but overwritten"} if shown[line["rank"]] is lost else {}
             row["news"] = self._describe_discarded(writes) or row["news"]
-        is_outdated = stale and (stale.begun_ms < self._fault_ms or any(one.number > stale.number for one in writes))
-        if stale and stale in shown and not is_outdated:
-            self._explain(stale, row, is_latest=stale in kept[-1:])
+        if stale and stale in shown:
+            self._explain(stale, row["lines"], listed, is_latest=stale in kept[-1:])
+            if stale.begun_ms >= self._fault_ms and all(one.number < stale.number for one in writes):
+                self._explain(stale, row["lines"], row, is_latest=stale in kept[-1:])
 
     def _describe_discarded(self, writes: Sequence[KeyRequest]) -> str:
         """Tell of a write whose version precedes that of an earlier one, which happens under last-writer-wins."""
@@ -81,7 +84,7 @@ class RequestLines:
                 return f'"{lost}" was acknowledged, but is lost: the earlier "{winner}" has a later timestamp.'
         return ""
 
-    def _describe_overwrite(self, kept: Sequence[KeyRequest]) -> str:
+    def _describe_overwrite(self, kept: Sequence[KeyRequest], *, names_both: bool = False) -> str:
         """Tell of two reads and two sets. Only the program knows whether it has thereby lost an update."""
         last = [one for one in kept[-4:] if one.ended_after and not one.error and not one.transaction]
         if [one.changes[0].verb if one.changes else one.verb for one in last] != ["get", "get", "set", "set"]:
@@ -90,24 +93,29 @@ class RequestLines:
         if len(targets) > 1 or last[0].answer != last[1].answer:
             return ""
         lost, winner = map(self._text, sorted(last[2:], key=lambda write: list(write.versions.values())))
-        writes = f'one "{winner}" overwrote another' if lost == winner else f'"{winner}" overwrote "{lost}"'
+        writes = (
+            f'one "{winner}" overwrote another'
+            if lost == winner and not names_both
+            else f'"{winner}" overwrote "{lost}"'
+        )
         return f"Two reads answered {self._answer(last[0])}, then {writes}."
 
-    def _explain(self, read: KeyRequest, row: Row, *, is_latest: bool) -> None:
+    def _explain(self, read: KeyRequest, lines: Sequence[Line], told: Row, *, is_latest: bool) -> None:
+        """Make a stale read the ``news`` of ``told``, unless it is old or other news come first."""
         assert read.missed is not None
         node = read.operation.nodes[-1]
         words = (
             f'A stale read: {node} answered {self._answer(read)} after "{self._text(read.missed)}" was acknowledged.'
         )
-        is_stale = any(line["kind"] == "value" and line["notes"].get(node) == "stale" for line in row["lines"])
-        if not is_latest and (self._age_s(read) >= HEADLINE_S or (row["news"] and not is_stale)):
+        is_stale = any(line["kind"] == "value" and line["notes"].get(node) == "stale" for line in lines)
+        if not is_latest and (self._age_s(read) >= HEADLINE_S or (told["news"] and not is_stale)):
             return
         fact = "has missed that write" if is_stale else ""
         if read.operation.arguments.get("consistency") == "stale":
             fact = 'was asked with consistency="stale"'
-        elif is_stale and any(line.get("looks", {}).get(node) == "leader" for line in row["lines"]):
+        elif is_stale and any(line.get("looks", {}).get(node) == "leader" for line in lines):
             fact = f"still believes that it is the {self._picture['consensus']['roles']['leader']}"
-        row |= {"news": words, "cause": f"{node} {fact}." if fact else ""}
+        told |= {"news": words, "cause": f"{node} {fact}." if fact else ""}
 
     def _age_s(self, request: KeyRequest) -> float:
         return float(max(self._picture["time_s"] - (request.begun_ms - self._started_ms) / 1000, 0.0))

@@ -262,6 +262,15 @@ def test_a_replay_can_be_overtaken_before_it_is_opened():
         assert view.picture["overtaken"]["since"] == "Since then: a write of eve."
 
 
+def test_an_overtaken_replay_also_names_the_older_faults_in_force():
+    with store() as (cluster, view):
+        cluster.faults.skew_sync("n3", 0.2)
+        cluster.db.set_sync("bank", "bob", 2)
+        view.follow_transaction("bob")
+        cluster.db.set_sync("bank", "eve", 2)
+        assert re.search(r"Since then: a write of eve\. Now: .*clock", " ".join(texts(view)))
+
+
 def test_a_paused_node_is_nowhere_called_down():
     with store() as (cluster, view):
         cluster.fs.write_sync("/a", bytes(30_000))
