@@ -262,7 +262,6 @@ class Stage {
     this.ring = ring;
     if (moved.length) {
       this.moved = moved;
-      this.movedUntil = performance.now() + MOVED_MS;
       clearTimeout(this.movedTimer);
       this.movedTimer = setTimeout(() => {
         this.moved = [];
