@@ -178,7 +178,7 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Ch
     for name, answer in models.items():  # a model is violated if a weaker one is
         weaker = (other for other in models.values() if other.outcome == VIOLATED and implies(name, other.consistency))
         if answer.outcome == INCONCLUSIVE and (violated := next(weaker, None)) is not None:
-            models[name] = replace(violated, consistency=name, properties=(consistency_term(name),))
+            models[name] = replace(violated, consistency=name, properties=(consistency_term(name),), _cause="")
     is_untested = best in ([SEQUENTIAL], [CAUSAL]) and not has_session(history.operations)
     return _summary(models, best, is_untested=is_untested)
 
@@ -198,7 +198,13 @@ def _summary(models: Mapping[str, CheckResult], best: list[str], *, is_untested:
     metrics = {**basis.metrics, "models": {name: answer.outcome for name, answer in models.items()}}
     name = " and ".join(best)
     summary = replace(
-        basis, details=MultilineText(table), models=models, checked=checked, metrics=metrics, consistency=name
+        basis,
+        details=MultilineText(table),
+        models=models,
+        checked=checked,
+        metrics=metrics,
+        consistency=name,
+        _cause="",
     )
     if not best:
         return summary if undecided else replace(summary, finding=f"no consistency model holds; {basis.finding}")

@@ -107,9 +107,10 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
         "properties": (term,),
     }
     if is_violated:
-        text, time_s, about, anomaly = summarize_violation(history, result)
+        text, time_s, about, anomaly, cause = summarize_violation(history, result)
         links = links_of(result, about)
         common["properties"] = (f"{term} ({anomaly})" if anomaly else term,)
+        common["_cause"] = cause
         return CheckResult("not", text, MultilineText(result.text()), time_s, about=about, links=links, **common)
     if reason := why_history_inconclusive(history, result):
         return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)

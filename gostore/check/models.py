@@ -390,14 +390,20 @@ def show_value(value: Any) -> str:
 
 def show_operation(operation: Operation) -> str:
     """Format an operation for a message, such as ``cas [1, 2] -> True``. An unknown result is shown as ``?``."""
-    words = [operation.kind]
-    if operation.argument is not None:
-        words.append(show_value(operation.argument))
+    return show_call(operation) + show_result(operation)
+
+
+def show_call(operation: Operation) -> str:
+    """Format an operation without its result, such as ``cas [1, 2]``."""
+    return operation.kind if operation.argument is None else f"{operation.kind} {show_value(operation.argument)}"
+
+
+def show_result(operation: Operation) -> str:
+    """Return what follows the call of an operation: an arrow and the result, or "" if it returns nothing."""
     if operation.outcome is not Outcome.OK:
-        words.append("-> ?")
-    elif operation.result is not None or operation.kind in ("read", "get"):
-        words.append(f"-> {show_value(operation.result)}")
-    return " ".join(words)
+        return " -> ?"
+    has_result = operation.result is not None or operation.kind in ("read", "get")
+    return f" -> {show_value(operation.result)}" if has_result else ""
 
 
 NEVER_BLOCKING: Final = ("register", "key_value", "set", "log", "counter", "queue", "transactions")

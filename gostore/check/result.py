@@ -84,6 +84,8 @@ class CheckResult(Verdict):
     """The properties that ``summary`` names. Unlike those of ``checked``, they may not have been evaluated."""
     _hint: str = ""
     """A sentence about a likely mistake in the violated property."""
+    _cause: str = ""
+    """``finding`` without the name of ``consistency``, if it begins with that. ``summary`` has the name already."""
 
     @property
     def outcome(self) -> CheckOutcome:
@@ -103,7 +105,7 @@ class CheckResult(Verdict):
     @property
     def summary(self) -> str:
         """The verdict in one line: the outcome, the property, and the violation, the reason or the scope."""
-        detail = self.reason or self.finding.removeprefix(f"not {self.consistency}: ")
+        detail = self.reason or self._cause or self.finding
         line = verdict_line(self.outcome, self.properties, detail)
         bounds = self.checked.bounds
         explanations = filter(None, [self._hint, *bounds.get(SHARING, ())])

@@ -12,7 +12,7 @@ from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation, Outcome
 from gostore.check.initial_value import MODELS_OWN
 from gostore.check.linearizability.counterexample import Counterexample
-from gostore.check.models import freeze, show_operation, show_value
+from gostore.check.models import freeze, show_call, show_operation, show_result, show_value
 from gostore.check.request_mapping import client_of
 from gostore.check.txn.transactions import TransactionCheckResult
 from gostore.core.errors import BadRequest
@@ -37,6 +37,8 @@ class ViolationSummary(NamedTuple):
     about: tuple[Operation, ...]
     anomaly: str = ""
     """The standard name of this kind of violation, such as "stale read", if ``text`` does not contain it."""
+    cause: str = ""
+    """``text`` without the violated consistency model, if it begins with that."""
 
 
 class Link(NamedTuple):
@@ -65,6 +67,7 @@ def links_of(result: HistoryResult, about: Sequence[Operation]) -> tuple[Link, .
 
 def _summarize_anomaly(history: History, result: Serializability) -> ViolationSummary:
     anomaly = result.anomalies[0]
+    # A stored history describes the anomalies within a transaction ("faults") only as text.
     names = set(anomaly.transactions or re.findall(r"\bT\d+\b", anomaly.text))
     about = tuple(operation for operation in history if f"T{operation.id}" in names)
     lines = anomaly.text.splitlines()
@@ -72,8 +75,8 @@ def _summarize_anomaly(history: History, result: Serializability) -> ViolationSu
         return ViolationSummary(lines[0], None, about)
     shown = lines if len(lines) <= LINES_SHOWN_MAX else [*lines[:LINES_SHOWN_MAX], "..."]
     times_s = [operation.returned_s for operation in about if operation.returned_s is not None]
-    text = f"not {result.level}: {anomaly.title} ({'; '.join(shown)})"
-    return ViolationSummary(text, max(times_s, default=None), about)
+    cause = f"{anomaly.title} ({'; '.join(shown)})"
+    return ViolationSummary(f"not {result.level}: {cause}", max(times_s, default=None), about, cause=cause)
 
 
 def summarize_violation(history: History, result: HistoryResult) -> ViolationSummary:
@@ -83,8 +86,9 @@ def summarize_violation(history: History, result: HistoryResult) -> ViolationSum
     if isinstance(result, Consistency):
         assert result.violation is not None, "only the model checker asks for a verdict without a counterexample"
         violation = result.violation
-        text = f"not {result.name}: {violation.sentence()}"
-        return ViolationSummary(text, violation.last.returned_s, violation.operations)
+        cause = violation.sentence()
+        text = f"not {result.name}: {cause}"
+        return ViolationSummary(text, violation.last.returned_s, violation.operations, cause=cause)
     if result.model == "lock" and (found := _two_holders(history) or _foreign_release(history)) is not None:
         return found
     key = next(key for key in result.keys if key.verdict.value == "not")
@@ -205,9 +209,8 @@ def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSumma
     reads = [o for o in completed if o.result is not None] or [last]
     odd = reads[-1]
     of = "" if key.key is None else f" of {show_value(key.key)}"
-    description = (
-        show_operation(odd).replace(" -> ", f"{of} -> ", 1) if " -> " in show_operation(odd) else f"{odd.kind}{of}"
-    )
+    result = show_result(odd)
+    description = f"{show_call(odd)}{of}{result}" if result else f"{odd.kind}{of}"
     if odd.kind == "read" and odd.outcome is Outcome.OK:
         if refused := _refused_source(history, odd, first):
             call = f"{refused.kind}({show_value(refused.argument)}){of}"
@@ -216,7 +219,7 @@ def _impossible(history: History, key: KeyVerdict, first: Any) -> ViolationSumma
             return ViolationSummary(f"{text}, and so must have no effect", odd.returned_s, about)
         there, source = _expected_value(history, counterexample, odd, first)
         if there:
-            what = f"{show_value(odd.result)}{of.replace(' of ', ' from ', 1)}"
+            what = show_value(odd.result) + ("" if key.key is None else f" from {show_value(key.key)}")
             about = (*(o for o in source if o not in counterexample.operations), *counterexample.operations)
             anomaly = "stale read" if source and _is_stale(history, odd, source[0], first) else ""
             return ViolationSummary(f"{odd.process} read {what}{there}", odd.returned_s, about, anomaly)

@@ -102,6 +102,7 @@ def published_defects(events: Iterable[Event]) -> Iterator[str]:
             elif fault == "restart" and excused.get(arguments["node"]) == "fail_syncs":
                 del excused[arguments["node"]]
         elif event.kind == "task_failed":
+            # The stored format of this event has the class of the error only in its text.
             if event.node in excused and event.data["error"].startswith(f"{Unavailable.__name__}:"):
                 continue  # its disk is full or has failed, and the node is about to shut down
             yield f"{event.node}: {event.data['task']} failed: {event.data['error']}"

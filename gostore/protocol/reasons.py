@@ -122,8 +122,9 @@ def layer_of_reasons(reasons: Sequence[Reason]) -> str:
     return min((reason.layer for reason in reasons), key=lambda layer: layer.count("/"), default="")
 
 
-def subject_of(nodes: Sequence[str]) -> str:
+def subject_of(nodes: Sequence[str], *, begins_sentence: bool = True) -> str:
     """Return the subject of a reason that some nodes share. It is in the singular, as the reason's verb is."""
     if len(nodes) == 1:
         return nodes[0]
-    return f"Each of {', '.join(nodes)}" if len(nodes) <= NAMES_MAX else f"Each of {len(nodes):,} nodes"
+    each = "Each" if begins_sentence else "each"
+    return f"{each} of {', '.join(nodes)}" if len(nodes) <= NAMES_MAX else f"{each} of {len(nodes):,} nodes"

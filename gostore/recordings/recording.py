@@ -61,30 +61,36 @@ class RecordedStep(NamedTuple):
     """The durations of the timers that the step set, or None if the release that recorded it did not store them."""
 
     def __str__(self) -> str:
+        return self.describe(names_node=True)
+
+    def describe(self, *, names_node: bool) -> str:
+        """Return the step as a sentence. Without ``names_node``, the node's name is left out where it comes first."""
         node = self.node
+        subject = f"{node} " if names_node else ""
+        topic = f"{node}: " if names_node else ""
         what = self.what
         match self.kind:
             case 0:
-                return f"{node} starts" if what[0] == 1 else f"{node} restarts"
+                return f"{subject}starts" if what[0] == 1 else f"{subject}restarts"
             case 1:
-                return f'{node} receives "{text_of(unpack(what[2]))}" from {what[0]}'
+                return f'{subject}receives "{text_of(unpack(what[2]))}" from {what[0]}'
             case 2 if what[0] == ROUND_TIMER:
-                return f"{node} ends the round"
+                return f"{subject}ends the round"
             case 2:
-                return f"{node}: the timer {timer_of(what[0])!r} expires"
+                return f"{topic}the timer {timer_of(what[0])!r} expires"
             case 3:
                 return describe_request("", what[2], unpack(what[3]), node)
             case 4:
-                return f"{node}: save completed"
+                return f"{topic}save completed"
             case 5:
-                return f"{node}: its peers are now {', '.join(peers_from_wire(what[0]))}"
+                return f"{topic}its peers are now {', '.join(peers_from_wire(what[0]))}"
             case 6:
-                return f"{node} has exceeded the limit on messages"
+                return f"{subject}has exceeded the limit on messages"
             case 8:
-                return f"{node} resumes from a checkpoint"
+                return f"{subject}resumes from a checkpoint"
             case 9:
                 return f"the input log of {node} ends: {what[0]}"
-        return f"{node}: {self.kind}"
+        return f"{topic}{self.kind}"
 
 
 class RecordedRequest(NamedTuple):

@@ -89,7 +89,7 @@ class Divergence:
         return f"the replay diverges at step {self.step}: {self.sentence}"
 
     def __str__(self) -> str:
-        return f"The{self.clause.removeprefix('the')}"
+        return self.clause[0].upper() + self.clause[1:]
 
 
 class _ReplayEnded(Exception):

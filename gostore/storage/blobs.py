@@ -324,16 +324,12 @@ class BlobStore:
         The disk counts as full if another blob of the largest size so far would not fit, or if it just rejected one.
         """
         spare = self._env.disk.spare_bytes()  # None if unlimited
-        # Provoke the error that a put would get, so that both give the same reason.
-        try:
-            self._check_log_reserve(self._largest)
-            if spare is not None:
-                largest_fits = spare >= self._unwritten + self._largest
-                if not largest_fits or self._is_still_full(spare):
-                    raise self._full()
-        except Unavailable as error:
-            reason, _, _advice = error.message.partition(":")
-            return reason
+        if reserve := self._needed_log_reserve(self._largest):
+            return self._describe_full(reserve)
+        if spare is not None:
+            largest_fits = spare >= self._unwritten + self._largest
+            if not largest_fits or self._is_still_full(spare):
+                return self._describe_full()
         return self._failed or ""
 
     def _is_still_full(self, spare: int) -> bool:
@@ -395,7 +391,8 @@ class BlobStore:
 
     async def _write(self, name: str, data: bytes | memoryview) -> None:
         """Write ``data`` to the new file ``name``, and sync it. Raises ``Unavailable`` if the disk is full."""
-        self._check_log_reserve(len(data))
+        if reserve := self._needed_log_reserve(len(data)):
+            raise self._full(reserve)
         with self._reporting_full_disk():
             file = self._env.disk.open(name, create=True)
         with contextlib.closing(file):
@@ -411,17 +408,18 @@ class BlobStore:
                 self._unwritten -= len(data)
             await file.sync()
 
-    def _check_log_reserve(self, size: int) -> None:
-        """Raise ``Unavailable`` if ``size`` more bytes would use the disk space reserved for the write-ahead log."""
+    def _needed_log_reserve(self, size: int) -> str:
+        """Return a clause on the space reserved for the write-ahead log if ``size`` more bytes need it, or else ""."""
         spare = self._env.disk.spare_bytes()
         if spare is None:  # the disk is unlimited
-            return
+            return ""
         spare -= self._unwritten
         # On a small disk, the reserve is a share of the space that the blobs have or could get.
         reserve = min(LOG_ROOM_BYTES, (spare + self._bytes) // LOG_ROOM_SHARE)
         is_reserve_useful = reserve >= LOG_ROOM_BYTES_MIN
         if is_reserve_useful and spare < reserve + size:
-            raise self._full(f", except for {max(spare, 0)} bytes reserved for the log")
+            return f", except for {max(spare, 0)} bytes reserved for the log"
+        return ""
 
     async def _make_fan(self, key: str) -> None:
         """Durably create the subdirectory that holds the blobs with the same first two hex digits as ``key``.
@@ -456,7 +454,10 @@ class BlobStore:
 
     def _full(self, but: str = "") -> Unavailable:
         """Return the error for a full disk. ``but`` is a qualification that follows "is full" in the message."""
-        return Unavailable(f"the disk of {self._env.name} is full{but}: free space or store elsewhere", full=True)
+        return Unavailable(f"{self._describe_full(but)}: free space or store elsewhere", full=True)
+
+    def _describe_full(self, but: str = "") -> str:
+        return f"the disk of {self._env.name} is full{but}"
 
     def _undo(self, key: str) -> None:
         """Delete the files of a blob whose put failed, so that the disk matches the in-memory index.

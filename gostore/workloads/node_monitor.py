@@ -28,6 +28,7 @@ class NodeMonitor:
         cluster.events.subscribe(self._on_event, ("fault", "note"))
 
     def _on_event(self, event: Event) -> None:
+        # A note has only a text in the stored format of events.
         if event.kind == "note" and event.data["text"].startswith(WRONG):
             self.invalid_lines.append((event.time_s, f"{event.node} printed a {event.data['text']}"))
         elif event.kind == "fault" and "node" in event.data["arguments"]:

@@ -12,6 +12,7 @@ from gostore.core.health import AVAILABLE, LOST, UNDER_REPLICATED, UNKNOWN
 
 Status = Mapping[str, Any]
 
+# Nodes of earlier releases report what is unsettled only in these words, so clients cannot rely on a field.
 COPIES: Final = "copies shard "
 """The prefix of the ``unsettled`` entry with which a leader reports a missing or lagging replica of its shard."""
 
@@ -39,13 +40,14 @@ class Problem:
     """A health problem of a cluster, with its cause (``reason``) and the recommended remedy (``action``).
 
     ``kind`` identifies the problem for as long as it lasts. ``passing``: the problem may be transient and resolve
-    itself within seconds.
+    itself within seconds. ``is_capacity``: a disk or the memory is full.
     """
 
     kind: str
     reason: str
     action: str
     passing: bool = False
+    is_capacity: bool = False
 
     def __str__(self) -> str:
         return f"{self.reason}: {self.action}"
@@ -251,10 +253,12 @@ def _capacity(answers: Mapping[str, Status]) -> list[Problem]:
     for name, status in answers.items():
         if refusal := status.get("disk", {}).get("refuses"):
             action = "delete files, give it more space, or add a node"
-            detected.append(Problem(f"disk {name}", f"{name} rejects new files, as {refusal}", action))
+            reason = f"{name} rejects new files, as {refusal}"
+            detected.append(Problem(f"disk {name}", reason, action, is_capacity=True))
         if status.get("short_of_memory"):
             action = "delete objects, or give it more memory"
-            detected.append(Problem(f"memory {name}", f"{name} rejects new objects, as its memory is full", action))
+            reason = f"{name} rejects new objects, as its memory is full"
+            detected.append(Problem(f"memory {name}", reason, action, is_capacity=True))
     return detected
 
 
@@ -263,7 +267,7 @@ def complete(found: Iterable[Problem]) -> bool:
 
     A full disk or full memory is tolerated. Any other problem, such as a missing replica or node, gives False.
     """
-    return all(problem.kind.startswith(("disk ", "memory ")) for problem in found)
+    return all(problem.is_capacity for problem in found)
 
 
 def losses(files: Sequence[Mapping[str, Any]]) -> list[Problem]:

@@ -157,7 +157,7 @@ def plot(
     layer.phrases = [_method(kind, percentiles, rows) + (" (Wilson)" if trials else ""), _counts(layer.series, kind)]
     layer.phrases += [f"a point for each value of {along}"] if along else []
     layer.phrases += [*omitted.words(), *(f"a line for each {name}" for name in unnamed)]
-    layer.interruptions = [word for word in omitted.words() if word.startswith("interrupted")]
+    layer.interruptions = omitted.interruptions
     if "x" in log and categories_of([*([] if ax is None else layers_sharing_x(ax)), layer]) is not None:
         raise BadRequest(f"log = {log!r}: this plot shows {x} as categories, which have no scale; use log='y'")
     ax = ax if ax is not None else _new_axes(look)

@@ -31,7 +31,7 @@ SAMPLES: Final = "samples of the run"
 """Name of the column that :func:`runs_of` adds, with the list of each run's samples. A missing value is NaN."""
 
 TIMED_OUT: Final = "Timeout: still running"
-"""The prefix of the error text of a row that exceeded ``timeout_s``."""
+"""The prefix of the error text of a row that exceeded ``timeout_s``. Saved tables have no column for this."""
 
 
 @dataclass(slots=True)
@@ -47,6 +47,8 @@ class OmittedRuns:
     runs: int = 0
     """The number of runs that did not fail."""
     more: list[str] = field(default_factory=list)
+    interruptions: list[str] = field(default_factory=list)
+    """Those caveats of ``more`` that say where the sweep was interrupted."""
 
     def words(self) -> list[str]:
         """Return caption phrases such as "2 failed" for the omitted data. The list is empty if there is no caveat."""
@@ -99,8 +101,9 @@ def runs_of(table: pd.DataFrame, value: str, point: Sequence[str] = ()) -> tuple
         joined.setdefault(name, (number, []))[1].extend(_samples(cell, value))
     runs = good.iloc[[first for first, _ in joined.values()]]
     runs = runs.assign(**{SAMPLES: [samples for _, samples in joined.values()]})
-    caveats = _doubts(table, good) + (_mixed_labels(good, names, value) if len(runs) < len(good) else [])
-    omitted = OmittedRuns(len(errors) - timed_out, timed_out, runs=len(runs), more=caveats)
+    interruptions = _interruptions(table)
+    caveats = _doubts(good) + interruptions + (_mixed_labels(good, names, value) if len(runs) < len(good) else [])
+    omitted = OmittedRuns(len(errors) - timed_out, timed_out, runs=len(runs), more=caveats, interruptions=interruptions)
     missing = [(sum(map(math.isnan, run_values)), len(run_values)) for run_values in runs[SAMPLES]]
     omitted.without = sum(count == size for count, size in missing)
     omitted.samples = sum(count for count, size in missing if count < size)
@@ -219,15 +222,19 @@ def _mixed_labels(rows: pd.DataFrame, runs: Sequence[Any], value: str) -> list[s
     ]
 
 
-def _doubts(table: pd.DataFrame, good: pd.DataFrame) -> list[str]:
-    """Return further caveats for a caption: node failures, rows from different versions, and interruptions."""
+def _doubts(good: pd.DataFrame) -> list[str]:
+    """Return further caveats for a caption: node failures, and rows from different versions."""
     caveats = []
     if NODE_FAILURES in good.columns and (count := int((good[NODE_FAILURES].dropna() != "").sum())):
         caveats.append(f"nodes failed in {count} runs")
     if "version" in good.columns and (versions := good["version"].nunique()) > 1:
         caveats.append(f"rows of {versions} versions")
+    return caveats
+
+
+def _interruptions(table: pd.DataFrame) -> list[str]:
     interruptions = table["interrupted"].dropna().unique() if "interrupted" in table.columns else []
-    return caveats + [f"interrupted {interruption}" for interruption in interruptions if isinstance(interruption, str)]
+    return [f"interrupted {interruption}" for interruption in interruptions if isinstance(interruption, str)]
 
 
 def require_finite(values: Sequence[float], column: str, instead: str) -> Sequence[float]:

@@ -12,7 +12,7 @@ from gostore.check.planned_requests import parse_client_requests
 from gostore.check.specification import Specification
 from gostore.explore.model.global_state import GlobalState
 from gostore.explore.model.step import StepKind
-from gostore.lab.exam.executions import StateGraph, enabled_steps, graph_of, message_parts, setup_of
+from gostore.lab.exam.executions import StateGraph, enabled_steps, graph_of, local_action, message_parts, setup_of
 from gostore.lab.exam.figures import Arrow, LocalStep, sequence_figure
 from gostore.lab.exam.puzzles import NAMES, Puzzle, renamed
 from gostore.lab.exam.questions import AnswerType, Figure, Part, Question, Scenario, listed
@@ -158,7 +158,7 @@ def _figure(graph: StateGraph, prefix: Sequence[str]) -> Figure:
         if step.kind == StepKind.MESSAGE:
             rows.append(Arrow(*message_parts(rules, step.what)))
         else:
-            rows.append(LocalStep(*name.split(" ", 1)))
+            rows.append(LocalStep(rules.nodes.names[step.node], local_action(rules, state, step)))
         state = rules.after(state, step)
     # Sorting only by the ends keeps the order of each FIFO channel.
     in_flight = sorted((message_parts(rules, number) for number in rules.in_flight(state)), key=lambda parts: parts[:2])

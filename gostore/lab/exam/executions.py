@@ -63,13 +63,17 @@ def is_allowed(step: Step) -> bool:
 
 def step_name(rules: Rules, state: GlobalState, step: Step) -> str:
     """Return an allowed step as a student writes it."""
-    node = rules.nodes.names[step.node]
     if step.kind == StepKind.MESSAGE:
         return message_name(rules, step.what)
+    return f"{rules.nodes.names[step.node]} {local_action(rules, state, step)}"
+
+
+def local_action(rules: Rules, state: GlobalState, step: Step) -> str:
+    """Return what follows the node in the name of an allowed step that delivers no message."""
     if step.kind == StepKind.REQUEST:
         request = rules.clients.next_request(state.clients, step.what)
-        return " ".join([node, request.kind, *map(str, request.args)])
-    return f"{node} {'timeout' if step.kind == StepKind.TIMER else 'restart'}"
+        return " ".join([request.kind, *map(str, request.args)])
+    return "timeout" if step.kind == StepKind.TIMER else "restart"
 
 
 def enabled_steps(rules: Rules, state: GlobalState) -> dict[str, Step]:

@@ -286,14 +286,14 @@ class ScheduleSubject(Subject):
             raise Wrong(f"the submission has no {name} = [...]")
         getter = Cell(self._cells[-1].number, f"class Written:\n    def value(self):\n        return {name}")
         try:
-            source_in_text(self._cells, name)  # raises if its cell has a syntax error
+            source_in_text(self._cells, name, is_class=False)  # raises if its cell has a syntax error
             subject = ClassSubject(extract_class_source([*self._cells, getter], "Written"))
             try:
                 return subject().value()
             finally:
                 subject.close()
         except GoStoreError as error:
-            raise BadRequest(f"{name}: {error.message.replace(f'class {name}', name)}") from None
+            raise BadRequest(f"{name}: {error.message}") from None
 
 
 def find_unexposed_bugs(lab: Lab) -> list[str]:

@@ -414,7 +414,8 @@ def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | 
 
 def _failed(subject: Subject, error: GoStoreError) -> list[Operation]:
     """Return a list of the latest request that failed with ``error``, or an empty list."""
-    text = SEED_AND_TIME.sub("", error_text(error))  # compare without seed and time
+    # A history stores an error only as text, with the seed and the time. The comparison leaves both out.
+    text = SEED_AND_TIME.sub("", error_text(error))
     operations = [operation for cluster in subject.clusters for operation in cluster.history]
     return [operation for operation in operations if SEED_AND_TIME.sub("", operation.error) == text][-1:]
 

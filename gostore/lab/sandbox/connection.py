@@ -42,6 +42,8 @@ GROWTH_BYTES_MIN: Final = 128 << 20
 _SENT_BY_OTHERS: Final = (SIGKILL, signal.SIGTERM, signal.SIGINT, getattr(signal, "SIGHUP", 1))
 """The signals that a fully confined process cannot raise by any fault or timer of its own."""
 
+_STUDENTS_PROCESS: Final = "the student's process"
+
 _BOOT: Final = (
     "import json; sites = [place.endswith('-packages') for place in sys.path] + [True]; at = sites.index(True); "
     "sys.path[at:at] = json.loads(sys.argv.pop(1)); from gostore.lab.sandbox.worker import main; main()"
@@ -101,10 +103,9 @@ class SandboxConnection:
             self.missing = msgpack.unpackb(self.exchange(setup))
         except (StudentError, ValueError) as error:
             self._child.kill()
-            reason = str(error).replace("the student's process", "it")
             output = self._child.error_output()[-limits.error_characters :]
             self.close()
-            raise _unavailable(f"did not start: {reason}", output) from None
+            raise _unavailable(f"did not start: {error}", output) from None
         except BaseException:
             self.close()
             raise
@@ -139,12 +140,17 @@ class SandboxConnection:
         except (EOFError, OSError) as error:
             raise self._explain(error) from None
 
+    @property
+    def _subject(self) -> str:
+        """The subject of an error's message. An error during the start follows a clause that names the process."""
+        return _STUDENTS_PROCESS if self._has_started else "it"
+
     def _explain(self, error: EOFError | ValueError | OSError) -> Exception:
         """Return the exception to raise for an error on the pipes."""
         if isinstance(error, EOFError | BrokenPipeError):
             return self._ended()
         if isinstance(error, ValueError):
-            return StudentError(f"the student's process sent an answer that is too long: {error}")
+            return StudentError(f"{self._subject} sent an answer that is too long: {error}")
         return _unavailable(f"cannot be reached: {error}")
 
     def kill(self) -> None:
@@ -210,7 +216,7 @@ class SandboxConnection:
     def _ended(self) -> StudentError:
         status = self._child.wait(EXIT_S_MAX)
         if status is None:
-            return StudentError("the student's process closed its connection to the grader")
+            return StudentError(f"{self._subject} closed its connection to the grader")
         has_grown = self._growth_bytes > GROWTH_BYTES_MIN
         if status == -SIGKILL:
             why = "it was killed, perhaps for lack of memory"
@@ -218,10 +224,10 @@ class SandboxConnection:
             why = f"it was killed by {signal_name(-status)}"
         else:
             why = f"it crashed with status {status}" if status else "it exited"
-        message = f"the student's process ended before it answered: {why}"
+        ended = f"ended before it answered: {why}"
         is_external = -status in _SENT_BY_OTHERS and not self.missing and not has_grown
-        latest_incident.append(Incident(message, "other process" if is_external else "unknown"))
-        return StudentError(message)
+        latest_incident.append(Incident(f"{_STUDENTS_PROCESS} {ended}", "other process" if is_external else "unknown"))
+        return StudentError(f"{self._subject} {ended}")
 
 
 def _environment(hash_seed: int) -> dict[str, str]:

@@ -47,11 +47,11 @@ class Cell:
         return parse(text), text.split("\n")
 
 
-def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
+def source_in_text(cells: Iterable[Cell], class_name: str, *, is_class: bool = True) -> PolicySource:
     """Return the source of the class and its dependencies, with the cell and line that each statement came from.
 
     Raises :class:`BadRequest` if no cell defines the class. The message includes the syntax error that may be the
-    cause.
+    cause. Without ``is_class``, the name is that of a variable, and the message does not call it a class.
     """
     statements: list[_Statement] = []
     broken: list[str] = []
@@ -76,7 +76,8 @@ def source_in_text(cells: Iterable[Cell], class_name: str) -> PolicySource:
                 statements += [_Statement(part, cell, lines, is_rewritten=True) for part in remaining]
     if not any(class_name in statement.binds for statement in statements):
         reason = f"; {broken[0]}" if broken else ""
-        raise BadRequest(f"the submission defines no class {class_name}{reason}")
+        wanted = f"class {class_name}" if is_class else class_name
+        raise BadRequest(f"the submission defines no {wanted}{reason}")
     text: list[str] = []
     places: list[tuple[int, int, int]] = []
     future = [statement for statement in statements if getattr(statement.node, "module", "") == "__future__"]

@@ -160,7 +160,8 @@ def describe_failure(error: BaseException, source: PolicySource) -> str:
     if not location:
         return f"{source.name}, in code that it uses: {describe_user_error(error, source.source)}\n    | {text}"
     description = describe_user_error(error, source.source)
-    return f"{source.name}, {location}: {description}\n    {location.rpartition(' ')[2]} | {text}"
+    _, users_line = source.place_of(number)
+    return f"{source.name}, {location}: {description}\n    {users_line} | {text}"
 
 
 def failure_facts(source: PolicySource, callback: str, error: BaseException) -> dict[str, Any]:

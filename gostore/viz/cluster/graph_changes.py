@@ -281,18 +281,17 @@ def _causes_of(cluster: DisplayState) -> object:
 
 def _describe_members(before: Moment, now: Moment) -> str:
     """Return a sentence on the nodes that have changed their state, or have entered or left the ring, or ""."""
-    groups: dict[str, list[str]] = {}
+    groups: dict[tuple[str, str], list[str]] = {}  # by the verb and the rest of the predicate
     for name in {**before.states, **now.states}:
         old, new = before.states.get(name), now.states.get(name)
         if old == new and (name in before.shares) == (name in now.shares):
             continue
         if new == "online":
-            words = "has joined" if old in (None, "starting", "joining") else "is back"
+            words = ("has", "joined") if old in (None, "starting", "joining") else ("is", "back")
         else:
-            words = "has left" if new is None else f"is {new}"
+            words = ("has", "left") if new is None else ("is", new)
         groups.setdefault(words, []).append(name)
     phrases = []
-    for words, names in groups.items():
-        verb, rest = words.split(" ", 1)
+    for (verb, rest), names in groups.items():
         phrases.append(f"{names_of(names)} {verb if len(names) == 1 else {'has': 'have', 'is': 'are'}[verb]} {rest}")
     return f"{', '.join(phrases)}." if phrases else ""

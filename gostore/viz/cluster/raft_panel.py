@@ -80,6 +80,7 @@ def single_voter_groups(about: Mapping[str, Any], nodes: int) -> list[str]:
 
 
 def _named(names: Sequence[str]) -> str:
+    # Nodes of every release identify a group by this name, and send no number of the shard with it.
     shards = [name.removeprefix("shard ") for name in names if name.startswith("shard ")]
     others = [name for name in names if not name.startswith("shard ")]
     if not shards:

@@ -44,7 +44,6 @@ from gostore.viz.spacetime.labels import (
     PROTOCOL,
     describe_diagram_event,
     describe_loss,
-    frame_of,
     label_of,
     state_after,
 )
@@ -225,7 +224,7 @@ class Document:
     def _describe_input(self, step: RecordedStep) -> None:
         """Add the item of an input that has no event in the journal."""
         if step.kind != MESSAGE:
-            self._item(TEXT, self._texts[str(step).removeprefix(step.node).lstrip(": ")])
+            self._item(TEXT, self._texts[step.describe(names_node=False)])
             return
         sender, _, data = step.what
         label = self._types[type_of(unpack_foreign(data))]
@@ -414,7 +413,7 @@ def _answered_call(row: Row) -> tuple[str, Event] | None:
 
 def _store_type(data: Mapping[str, Any]) -> str:
     """Return the type of a message of GoStore's own services: the remote function, or else the kind of frame."""
-    return frame_of(data).rpartition(" ")[2]
+    return f"{data['service']}.{data['function']}" if data.get("function") else str(data.get("frame", "message"))
 
 
 def _message_text(content: bytes | str) -> str:

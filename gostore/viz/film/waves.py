@@ -130,9 +130,11 @@ class _Sentences:
         )
         sentences = []
         for index, statement in enumerate(statements):
-            subject = subject_of(sorted(self._nodes[statement], key=natural_sort_key))
+            nodes = sorted(self._nodes[statement], key=natural_sort_key)
             if index and statement.stage > statements[index - 1].stage:
-                subject = f"Then {subject.replace('Each of ', 'each of ')}"
+                subject = f"Then {subject_of(nodes, begins_sentence=False)}"
+            else:
+                subject = subject_of(nodes)
             sentences.append(f"{subject}{statement.predicate.removesuffix('.')}.")
         return " ".join(sentences)
 

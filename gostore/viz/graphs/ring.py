@@ -52,7 +52,7 @@ class RingPicture:
         self._subjects: list[str] = []
         self._moves: list[Move] = []
         self._changes: dict[str, float] = defaultdict(float)
-        self._change_title = ""
+        self._change_title: tuple[str, ...] = ()
         self._kind = ""
         """The kind of the moves: "join", "departure" or "mixed"."""
         self.story = self._choose_subject()
@@ -112,14 +112,16 @@ class RingPicture:
         others = plural(len(self._changes), "other node")
         is_short = text_px(who) <= SHORT_NAME_PX
         if not is_minimal or (joined and left):
-            self._kind, self._change_title = "mixed", "given or taken"
-            rest = " Some have moved between the other nodes." if not is_minimal and (joined or left) else ""
+            self._kind = "mixed"
+            self._change_title = ("given", "or taken")
+            has_other_moves = not is_minimal and bool(joined or left)
+            rest = " Some have moved between the other nodes." if has_other_moves else ""
             return head, f"The marked arcs (ranges of hashes) have a new owner.{rest}"
         self._kind = "join" if joined else "departure"
         if joined:
-            self._change_title = f"given to {who}" if is_short else "given away"
+            self._change_title = ("given", f"to {who}" if is_short else "away")
             return head, f"{who} took the marked arcs (ranges of hashes) from {others}. Nothing else moved."
-        self._change_title = f"taken from {who}" if is_short else "taken over"
+        self._change_title = ("taken", f"from {who}" if is_short else "over")
         return head, f"The marked arcs (ranges of hashes) passed to {others}. Nothing else moved."
 
     def draw(self, sketch: Sketch) -> None:

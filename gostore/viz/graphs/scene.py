@@ -98,32 +98,35 @@ class Scene:
 
     def cause(self, faulty: Iterable[str] = ()) -> str:
         """Return a clause such as "n3 is down" on the nodes that have changed, and on the ``faulty`` ones."""
-        groups: dict[str, list[str]] = {}
+        groups: dict[tuple[str, str], list[str]] = {}
         for name in in_order(self.changed.union(faulty)):
             if predicate := self._predicate(name):
                 groups.setdefault(predicate, []).append(name)
         clauses = []
         if self.is_split:
-            groups.pop("is cut off", None)
+            groups.pop(("is", "cut off"), None)
             clauses.append("No side of the partition has a majority")
-        for predicate, names in groups.items():
-            verb, rest = predicate.split(" ", 1)
+        for (verb, rest), names in groups.items():
             clauses.append(f"{names_of(names, NAMED_MAX)} {verb if len(names) == 1 else _PLURALS[verb]} {rest}")
         return names_of(clauses) if clauses else ""
 
-    def _predicate(self, name: str) -> str:
+    def _predicate(self, name: str) -> tuple[str, str] | None:
+        """Return what is new about a node, as a verb in the singular and the rest, or None."""
         state = self.cluster.states.get(name)
         earlier = self.earlier.states.get(name)
         if self.is_removed(name):
-            return "has been removed" if earlier not in (None, "stopped") else ""
+            return ("has", "been removed") if earlier not in (None, "stopped") else None
         if fault := self.faults.get(name):
-            return f"is {fault}"
+            return "is", fault
         if state in ("starting", "joining", "leaving"):
-            return f"is {state}"
+            return "is", state
         if earlier in ("starting", "joining"):
             then = self.earlier.node(name)
-            return "is back" if then["state"] == "offline" or (then.get("incarnation") or 0) > 1 else "has joined"
-        return "is back" if earlier in FAULTS else "has joined" if earlier is None else ""
+            has_run_before = then["state"] == "offline" or (then.get("incarnation") or 0) > 1
+            return ("is", "back") if has_run_before else ("has", "joined")
+        if earlier in FAULTS:
+            return "is", "back"
+        return ("has", "joined") if earlier is None else None
 
     def circumstances(self) -> list[str]:
         """Return sentences on the faults in force that the nodes' states do not show, such as a full disk."""

@@ -30,8 +30,8 @@ class Bar(NamedTuple):
     change: float
 
 
-def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str, kind: str) -> None:
-    """Draw the bars against the even share. With a ``change_title``, a second column has the changes.
+def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: Sequence[str], kind: str) -> None:
+    """Draw the bars against the even share. With the lines of a ``change_title``, a second column has the changes.
 
     If the ``kind`` of change is a join, the given share is an outline after the bar. After a departure, the taken share
     is the bar's end.
@@ -49,7 +49,7 @@ def draw_bars(sketch: Sketch, box: Box, bars: Sequence[Bar], change_title: str, 
     scale = (numbers_x - NUMBER_PX - start) / max(bar.share + bar.change * (kind == "join") for bar in bars)
 
     sketch.text(numbers_x, top - 10, "share of the ring" + " now" * bool(change_title), MUTED, "end")
-    for number, words in enumerate(change_title.split(" ", 1) if change_title else ()):
+    for number, words in enumerate(change_title):
         sketch.text(box.right, top - 10 + NOTE_PX * (number - 1), words, ACCENT, "end")
     if kind == "join":
         swatch = Box(box.right - 14, top - 42, box.right, top - 33)

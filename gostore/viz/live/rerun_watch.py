@@ -44,6 +44,9 @@ class RerunWatch(ProtocolWatch):
             return None
         return step, self._narrator.reason(self.encodings.hidden)
 
+    def own_reason(self, step: Step) -> str:
+        return self._narrator.own_reason(step, self.encodings.hidden)
+
     @property
     def has_outcome(self) -> bool:
         """Whether the run has finished, or violates an invariant."""

@@ -29,13 +29,13 @@ from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.recent_events import KINDS, RecentEvents, format_clock
 from gostore.viz.cluster.view_model import Picture, cluster_picture
 from gostore.viz.film.captions import Captions, Position
-from gostore.viz.film.frames import Film, FilmedStep, Frame, Setting, frames_max_for, next_frame
+from gostore.viz.film.frames import Film, FilmedStep, Frame, frames_max_for, next_frame
 from gostore.viz.film.waves import CROWD_NODES, ends_of_waves
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_ticker import Ticker
 from gostore.viz.live.protocol_watch import ProtocolWatch
 from gostore.viz.live.rerun_watch import RerunWatch
-from gostore.viz.protocol_state.step_narrator import Step, describe_step, is_routine, tell_step
+from gostore.viz.protocol_state.step_narrator import Step, describe_actions, is_routine, tell_step
 
 LINES_MAX: Final = 24
 """The length of the list of events in each frame."""
@@ -166,7 +166,7 @@ class _FilmPlan:
                     if appearance == shown:  # a step of a hidden layer
                         continue
                     shown = appearance
-                step = _filmed_step(*told, watch.setting, [*earlier, *watch.flights]) if told and is_step else None
+                step = _filmed_step(told[0], watch, [*earlier, *watch.flights]) if told and is_step else None
                 sketch = {
                     "nodes": [{"id": name} for name in rerun.cluster.nodes],
                     "invariants": watch.verdicts(),
@@ -257,7 +257,7 @@ def _progress(activity: str, steps: StepRange, rerun: Rerun) -> str:
     return f"{activity} the film: step {rerun.steps:,} of {steps.last:,}"
 
 
-def _filmed_step(step: Step, reason: str, setting: Setting, flights: Sequence[InFlight]) -> FilmedStep | None:
+def _filmed_step(step: Step, watch: RerunWatch, flights: Sequence[InFlight]) -> FilmedStep | None:
     """Describe a callback, given the messages in flight around it. Return None for a fault, a failure or a round."""
     kinds = [event.kind for event in step.events]
     if {"fault", "round", "node_failed"}.intersection(kinds):
@@ -271,14 +271,15 @@ def _filmed_step(step: Step, reason: str, setting: Setting, flights: Sequence[In
     ]
     is_save = kinds[:1] == ["saved"]
     released = {
-        issuer: describe_step(step._replace(events=list(events))).removeprefix(step.node)
+        issuer: describe_actions(step._replace(events=list(events)))
         for issuer, events in groupby(step.events[1:] if is_save else (), lambda event: event.callback)
     }
+    reason = watch.own_reason(step)
     return FilmedStep(
         node=step.node,
-        reason=reason.removeprefix(step.node),
-        actions=describe_step(step).removeprefix(step.node),
-        setting=setting,
+        reason=reason and f" {reason}",
+        actions=describe_actions(step),
+        setting=watch.setting,
         is_routine=is_routine(step, reason),
         latency_s=min(latencies, default=math.inf),
         is_save=is_save,

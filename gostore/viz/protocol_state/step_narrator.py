@@ -126,9 +126,13 @@ class StepNarrator:
             return ""
         if step.events and step.events[0].kind == "round":
             return self._reason_of_round(hidden)
-        callbacks = dict.fromkeys([step.callback, *(event.callback for event in step.events)])
-        reason = self._reason_of(step.node, callbacks, hidden)
+        reason = self.own_reason(step, hidden)
         return reason and f"{step.node} {reason}"
+
+    def own_reason(self, step: Step, hidden: HiddenLayers) -> str:
+        """Return the reason that the node of a step has given, without the node's name, or ""."""
+        callbacks = dict.fromkeys([step.callback, *(event.callback for event in step.events)])
+        return self._reason_of(step.node, callbacks, hidden)
 
     def _reason_of(self, node: str, callbacks: Iterable[int], hidden: HiddenLayers) -> str:
         reasons = [reason for callback in callbacks for reason in self.reasons.of(node, callback)]
@@ -169,13 +173,18 @@ def describe_step(step: Step) -> str:
         return words if starts_with_name else words[0].upper() + words[1:]
     if first is not None and first.kind == "round":
         return f"Round {first.data['number']} {'ends' if first.data['has_ended'] else 'begins'}"
+    return step.node + describe_actions(step)
+
+
+def describe_actions(step: Step) -> str:
+    """Return what follows the node's name in the sentence of a callback."""
     clauses = [_clause(event) for event in step.events if event.kind != "send"]
     clauses += _sends([event for event in step.events if event.kind == "send"])
     if step.timer:
-        sentence = ", ".join([f"{step.node}: timer {own_label(step.timer)} expires", *clauses])
-    else:
-        sentence = f"{step.node} {', '.join(clauses) or 'runs a callback, and sends nothing'}"
-    return short(sentence, SENTENCE_CHARACTERS_MAX)
+        clauses.insert(0, f"timer {own_label(step.timer)} expires")
+    separator = ": " if step.timer else " "
+    room = SENTENCE_CHARACTERS_MAX - len(step.node + separator)
+    return separator + short(", ".join(clauses) or "runs a callback, and sends nothing", room)
 
 
 def _clause(event: Event) -> str:

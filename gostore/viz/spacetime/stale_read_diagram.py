@@ -226,6 +226,7 @@ def _verdict(write: Operation, read: Operation, guilty: Sequence[Operation]) -> 
 
 def _node(operation: Operation) -> str:
     """Return the node that served an operation. A client that contacts only n1 is named ``at n1``."""
+    # A history stores only the name of the client, and not the node that it has contacted.
     return str(operation.process).removeprefix("at ")
 
 
