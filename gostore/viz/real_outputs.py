@@ -99,7 +99,8 @@ def comparable_outputs(saved: str, new: str) -> tuple[str, str]:
 
 async def _note_headers(fs: FsHandle) -> None:
     """Read the newest headers, which notes them. The notebook may have got one from the REST API or a service."""
-    directories, times_ms = ["/"], {}
+    directories = ["/"]
+    times_ms = {}
     with contextlib.suppress(GoStoreError, TimeoutError):  # The cell then fails, and its report shows the header.
         async with asyncio.timeout(HEADERS_TIMEOUT_S):
             for directory in islice(directories, HEADERS_MAX):
@@ -117,7 +118,8 @@ def _excuse_passages(saved: str, new: str, kind: str, pattern: str, stable_part:
 
     def excuse(before: re.Match[str]) -> str:
         after = next(counterparts, before)
-        old_lines, lines = before[0].splitlines(), after[0].splitlines()
+        old_lines = before[0].splitlines()
+        lines = after[0].splitlines()
         while lines and old_lines[-1:] == lines[-1:]:  # The user's next lines may match the pattern too.
             del old_lines[-1], lines[-1]
         changed = "\n".join(lines)
@@ -132,11 +134,14 @@ def _excuse_fields(saved: str, new: str) -> tuple[str, str]:
     by_keys = defaultdict(list)
     for noted in reversed(list(NOTES.dictionaries)):
         by_keys[frozenset(noted.items)].append(noted)
-    before, after = _split_at_literals(saved), _split_at_literals(new)
+    before = _split_at_literals(saved)
+    after = _split_at_literals(new)
     for index in range(1, min(len(before), len(after)), 2):
-        old, fresh = _parsed(before[index]), _parsed(after[index])
+        old = _parsed(before[index])
+        fresh = _parsed(after[index])
         if repr(excused := _excused(old, fresh, by_keys)) != repr(old):
-            before[index], after[index] = repr(excused), repr(fresh)
+            before[index] = repr(excused)
+            after[index] = repr(fresh)
     if (text := "".join(before)) == saved:
         return saved, new
     return _without_line_breaks(text), _without_line_breaks("".join(after))
@@ -195,9 +200,12 @@ def _varying_keys(shown: dict[Any, Any], by_keys: dict[frozenset[Any], list[Note
     sorts: dict[Any, str] = {}
     for keys, group in by_keys.items():
         needed = min(max(len(keys), 2), EXCERPT_ITEMS_MIN)  # a whole dictionary of two items, or an excerpt
-        for noted in group if len(keys & shown.keys()) >= needed else ():
+        if len(keys & shown.keys()) < needed:
+            continue
+        for noted in group:
             if len(shared := items & noted.items.items()) >= max(needed, len(best) + 1):
-                best, sorts = shared, noted.sorts
+                best = shared
+                sorts = noted.sorts
     return {key: sorts[key] for key, _ in best if key in sorts}
 
 

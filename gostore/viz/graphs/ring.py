@@ -172,7 +172,8 @@ class RingPicture:
         name = names_of(subjects) if len(subjects) < 3 else plural(len(subjects), "node")
         verb = "owns" if len(subjects) == 1 else "own"
         if self._kind == "mixed":
-            name, verb = "new owners", "took"
+            name = "new owners"
+            verb = "took"
         elif self._moves:
             verb = "took" if subjects[0] in self._shares else "owned"
         name = fit(name, 110, 14, 600)
@@ -184,7 +185,8 @@ class RingPicture:
         if arcs:
             sketch.path("".join(dial.arc(start, end, 0, 1.5) for start, end in arcs), self._color, BAND_PX)
         sketch.dot(dial.centre, 2 * hub, self._color, self._color, fill_opacity=0.08, stroke_opacity=0.6)
-        x, y = dial.centre.real, dial.centre.imag
+        x = dial.centre.real
+        y = dial.centre.imag
         sketch.text(x, y - 18, name, INK, "middle", size=14, bold=True)
         sketch.text(x, y + 3, verb + {0: "", 1: " this"}.get(len(arcs), " these"), INK, "middle", size=12)
         sketch.text(

@@ -69,7 +69,8 @@ class RumourReport:
 
     def story(self) -> tuple[str, str]:
         heard = len(self.times) + len(self.missed.get(UNTRACED, ()))
-        head, more = self.count_heard(heard), self._tell_times()
+        head = self.count_heard(heard)
+        more = self._tell_times()
         if cut := self.missed.get(CUT_OFF):
             head, more = f"A network partition stops the news from reaching {names_of(cut, NAMED_MAX)}.", head
             if self._scene.changed == {self._rumour.member} and self._rumour.member not in cut:

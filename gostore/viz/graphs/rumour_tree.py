@@ -62,7 +62,8 @@ def draw_tree(sketch: Sketch, box: Box, report: RumourReport, scene: Scene) -> N
     room = (box.right - box.left) / len(columns)
     is_named = gap >= NAMED_ROW_PX and room >= NAMED_COLUMN_PX
     is_timed = gap >= TIMED_ROW_PX and room >= TIMED_COLUMN_PX
-    height = 26 if is_timed else min(20, gap - 2) if is_named else DOT_PX
+    untimed_height = min(20, gap - 2) if is_named else DOT_PX
+    height = 26 if is_timed else untimed_height
     width = min(max(disc_px(name, height) for name in steps), room - 12) if is_named else DOT_PX
     inset = gap / 2 - 6 * is_timed
     ys = _heights(columns, children, parents, gap, box.top + HEADS_PX + inset, box.bottom - gap + inset)

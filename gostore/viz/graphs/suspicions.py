@@ -73,7 +73,8 @@ class SuspicionsPicture:
         doubts = [pair for pair in self._doubts if scene.selected in (*pair, "")]
         note = "An arrow from A to B: A gets no answer from B, and suspects that it has failed."
         if len(doubts) > ARROWS_MAX:
-            note, doubts = f"{len(doubts):,} suspicions are too many to draw. Select a node to see its own.", []
+            note = f"{len(doubts):,} suspicions are too many to draw. Select a node to see its own."
+            doubts = []
         bottom = sketch.footnotes([note] if self._doubts else [])
         centre = complex(sketch.width, bottom) / 2
         radius = min(sketch.width - 100, bottom) / 2 - 36
@@ -93,7 +94,10 @@ class SuspicionsPicture:
             sketch.tip(end, end - bend, DROP)
         for name, at in places.items():
             box = box_around(at, widths[name], size)
-            color = DROP if name in scene.faults else INK if name == scene.selected else scene.color_of(name)
+            if name in scene.faults:
+                color = DROP
+            else:
+                color = INK if name == scene.selected else scene.color_of(name)
             if size >= NAMED_PX_MIN:
                 sketch.disc(box, name, color, is_hollow=name in scene.faults)
             else:

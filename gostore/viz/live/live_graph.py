@@ -570,7 +570,10 @@ class LiveGraphView(GraphView, LiveViewController):
 
     def _set_mark(self, mark: Mark | None) -> None:
         if mark is not None:
-            self._check_subject("files" if "chunks" in mark else "database" if "shard" in mark else None)
+            if "chunks" in mark:
+                self._check_subject("files")
+            else:
+                self._check_subject("database" if "shard" in mark else None)
             self._selection = Selection() if self._selection.row == "members" else self._selection
             self._draw_snapshot(POLL_S)
 
@@ -591,7 +594,8 @@ class LiveGraphView(GraphView, LiveViewController):
 
 
 def _marks_of(view: LiveViewController, store: ClusterIndex) -> list[Mark]:
-    selection, locate = view._selection, view._locator
+    selection = view._selection
+    locate = view._locator
     try:
         if locate is not None:
             return [locate()]
