@@ -96,8 +96,10 @@ class SuspicionsPicture:
             box = box_around(at, widths[name], size)
             if name in scene.faults:
                 color = DROP
+            elif name == scene.selected:
+                color = INK
             else:
-                color = INK if name == scene.selected else scene.color_of(name)
+                color = scene.color_of(name)
             if size >= NAMED_PX_MIN:
                 sketch.disc(box, name, color, is_hollow=name in scene.faults)
             else:
