@@ -13,7 +13,7 @@ Recipes = Mapping[tuple[str, ...], str]
 """The advice for each guessed member, where the name of another member would not be enough."""
 
 SHORT_NAME_MAX: Final = 5
-"""Up to this length, another first letter usually makes another word, as in top and stop, and is no slip."""
+"""A name up to this length is not taken for a typo if its first letter differs: "top" is not a misspelled "stop"."""
 
 MEMBER_GUESSES: Final = {
     "set": ("put", "insert", "write"),
@@ -71,7 +71,7 @@ MEMBER_GUESSES: Final = {
 """The words that users guess for each member of a cluster, or of one of its handles."""
 
 MEMBER_NOTES: Final = {"statistics": " It reports each node; totals has the sums, such as the number of messages."}
-"""What to add to the advice for a member of a cluster that does only part of what its guesses may mean."""
+"""A sentence that follows the suggestion of a cluster's member, if the user may have wanted a related member."""
 
 FS_RECIPES: Final[Recipes] = {
     ("put", "upload", "put_file", "upload_file"): "did you mean write, or put_tree for a directory? write stores a "

@@ -29,7 +29,10 @@ STALLED: Final = "stalled"
 """The node has not begun the request, because the earlier requests for the same data make no progress."""
 
 LOG_STALL: Final = "log_stall"
-"""A user's log makes no progress although a majority runs. The value says so, and outranks other causes of failure."""
+"""A user's replicated log makes no progress, although a majority of its replicas runs.
+
+The value describes the stall. If the call fails, its error begins with this cause, whatever later attempts report.
+"""
 
 RELAYED: Final = "relayed"
 """The error concerns the target of a relayed request, and says nothing about the relaying node."""

@@ -57,7 +57,7 @@ class NotedDictionary(NamedTuple):
 
 
 class Notes:
-    """What the clusters of this kernel have produced. Any thread may add to it."""
+    """Collects the varying parts of the results that this kernel's clusters have returned. Any thread may add notes."""
 
     def __init__(self) -> None:
         self.values: deque[tuple[str, str, str]] = deque(maxlen=NOTES_MAX)

@@ -96,6 +96,7 @@ async def idle(cluster):
 
 async def host():
     socket.socket().close()
+    # A simulated host sleeps in virtual time. The call checks that time.sleep is redirected.
     thread = threading.Thread(target=lambda: time.sleep(1) or drawn.append(draw()))
     thread.start()
     thread.join()

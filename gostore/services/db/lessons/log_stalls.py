@@ -19,7 +19,7 @@ class StallDetector:
     def __init__(self, class_name: str, name: str) -> None:
         self._class_name = class_name
         self._name = name
-        self._majority = math.inf  # A node that is no replica sees no stall.
+        self._majority = math.inf  # Only a replica calls `start`, so other nodes never report a stall.
         self._answered_s: dict[str, float] = {}
         self._advanced_s: dict[str, float] = {}  # when each peer last delivered more, or had nothing to deliver
         self._progress_s = 0.0
