@@ -60,10 +60,12 @@ def latest_actions(activity: Activity, past: RecentEvents, *, has_writes: bool) 
     """Return the latest faults, the latest join or departure and the latest writes, as orders and words, in order."""
     events = [(fault, fault_words(fault.data)) for fault in past.injected[-FAULTS_NAMED_MAX:]]
     events += [(one, f"{one.data['member']} {_MEMBER_WORDS[one.data['state']]}") for one in past.joins_and_leaves[-1:]]
-    if has_writes and activity.file_change is not None:
-        events.append((activity.file_change, "a file is changed"))
     actions = [(activity.order_of(event), words) for event, words in events]
-    for write in activity.transactions() if has_writes else ():
+    if not has_writes:
+        return sorted(actions)
+    if activity.file_change is not None:
+        actions.append((activity.order_of(activity.file_change), "a file is changed"))
+    for write in activity.transactions():
         keys = key_names(sorted(key for keys in write.keys.values() for key in keys))
         actions.append((write.steps[0].order, f"a write of {keys}{' aborts' if write.outcome == 'abort' else ''}"))
     return sorted(actions)

@@ -76,11 +76,14 @@ class RequestLines:
 
     def _describe_discarded(self, writes: Sequence[KeyRequest]) -> str:
         """Tell of a write whose version precedes that of an earlier one, which happens under last-writer-wins."""
+        if "leader" in self._picture["consensus"]["roles"]:
+            return ""
         *earlier, last = writes
-        for one in () if "leader" in self._picture["consensus"]["roles"] else reversed(earlier):
+        for one in reversed(earlier):
             is_comparable = one.place == last.place and one.precedes(last) and not (one.error or last.error)
             if is_comparable and any(version < one.versions.get(shard, 0) for shard, version in last.versions.items()):
-                lost, winner = self._text(last), self._text(one)
+                lost = self._text(last)
+                winner = self._text(one)
                 return f'"{lost}" was acknowledged, but is lost: the earlier "{winner}" has a later timestamp.'
         return ""
 
