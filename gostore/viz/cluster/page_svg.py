@@ -37,7 +37,7 @@ SMALL_STAGE_PX: Final = 340
 SMALL_NODES_MAX: Final = 12
 HOP_PX: Final = 66
 TIMED_MAX: Final = 5
-"""A hop of a rumour's tree has room for the times of this many nodes."""
+"""A hop of a rumour's tree has room for the times of this many nodes. A tree with a wider hop has no times."""
 _CENTRED_X: Final = WIDTH_PX / 2 - svg.MIDDLE[0]
 
 
@@ -84,8 +84,13 @@ class _Page(Sheet):
         head, more = (compact_headline_of if is_compact else headline_of)(picture, walkthrough)
         if name := picture.get("given_name"):
             self.write(f"Cluster {name}", MUTED, 12, 600)
+        explanation = ""
+        if is_compact and head == picture.get("caption"):  # Its first sentence is the title.
+            head, stop, explanation = head.partition(". ")
+            head += stop.strip()
         for line in wrap_evenly(head, self.width, 14, 600):
             self.write(line, size=14, weight=600)
+        self.write(explanation, size=12)
         for line in wrap_evenly(more, self.width, 12):
             self.write(line, MUTED, 12)
         self.write(picture["note"] if picture["mode"] == "cluster" else "", TROUBLE)
@@ -126,21 +131,23 @@ class _Page(Sheet):
         self.place(legend, _CENTRED_X, 0, legend_px)
 
     def _draw_rumour(self, rumour: Mapping[str, Any]) -> None:
-        half_px = min(HOP_PX * len(rumour["rows"]), self._bottom - self.y - 14) / 2
+        half_px = min(HOP_PX * len(rumour["rows"]), self._bottom - self.y - 28) / 2
         middle = WIDTH_PX / 2, self.y + half_px
         places = walkthrough_places(rumour, self._picture, middle, COLUMN_PX - 40, half_px)
         self.parts += draw_walkthrough(rumour, places)
         plain = [node | {"master": False, "texture": 0} for node in self._picture["nodes"]]
         self.parts += svg.draw_nodes(self._picture | {"nodes": plain}, places, stable=False, has_ring=False)
         notes = {node["id"]: node["state"] for node in self._picture["nodes"] if node["state"] != "online"}
-        notes |= {step["informed"]: step["time"] for step in rumour["steps"][1:]}
         widths = Counter(y for _, y, _ in places.values())
+        has_times = max(widths.values()) <= TIMED_MAX
+        notes |= {step["informed"]: step["time"] for step in rumour["steps"][1:] if has_times}
         for name, (x, y, radius) in places.items():
             if name in notes and widths[y] <= TIMED_MAX:
                 left = x - radius - 5 - text_px(notes[name]) if x < middle[0] else x + radius + 5
                 self.parts.append(text_at(left, y + 4, notes[name], size=11, color=MUTED, halo=True))
         self.y += 2 * half_px
-        self.write("An arrow shows from whom a node first heard the news. Times count from the origin.", MUTED)
+        self.write("The news spreads by gossip. An arrow shows from whom a node first heard it.", MUTED)
+        self.write("Times count from the origin." if has_times else "", MUTED)
 
     def _draw_store(self, replay: Mapping[str, Any]) -> None:
         picture = self._picture
@@ -185,6 +192,9 @@ class _Page(Sheet):
 
     def _draw_protocol(self, pulses: Sequence[Sequence[Any]]) -> None:
         picture = self._picture
+        motion = picture.get("motion", {})
+        if self._is_compact and motion:  # A timer's arc means something only while it moves.
+            picture = picture | {"motion": motion | {"timers": {}}}
         size_px = self._stage_px(reserved_px=36)
         if "shape" in picture:
             sized = picture | {"height_px": size_px}
@@ -192,10 +202,11 @@ class _Page(Sheet):
             self.place(parts, _CENTRED_X, protocol_svg.TOP_PX, protocol_svg.TOP_PX + size_px + 36)
         else:
             self._draw_ring(size_px)
-        side = Sheet(WIDTH_PX / 2 + MARGIN_PX, self.y, COLUMN_PX - MARGIN_PX)
-        motion = picture.get("motion", {})
         if self._is_compact and "types" in picture and not (pulses or motion.get("flights") or motion.get("dots")):
             picture = picture | {"types": []}  # No message is drawn, so none needs a legend.
+        elif self._is_compact and picture.get("types") and self.y + 36 < self._bottom:
+            self.write("The small shapes between the nodes are messages in flight:", MUTED)
+        side = Sheet(WIDTH_PX / 2 + MARGIN_PX, self.y, COLUMN_PX - MARGIN_PX)
         if "types" in picture:
             self._add_panel(self, *svg.protocol_panels(picture, 0, 12))
         for figure in picture.get("figures") or ():

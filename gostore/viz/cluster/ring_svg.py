@@ -98,23 +98,21 @@ def ring_legend(sheet: Sheet, picture: Mapping[str, Any], ring: Mapping[str, Any
     table = picture.get("table")
     pins = table["rows"][table["open"]]["ring"].get("pins") if table else ()
     _, letter, is_short = pins[0] if pins else (0, "", False)
-    color = picture["nodes"][0]["color"] if picture["nodes"] else GONE
+    colors = {node["id"]: node["color"] for node in picture["nodes"]}
+    color = next(iter(colors.values()), GONE)
+    new_color = next((colors.get(node, GONE) for _, _, node in joined.get("ranges", ())), GONE)
     halo = f'<circle cx="0" cy="0" r="7" fill="{LINE}" stroke="{INK}"/>'
     entries = [
-        (True, line_paths([(-8, 8)], color, 8), "a range of the hash ring, in the colour of its owner"),
-        (pins, rank_badge(0j, letter, DROP if is_short else INK), "a chunk of this file, at its hash"),
+        (True, line_paths([(-8, 8)], color, 8), "a range of hashes, in the colour of its first owner"),
+        (pins, rank_badge(0j, letter, DROP if is_short else INK), "a chunk (piece) of this file, placed at its hash"),
         (mark.get("ticks") and not pins, line_paths([(-8j, 8j)], INK, 3), f"the hash of {mark.get('name')}"),
-        (
-            mark.get("walk"),
-            "".join(arrow_paths([(-8, 9)], 0, INK, 2)),
-            "the clockwise walk to the owners",
-        ),
-        (mark.get("owners"), rank_badge(0j, 1), "the first owner" if mark.get("is_key") else "the first copy"),
+        (mark.get("walk"), "".join(arrow_paths([(-8, 9)], 0, INK, 2)), "from that hash clockwise to the next nodes"),
+        (mark.get("owners"), rank_badge(0j, 1), "its owners, in that order" if mark.get("walk") else "the first owner"),
         (mark.get("halos"), halo, "another node with a copy"),
         (False in dots, chunk_dot(0j), "a chunk of another file" if pins else "a chunk of a file"),
         (True in dots, chunk_dot(0j, lacks_copy=True), "a chunk that lacks a copy"),
-        (joined, line_paths([(-8, 8)], GONE, 4), "along the ring: a range that a new node has taken"),
-        (joined, "", joined.get("words", "")),
+        (joined, line_paths([(-8, 8)], new_color, 4), "beside the ring: a range that a new node has taken"),
+        (joined and not mark, "", joined.get("words", "")),
     ]
     for is_drawn, symbol, words in entries:
         if is_drawn:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from itertools import takewhile
+from itertools import takewhile, zip_longest
 from typing import Any, Final
 
 from gostore.viz.cluster.view_model import Picture
@@ -16,7 +16,7 @@ Line = dict[str, Any]
 _MESSAGES: Final = {
     ("request", "request"): "write",
     ("lookup", "request"): "read",
-    ("prepare", "copy"): "announce",
+    ("prepare", "copy"): "announce chunks",
     ("chunks", "copy"): "chunks",
     ("stored", "reply"): "stored",
     ("leader", "request"): "commit this",
@@ -26,6 +26,9 @@ _MESSAGES: Final = {
     ("acknowledgement", "reply"): "ok",
 }
 """The words on the arrows of a write, by the stage and the kind of arrow."""
+
+_TITLES: Final = {"belief": "What each node believes", "request": "Requests of clients"}
+"""The label of a heading, by the kind of the lines below it."""
 
 
 def followed_lines(picture: Picture) -> list[Picture]:
@@ -51,15 +54,15 @@ def essential_lines(picture: Picture, replay: Mapping[str, Any]) -> tuple[list[s
         # The replay ends with the last chunk, while the header's shard may still have been recovering.
         chunks = [line for line in lines[1:] if line["kind"] != "shard"]
         arrows = [_message(a, b, words or "other files") | {"label": "repair"} for a, b, words in copies]
-        path = {"kind": "heading", "label": lines[0]["label"], "note": "other files are not shown"}
-        return columns, [path, *chunks, *arrows]
+        return columns, [_chunks_heading(lines[0]) | {"note": "other files are not shown"}, *chunks, *arrows]
     if len(steps := [line for line in lines if line["kind"] == "step"]) > 1:
         has_locks = any(step["phase"] == "prepare" for step in steps)
         title = {"kind": "heading", "label": "Two-phase commit" if has_locks else "Validation of the reads"}
         return [node for node in columns if any(node in step["cells"] for step in steps)], [title, *steps]
     if table["open"] == "files" and any(line["kind"] == "chunk" for line in lines):
         # The header has other holders than the chunks, and matters only if it is in trouble.
-        return columns, [line for line in lines if line["kind"] != "shard" or _explains_trouble(line, lines)]
+        parts = [line for line in lines[1:] if line["kind"] != "shard" or _explains_trouble(line, lines)]
+        return columns, [_chunks_heading(lines[0]), *parts]
     lines = [line for line in lines if not line.get("is_aside") and line.get("id") != "masters"]
     keys = sum(line["kind"] == "value" for line in lines)
     for kind, count in (("entry", ENTRIES_MAX), ("request", REQUESTS_PER_KEY_MAX * keys)):
@@ -71,7 +74,25 @@ def essential_lines(picture: Picture, replay: Mapping[str, Any]) -> tuple[list[s
     terms = {term for line in lines if line["kind"] in ("role", "entry") for term in line["notes"].values()}
     if len(terms) == 1:  # Terms matter only where they differ.
         lines = [line | {"notes": {}} if line["kind"] in ("role", "entry") else line for line in lines]
-    return columns, lines
+    return columns, [_relabel(line, below) for line, below in zip_longest(lines, lines[1:])]
+
+
+def _chunks_heading(file: Line) -> Line:
+    """Return the heading of a file's chunks. The headline tells whether the file is in trouble."""
+    return {"kind": "heading", "label": f"Copies of the chunks (pieces) of {file['label']}"}
+
+
+def _relabel(line: Line, below: Line | None) -> Line:
+    """Return a line in words that a reader understands without the live view around it."""
+    if line["kind"] == "entry":
+        return line | {"label": f"log entry {line['index']}"}
+    if line["kind"] != "heading":
+        return line
+    if below is None or below["kind"] == "heading":
+        return line | {"is_remark": True}
+    if below.get("id") == "source":
+        return line | {"note": "how it has spread"}
+    return line | {"label": _TITLES.get(below["kind"], line["label"])}
 
 
 def _without_place(line: Line) -> Line:
@@ -98,7 +119,7 @@ def write_lines(steps: Sequence[Mapping[str, Any]]) -> tuple[list[str], list[Lin
             for a, b, kind in step["arrows"]
             if a != b
         ]
-        cells = dict.fromkeys(step["roles"], "itself") if step["stage"] == "leader" else step["roles"]
+        cells = dict.fromkeys(step["roles"], "is the leader") if step["stage"] == "leader" else step["roles"]
         first, *others = arrows or [{"kind": "step", "cells": cells}]
         lines += [first | {"label": f"{number} {step['label']}", "roles": step["roles"]}, *others]
     ends = (end for step in steps for arrow in step["arrows"] for end in arrow[:2])

@@ -84,8 +84,7 @@ class NodeColumns:
         for line in (self._lines[number] for number in sorted(kept)):
             if gap := line.get("gaps", {}).get(str(above)):
                 sheet.y += GAP_PX
-                middle = sheet.left + (self._label_px + sheet.width) / 2
-                sheet.parts.append(text_at(middle, sheet.y - 3, f"({gap})", size=11, color=MUTED, anchor="middle"))
+                sheet.parts.append(text_at(sheet.left, sheet.y - 3, f"({gap})", size=11, color=MUTED))
             above = line.get("index")
             strip = self._strip(line)
             sheet.place(strip.parts, sheet.left, 0, strip.y)
@@ -124,7 +123,7 @@ class NodeColumns:
         color = TROUBLE if line.get("is_troubled") else INK
         if line["kind"] == "heading":
             strip = Sheet(0, 6, self._sheet.width)
-            strip.write(_label_of(line), color, weight=600)
+            strip.write(_label_of(line), color, weight=400 if line.get("is_remark") else 600)
             strip.y += 2
             return strip
         strip = Sheet(0, 8 if line["kind"] == "step" else 3, self._label_px - 4)
@@ -188,7 +187,7 @@ class NodeColumns:
         cell = self._cell(node)
         x = self._xs[node]
         if text_px(word) + 16 <= self._pitch:
-            x -= max(text_px(word) + 8 - self._pitch / 2, 0)
+            x -= text_px(word) / 2 + 2
             cell.parts.append(text_at(x + 10, 14, word, size=11, color=TROUBLE if state in looks else INK))
         else:
             self._legend[symbol] = word

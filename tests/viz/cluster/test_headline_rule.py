@@ -295,7 +295,7 @@ def test_each_gap_in_a_log_is_marked_with_its_size():
                 cluster.db.set_sync("bank", f"k{number}", count)
             cluster.db.set_sync("bank", "bob", count + 10)
         cluster.sleep_sync(0.3)
-        found = re.findall(r"log (\d+)|\((\d+) entr\w+ not shown\)", " ".join(texts(view)))
+        found = re.findall(r"log entry (\d+)|\((\d+) entr\w+ not shown\)", " ".join(texts(view)))
         expected = int(found[0][0])
         for index, omitted in found:
             assert index in ("", str(expected))
@@ -333,3 +333,13 @@ def test_only_a_named_cluster_shows_its_name(protocol):
             assert any(text.startswith("Cluster") for text in texts(view)) == is_named
             for picture in (" ".join(texts(view)), view.svg()):
                 assert ("lisbon" in picture) == is_named
+
+
+def test_a_still_has_the_first_sentence_of_a_caption_as_its_title_and_keeps_the_rest():
+    with store() as (_, view):
+        view.follow("bob")
+        rest = "All three replicas have the same value. " * 4
+        view.caption(f"The replicas agree. {rest}")
+        title, *others = texts(view)
+        assert title == "The replicas agree."
+        assert " ".join(others).startswith(f"{rest}bob is 1.")
