@@ -100,7 +100,8 @@ def _story(moment: DisplayState, *, has_causes: bool = True) -> tuple[str, str]:
         return troubles, " ".join([*lasting, *damage, *_after_a_death(moment, down)])
     if troubles:
         lasting = [*damage, *_without_quorum(moment), *lasting]
-        if _returning(moment) and not damage and not _link_faults(moment):
+        has_link_faults = any(link.get("drop") or link.get("delay_s") for link in moment.snapshot.get("links", ()))
+        if _returning(moment) and not damage and not has_link_faults:
             return "The partition has healed.", f"{troubles} {_what_next(moment)}"
         return troubles, " ".join([*lasting, _what_next(moment)])
     if damage:

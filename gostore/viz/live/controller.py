@@ -718,7 +718,6 @@ class LiveViewController(RingMarking, Filming):
             self._last_live = picture
         elif self._index is not None and self._last_live is not None:
             picture["story"] = story | {"more": self._describe_last(self._last_live)}
-            picture["listed"] = story["head"]
         self._write_caption(picture)
         return picture, ring
 

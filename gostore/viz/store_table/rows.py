@@ -89,13 +89,13 @@ def files_row(index: StoreIndex, groups: Groups, path: str = "", replicas: int |
         each = copies(min(list(part.copies.values()).count("held") for part in parts))
         words = f"{plural(totals.files, 'file')}, {each}{' of each' if totals.files > 1 else ''}."
     state = f"{shorten(path)}: {lines[0]['note']}." if path else ""
-    listed = {"listed": {"state": state}} if first is not None and _trouble_of(first) else {}
+    for_film = {"listed": {"state": state}} if first is not None and _trouble_of(first) else {}
     cause = ""
     if path and first is not None:
         state = _describe_file(first, shards[first.shard], replicas)
         if replicas == 1 and not first.access.is_possible:
             cause = "This cluster is configured to keep only one copy."
-    return {"lines": lines, "ring": ring, "words": words, "state": state, "cause": cause, **listed}
+    return {"lines": lines, "ring": ring, "words": words, "state": state, "cause": cause, **for_film}
 
 
 def _describe_file(file: File, header: Shard, replicas: int | None) -> str:

@@ -271,6 +271,17 @@ def test_an_overtaken_replay_also_names_the_older_faults_in_force():
         assert re.search(r"Since then: a write of eve\. Now: .*clock", " ".join(texts(view)))
 
 
+def test_a_delay_with_jitter_stays_named_after_a_partition_has_healed():
+    with store() as (cluster, view):
+        cluster.faults.delay_sync(0.01, jitter_s=0.01)
+        cut = cluster.faults.isolate_sync("n3")
+        cluster.sleep_sync(12)
+        cluster.faults.heal_sync(cut)
+        view.still()
+        assert view.film().headlines[-1] == "n3 is joining."
+        assert "Messages take 0.01 to 0.02 s longer." in view.picture["story"]["more"]
+
+
 def test_a_paused_node_is_nowhere_called_down():
     with store() as (cluster, view):
         cluster.fs.write_sync("/a", bytes(30_000))
