@@ -16,7 +16,7 @@ from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation
 from gostore.check.inconclusive_reasons import history_coverage, why_history_inconclusive
 from gostore.check.initial_value import MODELS_OWN
-from gostore.check.result import CheckResult, MultilineText, inconclusive
+from gostore.check.result import CheckResult, MultilineText, inconclusive, scope_fields
 from gostore.check.txn.transactions import TransactionCheckResult
 from gostore.check.violation_summary import links_of, summarize_violation
 from gostore.core.plural import plural
@@ -115,4 +115,4 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
     if reason := why_history_inconclusive(history, result):
         return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
     size = plural(len(history), "operation") if is_lock else "; ".join(filter(None, result._scope()))
-    return CheckResult(verdict, f"({size})", **common)
+    return CheckResult(verdict, **scope_fields(size), **common)

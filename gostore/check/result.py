@@ -86,6 +86,8 @@ class CheckResult(Verdict):
     """A sentence about a likely mistake in the violated property."""
     _cause: str = ""
     """``finding`` without the name of ``consistency``, if it begins with that. ``summary`` has the name already."""
+    _scope: str = ""
+    """``finding`` without its parentheses, if the property holds. The scopes of several results are joined."""
 
     @property
     def outcome(self) -> CheckOutcome:
@@ -191,6 +193,11 @@ class CheckResult(Verdict):
         if self.outcome != VIOLATED:
             return self.run.space_time(**options)
         return self.run.explain(self.violation, self.time_s, about=self.about, **options)
+
+
+def scope_fields(scope: str) -> dict[str, Any]:
+    """Return the fields of a :class:`CheckResult` whose property holds within a scope, such as "12 operations"."""
+    return {"finding": f"({scope})", "_scope": scope}
 
 
 def inconclusive(reason: str, seen: Mapping[str, int] | None = None) -> CheckResult:
