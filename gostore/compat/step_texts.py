@@ -29,6 +29,7 @@ _EVENTS: Final = {
 
 def released_step_text(text: str) -> str:
     """Return the words in which the step with this text was first released."""
+    # A trace keeps the description of a step only as text. Describing it again would mean executing the steps.
     step = _STEP.fullmatch(text)
     assert step is not None, "the first group matches any text"
     event = step["event"]

@@ -212,6 +212,7 @@ class SearchLimits:
     def _has_starved(self, search: AnySearch) -> bool:
         """Return whether a callback raised ``MemoryError`` because the search itself had used up the memory."""
         failure = search.failure
+        # A class in the grader's sandbox runs in another process, which reports its exception only as text.
         if failure is None or failure.kind != "failed" or "MemoryError" not in failure.what:
             return False
         return self._memory.taken_bytes > SMALL_BYTES

@@ -137,6 +137,7 @@ def layers_in_label(label: str) -> list[str]:
 
 def own_label(label: str) -> str:
     """Return a label without the classes of its layers, for a place that has room for one word."""
+    # A label is a path such as Log/Paxos/Accept, which journals store as one string.
     return _LAYERS_OF_LABEL.sub("", label)
 
 

@@ -57,7 +57,7 @@ class Effect(NamedTuple):
 
 
 def third_person(action: str) -> str:
-    """Turn "set term to 2" into "sets term to 2". All verbs of effects are regular."""
+    """Turn "set term to 2" into "sets term to 2". Every action and topic begins with its verb, which is regular."""
     return action.replace(" ", "s ", 1)
 
 

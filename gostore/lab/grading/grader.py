@@ -333,6 +333,7 @@ def _describe_restarts(check: Check, subject: Subject, wrong: Wrong, call: Calla
 
 
 def _failed_on_real_nodes(subject: Subject, wrong: Wrong) -> bool:
+    # A real node reports only as text that its sandbox has not started, and NO_GRADE is part of that text.
     was_never_started = wrong.text == ON_A_COMPUTER or (wrong.hint == NOT_RUN and NO_GRADE not in wrong.text)
     return subject.used_real_nodes and not subject.is_trusted and not was_never_started
 
@@ -396,7 +397,8 @@ def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | 
     if wrong is not None and (advice := subject.advice()):
         kind = Inconclusive if isinstance(wrong, Inconclusive) else Wrong
         wrong = kind(f"{wrong.text}; {advice}", time_s=wrong.time_s, hint=ERROR, about=wrong.about)
-    if wrong is not None:  # the result shows the seed and time separately
+    # The result shows the seed and time separately. A lab's check may have quoted any error in its own text.
+    if wrong is not None:
         wrong.text = SEED_AND_TIME.sub("", wrong.text)
     # An exception in the class explains more than its consequences do, and is a failure even if it had none.
     trouble = subject.trouble()

@@ -124,6 +124,7 @@ class SandboxProcess:
             raise
         if wrong:
             self.close()
+            # The sandbox process sends only the error's text, whose line numbers are those of the extracted source.
             shown = re.sub(r"\bline (\d{1,9})", lambda match: self._place(int(match[1])), _advised(str(wrong)))
             raise PolicyError(
                 re.sub(r"\n    (\d{1,9}) \|", lambda match: f"\n    {source.place_of(int(match[1]))[1] or ''} |", shown)

@@ -162,6 +162,7 @@ def _narrated(shots: Sequence[Shot]) -> Iterator[Shot]:
             duration_s = ROUTINE_S  # the caption stays until a step has something to say
             picture["story"] = {"head": "", "more": ""}
         else:
+            # A frame keeps its headline only as one text, which a wave or the abridging may have rewritten.
             own_head = head if head and picture.get("is_routine") else picture["story"]["head"].removeprefix(FINISHED)
             duration_s = ROUTINE_S if own_head == head else _reading_s(own_head)
             head = own_head

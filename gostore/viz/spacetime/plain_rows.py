@@ -89,6 +89,7 @@ def _plain_words(run: Run, row: DiagramRow, fields: MessageFields | None) -> tup
 
     ``fields`` is None for a protocol without reasons.
     """
+    # A lab or the game may have added to the words or rewritten them, and the row has the result only as text.
     event = row.event
     send = event if event.kind == "send" else None
     if event.kind in ("recv", "drop"):
