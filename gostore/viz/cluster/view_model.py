@@ -94,13 +94,15 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
     nodes = [_cluster_node(node, moment) for node in snapshot["nodes"]]
     running = about.get("running", True)
     name = str(about.get("name", ""))
+    facts = _facts(about)
+    counts = {f"{len(names):,} {word}": word for word in LOOKS if (names := moment.named(word))}
     return {
         "mode": "cluster",
         "kind": str(about.get("kind", "store")),
         "title": title_of("GoStore", nodes),
         "name": name,
         "given_name": "" if name == DEFAULT_NAME else name,
-        "facts": _headline(about),
+        "facts": list(facts),
         "uptime": format_clock(about.get("time_s", 0.0)),
         "time_s": about.get("time_s", 0.0),
         "story": story_of(moment),
@@ -114,7 +116,8 @@ def cluster_picture(graph: nx.DiGraph | ClusterGraph, past: RecentEvents | None 
         "disc": about.get("disc"),
         "can": ["kill", "restart", "cut", "heal"] if running else [],
         "status": "live" if running else "stopped",
-        "chips": _chips(moment) if running else [],
+        "chips": _chips(moment, counts) if running else [],
+        "topics": facts | counts,  # what each fact or chip is about, which a click on it explains
         "nodes": nodes,
         "links": [_link(a, b, data) for a, b, data in graph.edges(data=True) if data.get("blocked") or _slow(data)],
         "summary": _summary(moment),
@@ -234,20 +237,21 @@ def _turn(node: Mapping[str, Any]) -> float:
 # -- clusters
 
 
-def _headline(about: Mapping[str, Any]) -> list[str]:
-    facts = []
+def _facts(about: Mapping[str, Any]) -> dict[str, str]:
+    """Return the facts below the title, each with its topic."""
+    facts = {}
     if "epoch" in about:
-        facts.append(f"epoch {about['epoch']}")
+        facts[f"epoch {about['epoch']}"] = "epoch"
     if about.get("shards"):
-        facts.append(plural(about["shards"], "shard"))
+        facts[plural(about["shards"], "shard")] = "shards"
     if about.get("replicas"):
-        facts.append(f"R {about['replicas']}")
+        facts[f"R {about['replicas']}"] = "replicas"
     return facts
 
 
-def _chips(moment: DisplayState) -> list[list[str]]:
+def _chips(moment: DisplayState, counts: Mapping[str, str]) -> list[list[str]]:
     about = moment.snapshot
-    chips = [[look, f"{len(names):,} {word}"] for word, look in LOOKS.items() if (names := moment.named(word))]
+    chips = [[LOOKS[state], words] for words, state in counts.items()]
     if leaderless := count_leaderless(moment.groups):
         chips.append(["suspect", f"{plural(leaderless, 'group')} without a leader"])
     if alone := single_voter_groups(about, len(moment.states)):

@@ -536,12 +536,11 @@ class View {
   }
 
   showFacts(facts) {
-    const terms = { epoch: "epoch", shard: "shards", R: "replicas" };
     while (this.facts.children.length > facts.length) this.facts.lastChild.remove();
     facts.forEach((fact, i) => {
-      const term = Object.keys(terms).find((word) => fact.includes(word));
+      const term = this.picture.topics?.[fact];
       const span = this.facts.children[i] ?? this.facts.appendChild(html("span", {}));
-      if (term && this.picture.mode !== "graph" && !span.dataset.term) learn(span, terms[term]);
+      if (term && this.picture.mode !== "graph" && !span.dataset.term) learn(span, term);
       say(span, fact);
     });
   }
@@ -550,7 +549,7 @@ class View {
     const text = JSON.stringify(chips);
     if (text === this.chipText) return;
     this.chipText = text;
-    this.chips.replaceChildren(...chips.map(([look, words]) => learn(html("span", { class: "gs-chip", "data-look": look }, words), STATE_WORDS[words.replace(/^\S+ /, "")] ?? (look in WORDS ? look : "leader"))));
+    this.chips.replaceChildren(...chips.map(([look, words]) => learn(html("span", { class: "gs-chip", "data-look": look }, words), STATE_WORDS[this.picture.topics?.[words]] ?? (look in WORDS ? look : "leader"))));
   }
 
   // Whether a walkthrough shows the past. The last step of a graph's rumour is the present.
