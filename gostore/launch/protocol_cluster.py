@@ -536,7 +536,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         except (TypeError, ValueError) as error:
             raise BadRequest(f"ask({node!r}, {kind!r}): {error}") from None
         if not self.process_state(node).alive:
-            raise Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
+            raise self._end_error(node)
         try:
             call = self._call_ask if region is None else partial(self._call_ask_from, region)
             answer = await call(request, node, data, timeout_s)
@@ -545,7 +545,7 @@ class ProtocolProcesses(ProcessClusterBase, ModelPolling):
         except (Forgotten, Unavailable, Unreachable) as error:
             cause = error.message if self.process_state(node).alive else f"{node} {self.why_ended(node)}"
             why = self._failure_of(node) or cause
-            raise Unavailable(f"no answer to {kind}: {why}", definite=error.definite) from None
+            raise self._end_error(node, f"no answer to {kind}: {why}", definite=error.definite) from None
         ok = answer.value
         return unwrap_reply(node, kind, ok, unpack(bytes(answer.data), self.classes))
 

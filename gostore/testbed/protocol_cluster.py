@@ -276,8 +276,8 @@ class ProtocolCluster(GraphCluster):
                 result = await ask_again(attempt, node, self._next_to_ask, timeout_s=timeout_s, attempt_s=attempt_s)
         except BaseException as error:
             self.history.raised(operation, error)  # also for a cancellation, so that the operation is closed
-            if isinstance(error, GoStoreError):
-                self._track_report(error, is_seen=not self._expects_errors())
+            if isinstance(error, GoStoreError) and error.receipt is not None:  # it quotes a node's failure
+                error.receipt.is_read |= not self._expects_errors()
             raise
         finally:
             self._recorder.release(operation)
@@ -448,7 +448,10 @@ class ProtocolCluster(GraphCluster):
             cause = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
         network = self._network_model()
         hint = network.latency.unit_hint if network and isinstance(network.latency, RegionLatencies) else ""
-        return Timeout("\n".join(filter(None, (message, cause, hint))))
+        error = Timeout("\n".join(filter(None, (message, cause, hint))))
+        if self._failures:  # the first one is the cause
+            error.receipt = self._receipt_of(self._failures[0])
+        return error
 
     @abstractmethod
     async def _ask(self, request: ClientRequest, node: str, timeout_s: float, region: str | None = None) -> Any:

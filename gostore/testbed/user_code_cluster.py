@@ -10,7 +10,6 @@ from __future__ import annotations
 import logging
 import weakref
 from abc import abstractmethod
-from collections.abc import Hashable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Unpack, cast
 
@@ -18,7 +17,7 @@ from gostore.check.history import History
 from gostore.client.nodes import ProcessState
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.compat.renames import renamed_members
-from gostore.core.errors import GoStoreError, PolicyError
+from gostore.core.errors import PolicyError, ReadReceipt, Unavailable
 from gostore.core.events import Event
 from gostore.core.sync_wrappers import Runner, sync_twin, varies
 from gostore.core.tab_completion import hidden_members
@@ -231,36 +230,32 @@ class UserCodeCluster(Cluster):
         """Describe the first exception that the user's code has raised, or return an empty string."""
         return str(self._failures[0]) if self._failures else ""
 
-    def _track_report(self, error: GoStoreError, *, is_seen: bool) -> None:
-        """Give ``error`` the receipt of the node failure that its message quotes, if it quotes one.
-
-        That failure then counts as seen: at once with ``is_seen``, and otherwise when the caller reads the message.
-        """
-        # The keys of the quoted failures in `_unseen_failures`. A reported exception comes before a silent exit.
-        causes: list[Hashable] = []
-        for failure in reversed(self._failures):
-            if str(failure) in error.message:
-                causes.append(_cause_of(failure))
-                break
-        for name, report in self._unreported_failures().items():
-            if report in error.message or f"{name} does not run: it {self.why_ended(name)}" in error.message:
-                causes.append(report)
-        if causes:
-            error.receipt = self._unseen_failures.receipt(causes[0])
-            error.receipt.is_read |= is_seen
+    def _end_error(self, node: str, message: str = "", *, definite: bool | None = None) -> Unavailable:
+        """Return an error whose message quotes why a node has ended. Whoever reads it has seen the node's failure."""
+        message = message or self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}"
+        error = Unavailable(message, definite=definite)
+        if failure := self._latest_failure(node):
+            error.receipt = self._receipt_of(failure)
+        elif silent_exit := self._unreported_failures().get(node):
+            error.receipt = self._unseen_failures.receipt(silent_exit)
+        return error
 
     def _start_error(self, node: str) -> PolicyError:
-        """Return the error for a node whose class failed while it was starting."""
-        error = PolicyError(self._failure_of(node) or f"{node} did not start")
-        self._track_report(error, is_seen=True)
-        return error
+        """Return the error for a node whose class failed while it was starting. That failure counts as seen."""
+        if failure := self._latest_failure(node):
+            self._receipt_of(failure).is_read = True
+        return PolicyError(self._failure_of(node) or f"{node} did not start")
+
+    def _receipt_of(self, failure: Failure) -> ReadReceipt:
+        """Return the receipt that marks a failure as seen, for an error that quotes it."""
+        return self._unseen_failures.receipt(_cause_of(failure))
+
+    def _latest_failure(self, node: str) -> Failure | None:
+        return next((failure for failure in reversed(self._failures) if failure.node == node), None)
 
     def _failure_of(self, node: str) -> str:
         """Describe the latest exception that a node raised, or return an empty string if it raised none."""
-        for failure in reversed(self._failures):
-            if failure.node == node:
-                return str(failure)
-        return ""
+        return str(self._latest_failure(node) or "")
 
     # snapshots
 

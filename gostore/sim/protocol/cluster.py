@@ -275,8 +275,7 @@ class SimProtocolCluster(SimMembership):
         if record is None:  # between two attempts
             raise Unavailable(f"{node} has been removed")
         if not record.life.alive:
-            failure = Unavailable(self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}")
-            raise failure.with_traceback(record.raised if record.life is ProcessState.CRASHED else None)
+            raise self._end_error(node).with_traceback(record.raised if record.life is ProcessState.CRASHED else None)
         if data is None:  # Packing has failed for the log. This attempt reports why.
             try:
                 data = pack(list(args), self.classes)

@@ -154,9 +154,11 @@ class SimNodeLives(SimulatedCluster, ProtocolCluster):
         for number, request in list(self._requests.pending.items()):
             if request.node != record.name:
                 continue
-            has_crashed = record.life is ProcessState.CRASHED
-            reason = self._failure_of(record.name) if has_crashed else f"{record.name} was killed"
-            failure = Unavailable(f"no answer to {request.kind}: {reason}", definite=False)
+            unanswered = f"no answer to {request.kind}"
+            if record.life is ProcessState.CRASHED:
+                failure = self._end_error(record.name, f"{unanswered}: {self._failure_of(record.name)}", definite=False)
+            else:
+                failure = Unavailable(f"{unanswered}: {record.name} was killed", definite=False)
             if has_raised:
                 failure = failure.with_traceback(record.raised)
             self._requests.fail(number, failure)
