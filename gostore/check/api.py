@@ -29,7 +29,7 @@ from gostore.check.predicates import (
 )
 from gostore.check.property_names import describe_property
 from gostore.check.request_mapping import MODEL as REQUESTS
-from gostore.check.result import CheckResult, inconclusive, scope_fields
+from gostore.check.result import CheckResult, inconclusive
 from gostore.check.run_records import recorded
 from gostore.check.specification import Specification, specification_of
 from gostore.check.user_properties import Replied, as_calls, delivered, replied
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 
 __all__ = ["CheckResult", "check", "invariant_violation"]
 
-_PRESENT_STATE: Final = scope_fields("in the present state")
+_PRESENT_STATE: Final = "(in the present state)"
 
 
 @renamed_keywords(model="check")
@@ -202,8 +202,9 @@ def _combined(answers: Sequence[CheckResult]) -> CheckResult:
     if len(answers) == 1:
         return answers[0]
     properties = tuple(name for answer in answers for name in answer.properties)
-    scopes = dict.fromkeys(answer._scope for answer in answers)
-    return replace(answers[0], **scope_fields("; ".join(scopes)), checked=checked, properties=properties)
+    # A result has its scope only in `finding`. Its fields are released, because pickles store them by position.
+    scopes = dict.fromkeys(answer.finding.removeprefix("(").removesuffix(")") for answer in answers)
+    return replace(answers[0], finding=f"({'; '.join(scopes)})", checked=checked, properties=properties)
 
 
 def _check_observations(source: Any, run: Any, spec: Specification, strict: bool, steps_max: int) -> CheckResult:
@@ -244,7 +245,7 @@ def _check_function(history: History, spec: Specification) -> CheckResult:
         return CheckResult("not", violation, checked=checked)
     if reason := why_nothing_completed(history):
         return inconclusive(reason, seen)
-    return CheckResult("fine", **scope_fields(plural(len(history), "operation")), checked=checked)
+    return CheckResult("fine", f"({plural(len(history), 'operation')})", checked=checked)
 
 
 def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Sequence[str]) -> CheckResult:
@@ -256,7 +257,7 @@ def _check_predicate(run: Any, argument: str, predicate: Predicate, names: Seque
     if reads_records(predicate):
         apps = recorded(apps, run.nodes)
     if apps and satisfies(argument, predicate, apps, names, messages):
-        return CheckResult("fine", **_PRESENT_STATE, checked=checked, properties=properties)
+        return CheckResult("fine", _PRESENT_STATE, checked=checked, properties=properties)
     return replace(inconclusive(open_predicate(argument, predicate)), checked=checked, properties=properties)
 
 
@@ -272,6 +273,4 @@ def _check_invariant(run: Any, function: Invariant) -> CheckResult:
     if skipped:
         return inconclusive(str(skipped[0]), seen)
     checked = CheckCoverage((name,), seen=seen)
-    if violation:
-        return CheckResult("not", str(violation), checked=checked)
-    return CheckResult("fine", **_PRESENT_STATE, checked=checked)
+    return CheckResult("not" if violation else "fine", str(violation) or _PRESENT_STATE, checked=checked)

@@ -24,7 +24,7 @@ from gostore.check.deliveries import (
     order,
 )
 from gostore.check.inconclusive_reasons import byzantine_nodes_of, correct_nodes, why_unfinished
-from gostore.check.result import CheckResult, inconclusive, scope_fields
+from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import CheckCoverage
@@ -121,4 +121,4 @@ def _answer(name: str, violation: DeliveryViolation | None, seen: dict[str, int]
     if violation is not None:
         return CheckResult("not", violation.text, time_s=violation.time_s, about=violation.about, checked=checked)
     count = f"{seen['deliveries']:,} {'delivery' if seen['deliveries'] == 1 else 'deliveries'}"
-    return CheckResult("fine", **scope_fields(f"{count}{warning and ', but '}{warning}"), checked=checked)
+    return CheckResult("fine", f"({count}{warning and ', but '}{warning})", checked=checked)

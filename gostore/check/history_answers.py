@@ -31,7 +31,7 @@ from gostore.check.linearizability.search import STEPS_MAX
 from gostore.check.plain_values import plain_history, plain_value
 from gostore.check.request_mapping import MODEL as REQUESTS
 from gostore.check.request_mapping import as_model
-from gostore.check.result import CheckResult, MultilineText, scope_fields
+from gostore.check.result import CheckResult, MultilineText
 from gostore.check.store_calls import is_model_of_store_calls, prepare_store_calls
 from gostore.check.txn.checker import Serializability, check_serializable
 from gostore.check.txn.from_requests import as_transactions, has_steps
@@ -168,8 +168,8 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Ch
     for name in names:
         if (stronger := next((one for one in best if implies(one, name)), None)) is not None:
             models[name] = replace(
-                models[stronger], verdict=name, consistency=name, properties=(consistency_term(name),),
-                **scope_fields(f"implied by {consistency_term(stronger)}"),
+                models[stronger], verdict=name, consistency=name, finding=f"(implied by {consistency_term(stronger)})",
+                properties=(consistency_term(name),),
             )  # fmt: skip
             continue
         models[name] = check_history(history, model, name, strict=False, steps_max=steps_max, initial=initial)
@@ -178,7 +178,7 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Ch
     for name, answer in models.items():  # a model is violated if a weaker one is
         weaker = (other for other in models.values() if other.outcome == VIOLATED and implies(name, other.consistency))
         if answer.outcome == INCONCLUSIVE and (violated := next(weaker, None)) is not None:
-            models[name] = replace(violated, consistency=name, properties=(consistency_term(name),), _cause="")
+            models[name] = replace(violated, consistency=name, properties=(consistency_term(name),))
     is_untested = best in ([SEQUENTIAL], [CAUSAL]) and not has_session(history.operations)
     return _summary(models, best, is_untested=is_untested)
 
@@ -198,13 +198,7 @@ def _summary(models: Mapping[str, CheckResult], best: list[str], *, is_untested:
     metrics = {**basis.metrics, "models": {name: answer.outcome for name, answer in models.items()}}
     name = " and ".join(best)
     summary = replace(
-        basis,
-        details=MultilineText(table),
-        models=models,
-        checked=checked,
-        metrics=metrics,
-        consistency=name,
-        _cause="",
+        basis, details=MultilineText(table), models=models, checked=checked, metrics=metrics, consistency=name
     )
     if not best:
         return summary if undecided else replace(summary, finding=f"no consistency model holds; {basis.finding}")
@@ -213,4 +207,4 @@ def _summary(models: Mapping[str, CheckResult], best: list[str], *, is_untested:
         parts += [f"{label}: {', '.join(map(consistency_term, names))}"] if names else []
     parts += [UNTESTED_ORDER] if is_untested else []
     terms = tuple(map(consistency_term, best))
-    return replace(summary, verdict=name, **scope_fields("; ".join(parts)), properties=terms)
+    return replace(summary, verdict=name, finding=f"({'; '.join(parts)})", properties=terms)

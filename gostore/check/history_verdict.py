@@ -16,7 +16,7 @@ from gostore.check.consistency.result import Consistency
 from gostore.check.history import History, Operation
 from gostore.check.inconclusive_reasons import history_coverage, why_history_inconclusive
 from gostore.check.initial_value import MODELS_OWN
-from gostore.check.result import CheckResult, MultilineText, inconclusive, scope_fields
+from gostore.check.result import CheckResult, MultilineText, inconclusive
 from gostore.check.txn.transactions import TransactionCheckResult
 from gostore.check.violation_summary import links_of, summarize_violation
 from gostore.core.plural import plural
@@ -107,12 +107,11 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
         "properties": (term,),
     }
     if is_violated:
-        text, time_s, about, anomaly, cause = summarize_violation(history, result)
+        text, time_s, about, anomaly = summarize_violation(history, result)
         links = links_of(result, about)
         common["properties"] = (f"{term} ({anomaly})" if anomaly else term,)
-        common["_cause"] = cause
         return CheckResult("not", text, MultilineText(result.text()), time_s, about=about, links=links, **common)
     if reason := why_history_inconclusive(history, result):
         return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
     size = plural(len(history), "operation") if is_lock else "; ".join(filter(None, result._scope()))
-    return CheckResult(verdict, **scope_fields(size), **common)
+    return CheckResult(verdict, f"({size})", **common)

@@ -84,10 +84,6 @@ class CheckResult(Verdict):
     """The properties that ``summary`` names. Unlike those of ``checked``, they may not have been evaluated."""
     _hint: str = ""
     """A sentence about a likely mistake in the violated property."""
-    _cause: str = ""
-    """``finding`` without the name of ``consistency``, if it begins with that. ``summary`` has the name already."""
-    _scope: str = ""
-    """``finding`` without its parentheses, if the property holds. The scopes of several results are joined."""
 
     @property
     def outcome(self) -> CheckOutcome:
@@ -107,7 +103,8 @@ class CheckResult(Verdict):
     @property
     def summary(self) -> str:
         """The verdict in one line: the outcome, the property, and the violation, the reason or the scope."""
-        detail = self.reason or self._cause or self.finding
+        # Another field for the rest of `finding` would break pickled results, and go stale in `dataclasses.replace`.
+        detail = self.reason or self.finding.removeprefix(f"not {self.consistency}: ")
         line = verdict_line(self.outcome, self.properties, detail)
         bounds = self.checked.bounds
         explanations = filter(None, [self._hint, *bounds.get(SHARING, ())])
@@ -193,11 +190,6 @@ class CheckResult(Verdict):
         if self.outcome != VIOLATED:
             return self.run.space_time(**options)
         return self.run.explain(self.violation, self.time_s, about=self.about, **options)
-
-
-def scope_fields(scope: str) -> dict[str, Any]:
-    """Return the fields of a :class:`CheckResult` whose property holds within a scope, such as "12 operations"."""
-    return {"finding": f"({scope})", "_scope": scope}
 
 
 def inconclusive(reason: str, seen: Mapping[str, int] | None = None) -> CheckResult:

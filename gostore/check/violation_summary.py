@@ -37,8 +37,6 @@ class ViolationSummary(NamedTuple):
     about: tuple[Operation, ...]
     anomaly: str = ""
     """The standard name of this kind of violation, such as "stale read", if ``text`` does not contain it."""
-    cause: str = ""
-    """``text`` without the violated consistency model, if it begins with that."""
 
 
 class Link(NamedTuple):
@@ -75,8 +73,8 @@ def _summarize_anomaly(history: History, result: Serializability) -> ViolationSu
         return ViolationSummary(lines[0], None, about)
     shown = lines if len(lines) <= LINES_SHOWN_MAX else [*lines[:LINES_SHOWN_MAX], "..."]
     times_s = [operation.returned_s for operation in about if operation.returned_s is not None]
-    cause = f"{anomaly.title} ({'; '.join(shown)})"
-    return ViolationSummary(f"not {result.level}: {cause}", max(times_s, default=None), about, cause=cause)
+    text = f"not {result.level}: {anomaly.title} ({'; '.join(shown)})"
+    return ViolationSummary(text, max(times_s, default=None), about)
 
 
 def summarize_violation(history: History, result: HistoryResult) -> ViolationSummary:
@@ -86,9 +84,8 @@ def summarize_violation(history: History, result: HistoryResult) -> ViolationSum
     if isinstance(result, Consistency):
         assert result.violation is not None, "only the model checker asks for a verdict without a counterexample"
         violation = result.violation
-        cause = violation.sentence()
-        text = f"not {result.name}: {cause}"
-        return ViolationSummary(text, violation.last.returned_s, violation.operations, cause=cause)
+        text = f"not {result.name}: {violation.sentence()}"
+        return ViolationSummary(text, violation.last.returned_s, violation.operations)
     if result.model == "lock" and (found := _two_holders(history) or _foreign_release(history)) is not None:
         return found
     key = next(key for key in result.keys if key.verdict.value == "not")

@@ -449,7 +449,7 @@ class ProtocolCluster(GraphCluster):
         network = self._network_model()
         hint = network.latency.unit_hint if network and isinstance(network.latency, RegionLatencies) else ""
         error = Timeout("\n".join(filter(None, (message, cause, hint))))
-        if self._failures:  # the first one is the cause
+        if self._failures:  # the message quotes the first failure
             error.receipt = self._receipt_of(self._failures[0])
         return error
 

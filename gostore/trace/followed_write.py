@@ -44,7 +44,7 @@ class Hop:
     arrows: tuple[Arrow, ...] = ()
     roles: Mapping[str, str] = field(default_factory=dict)
     events: tuple[Event, ...] = field(default=(), repr=False)
-    quorum: tuple[int, int] | None = field(default=None, repr=False)
+    quorum: tuple[int, int] | None = field(default=None, repr=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True, repr=False)

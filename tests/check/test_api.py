@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -278,3 +278,18 @@ def test_only_a_read_of_an_older_value_is_called_stale() -> None:
     assert summary(None).startswith("Violated: linearizability (stale read). b read None after write(")
     assert summary(9).startswith("Violated: linearizability. b read 9")
     assert summary(2) == "Holds: linearizability (3 operations on 1 key; register)."
+
+
+def test_a_value_with_an_arrow_is_quoted_unchanged() -> None:
+    history = History("register")
+    history.ok(history.invoke("a", "write", "x", 1))
+    history.ok(history.invoke("a", "cas", "x", ["a -> b", 2]), True)
+    assert """cas ['a -> b', 2] of "x" -> True""" in gostore.check(history).summary
+
+
+def test_a_summary_follows_a_replaced_finding() -> None:
+    history = History("register")
+    history.ok(history.invoke("a", "write", "x", 1))
+    history.ok(history.invoke("a", "read", "x"), 7)
+    result = gostore.check(history, consistency="sequential")
+    assert replace(result, finding="my words").summary == "Violated: sequential consistency. my words."

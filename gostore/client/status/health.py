@@ -40,14 +40,13 @@ class Problem:
     """A health problem of a cluster, with its cause (``reason``) and the recommended remedy (``action``).
 
     ``kind`` identifies the problem for as long as it lasts. ``passing``: the problem may be transient and resolve
-    itself within seconds. ``is_capacity``: a disk or the memory is full.
+    itself within seconds.
     """
 
     kind: str
     reason: str
     action: str
     passing: bool = False
-    is_capacity: bool = False
 
     def __str__(self) -> str:
         return f"{self.reason}: {self.action}"
@@ -253,12 +252,10 @@ def _capacity(answers: Mapping[str, Status]) -> list[Problem]:
     for name, status in answers.items():
         if refusal := status.get("disk", {}).get("refuses"):
             action = "delete files, give it more space, or add a node"
-            reason = f"{name} rejects new files, as {refusal}"
-            detected.append(Problem(f"disk {name}", reason, action, is_capacity=True))
+            detected.append(Problem(f"disk {name}", f"{name} rejects new files, as {refusal}", action))
         if status.get("short_of_memory"):
             action = "delete objects, or give it more memory"
-            reason = f"{name} rejects new objects, as its memory is full"
-            detected.append(Problem(f"memory {name}", reason, action, is_capacity=True))
+            detected.append(Problem(f"memory {name}", f"{name} rejects new objects, as its memory is full", action))
     return detected
 
 
@@ -267,7 +264,7 @@ def complete(found: Iterable[Problem]) -> bool:
 
     A full disk or full memory is tolerated. Any other problem, such as a missing replica or node, gives False.
     """
-    return all(problem.is_capacity for problem in found)
+    return all(problem.kind.startswith(("disk ", "memory ")) for problem in found)
 
 
 def losses(files: Sequence[Mapping[str, Any]]) -> list[Problem]:

@@ -397,7 +397,7 @@ def _judged(subject: Subject, wrong: Wrong | None, value: Any) -> tuple[Wrong | 
     if wrong is not None and (advice := subject.advice()):
         kind = Inconclusive if isinstance(wrong, Inconclusive) else Wrong
         wrong = kind(f"{wrong.text}; {advice}", time_s=wrong.time_s, hint=ERROR, about=wrong.about)
-    # The result shows the seed and time separately. A lab's check may have quoted any error in its own text.
+    # The result shows the seed and time separately. They are cut from the text, in which a check may quote any error.
     if wrong is not None:
         wrong.text = SEED_AND_TIME.sub("", wrong.text)
     # An exception in the class explains more than its consequences do, and is a failure even if it had none.

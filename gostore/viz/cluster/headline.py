@@ -30,7 +30,7 @@ def story_of(moment: DisplayState) -> dict[str, str]:
 
 
 def listed_of(moment: DisplayState) -> str:
-    """Return the sentence on a store for ``film.headlines``. A protocol's film lists its headlines, so it gets ""."""
+    """Return the sentence on a store for ``film.headlines``, or "" for a protocol, whose film uses ``story``."""
     return "" if moment.snapshot.get("kind") == "protocol" else _story(moment, has_causes=False)[0]
 
 
@@ -81,7 +81,7 @@ def _lasting(moment: DisplayState) -> list[str]:
 
 
 def _story(moment: DisplayState, *, has_causes: bool = True) -> tuple[str, str]:
-    """Without ``has_causes``, the head tells only the states of nodes, links and data."""
+    """Return the headline and the line below it. Without ``has_causes``, the headline names only states."""
     if not moment.snapshot.get("begun", True):
         return "The cluster has not been started.", "Put await before the call that creates it, then view it again."
     if not moment.snapshot.get("running", True):

@@ -80,7 +80,7 @@ class AlignedLogs:
     def news(self, shard: int, latest: LatestEvent | None, *, has_faults: bool) -> str:
         """Return a sentence on a write of a followed key that is stuck, refused or overwritten; or "".
 
-        A refusal and a loss yield to the ``latest`` event, if that is given.
+        If ``latest`` is given, a write that was refused or overwritten before that event is omitted.
         """
         if entry := self._uncommitted():
             nodes = [

@@ -103,22 +103,22 @@ class RequestLines:
         )
         return f"Two reads answered {self._answer(last[0])}, then {writes}."
 
-    def _explain(self, read: KeyRequest, lines: Sequence[Line], told: Row, *, is_latest: bool) -> None:
-        """Make a stale read the ``news`` of ``told``, unless it is old or other news come first."""
+    def _explain(self, read: KeyRequest, lines: Sequence[Line], row: Row, *, is_latest: bool) -> None:
+        """Make a stale read the ``news`` of ``row``, unless it is old or other news comes first."""
         assert read.missed is not None
         node = read.operation.nodes[-1]
         words = (
             f'A stale read: {node} answered {self._answer(read)} after "{self._text(read.missed)}" was acknowledged.'
         )
         is_stale = any(line["kind"] == "value" and line["notes"].get(node) == "stale" for line in lines)
-        if not is_latest and (self._age_s(read) >= HEADLINE_S or (told["news"] and not is_stale)):
+        if not is_latest and (self._age_s(read) >= HEADLINE_S or (row["news"] and not is_stale)):
             return
         fact = "has missed that write" if is_stale else ""
         if read.operation.arguments.get("consistency") == "stale":
             fact = 'was asked with consistency="stale"'
         elif is_stale and any(line.get("looks", {}).get(node) == "leader" for line in lines):
             fact = f"still believes that it is the {self._picture['consensus']['roles']['leader']}"
-        told |= {"news": words, "cause": f"{node} {fact}." if fact else ""}
+        row |= {"news": words, "cause": f"{node} {fact}." if fact else ""}
 
     def _age_s(self, request: KeyRequest) -> float:
         return float(max(self._picture["time_s"] - (request.begun_ms - self._started_ms) / 1000, 0.0))
