@@ -46,6 +46,7 @@ def defer_certificate_loading() -> Iterator[None]:
 
     load = ssl.SSLContext.load_default_certs
     set_paths = ssl.SSLContext.set_default_verify_paths
+    is_inherited = "set_default_verify_paths" not in vars(ssl.SSLContext)  # Python for browsers defines its own.
     ssl.SSLContext.load_default_certs = load_later  # type: ignore[method-assign]
     ssl.SSLContext.set_default_verify_paths = set_later  # type: ignore[method-assign]
     try:
@@ -53,5 +54,5 @@ def defer_certificate_loading() -> Iterator[None]:
     finally:
         ssl.SSLContext.load_default_certs = load  # type: ignore[method-assign]
         ssl.SSLContext.set_default_verify_paths = set_paths  # type: ignore[method-assign]
-        if set_paths is super(ssl.SSLContext, ssl.SSLContext).set_default_verify_paths:
-            del ssl.SSLContext.set_default_verify_paths  # The class had only inherited it.
+        if is_inherited:
+            del ssl.SSLContext.set_default_verify_paths

@@ -74,6 +74,25 @@ def test_a_tab_answers_as_a_computer_does(labs: tuple[str, ...], mistakes: int) 
     assert elsewhere, "lab 07 has a check with real processes"
 
 
+STORE_PROGRAM = """
+import json
+import gostore as gs
+
+with gs.simulate(3) as cluster:
+    cluster.fs.write_sync("/a", "text")
+    print(json.dumps(["read", cluster.fs.read_sync("/a").decode()]))
+"""
+
+
+def test_the_simulated_store_works_in_a_tab(tmp_path: Path) -> None:
+    """The store patches standard modules such as ssl, which differ in Python for browsers."""
+    require_tools()
+    script = tmp_path / "store.py"
+    script.write_text(STORE_PROGRAM, encoding="utf-8")
+    node = ["node", ROOT / "docs/tab/run.mjs", TOOLS, ROOT, LIBRARIES, script]
+    assert lines(list(map(str, node))) == {"read": "text"}
+
+
 NOTEBOOK_RUNNER = """
 import json, sys
 from IPython.core.interactiveshell import InteractiveShell
