@@ -176,7 +176,7 @@ pictures: setup-dev
 	$(BIN)/python -m docs.pictures $(ONLY)
 
 # PYODIDE: a folder with Pyodide's own distribution, for the packages that PyPI does not have.
-tab: $(VENV)/.lite
+tab: setup-docs $(VENV)/.lite
 	$(BIN)/python docs/tab/build.py $(VENV)/tab build/tab $(PYODIDE)
 
 # The built site: links and anchors, no other hosts, the search, and the landing page.

@@ -6,7 +6,6 @@ folder with Pyodide's own distribution, whose packages PyPI does not have (``OWN
 
 from __future__ import annotations
 
-import gzip
 import hashlib
 import html
 import json
@@ -21,6 +20,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
+import deflate
 from course_files import write_files
 from course_store import start_store
 
@@ -107,7 +107,8 @@ def write_packages(tools: Path, wheels: Iterable[Path], target: Path) -> None:
         files = sorted((file for file in folder.rglob("*") if file.is_file()), key=place_in_archive)
         names = json.dumps([[file.relative_to(folder).as_posix(), file.stat().st_size] for file in files])
         content = b"".join((names.encode(), b"\n", *(file.read_bytes() for file in files)))
-        (target / "packages.bin").write_bytes(gzip.compress(content, mtime=0))
+        # libdeflate writes the format of gzip. From level 10 on, it saves 0.5 MB over zlib's best level.
+        (target / "packages.bin").write_bytes(deflate.gzip_compress(content, compresslevel=10))
 
 
 def own_packages(libraries: Path, listed: dict[str, Any], folder: Path) -> dict[str, Any]:
