@@ -137,7 +137,7 @@ def test_what_the_picture_omits_is_one_click_away(tools, chromium, tmp_path):
     with docked(tools, chromium, tmp_path, 3, db={"shards": 4}) as (_, view, page):
         page.settle()
         assert [query for query in details if page.visible(query)] == []
-        assert page.visible("[data-kind=entry] .gs-slot")[-1] == "100"
+        assert page.visible("[data-kind=entry] .gs-slot")[-1] == "= 100"
         for control in (".gs-more", ".gs-to-cluster", "[data-kind=heading] button"):
             page.click(control)
             page.wait("the details", lambda: all(map(page.visible, details)))

@@ -25,7 +25,9 @@ VIEW_CELLS = {
 
 NEW_STAGE_IN_SIGHT = """
 const live = ".gs-view:is([data-mode=cluster], :not([data-layout=page]))";  // A graph in the page is only a figure.
-const stage = document.querySelector(`${live}:not([data-checked]) .gs-stage:has(.gs-node)`);
+const fresh = `${live}:not([data-checked])`;
+const stage = document.querySelector(`${fresh}[data-sketched=true] .gs-sketch:has(text)`)
+  ?? document.querySelector(`${fresh} .gs-stage:has(.gs-node)`);
 if (!stage) return false;
 const { left, right, top, bottom } = stage.getBoundingClientRect();
 const corners = [[left + 9, top + 9], [right - 9, bottom - 9]];
