@@ -84,13 +84,14 @@ class _Page(Sheet):
         head, more = (compact_headline_of if is_compact else headline_of)(picture, walkthrough)
         if name := picture.get("given_name"):
             self.write(f"Cluster {name}", MUTED, 12, 600)
-        explanation = ""
-        if is_compact and head == picture.get("caption"):  # Its first sentence is the title.
-            head, stop, explanation = head.partition(". ")
-            head += stop.strip()
+        explanation: list[str] = []
+        caption_lines = picture.get("caption_lines")
+        if is_compact and caption_lines and head == " ".join(caption_lines):  # A film may have replaced the caption.
+            head, *explanation = caption_lines
         for line in wrap_evenly(head, self.width, 14, 600):
             self.write(line, size=14, weight=600)
-        self.write(explanation, size=12)
+        for line in explanation:
+            self.write(line, size=12)
         for line in wrap_evenly(more, self.width, 12):
             self.write(line, MUTED, 12)
         self.write(picture["note"] if picture["mode"] == "cluster" else "", TROUBLE)

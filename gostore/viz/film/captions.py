@@ -34,6 +34,8 @@ class Caption(NamedTuple):
     """The beginnings of the titles of the figures that it is about."""
     skips: bool = False
     """Whether it stands for the steps up to the next caption, which a film then leaves out."""
+    lines: tuple[str, ...] = ()
+    """The lines of the text as its author wrote them. A still has the first as its title."""
 
 
 class Captions:
@@ -57,16 +59,14 @@ class Captions:
                 raise BadRequest(f"{name} must be True or False, got {flag!r:.40}")
         if len(self.entries) >= CAPTIONS_MAX:
             raise BadRequest(f"a film has at most {CAPTIONS_MAX:,} captions; open another view for the rest of the run")
-        self.entries.append(caption._replace(text=" ".join(printable(caption.text).split())))
+        lines = tuple(" ".join(line.split()) for line in printable(caption.text).splitlines() if line.strip())
+        self.entries.append(caption._replace(text=" ".join(lines), lines=lines))
         self.entries.sort(key=lambda entry: entry.position)
 
-    def text_at(self, position: Position) -> str:
-        """Return the caption that is shown at a position, or ""."""
-        return next((entry.text for entry in reversed(self.entries) if entry.position <= position), "")
-
-    def figures_at(self, position: Position) -> tuple[str, ...]:
-        """Return the figures of the caption that is shown at a position."""
-        return next((entry.figures for entry in reversed(self.entries) if entry.position <= position), ())
+    def at(self, position: Position) -> Caption:
+        """Return the caption that is shown at a position. Before the first, that is one without a text."""
+        shown = (entry for entry in reversed(self.entries) if entry.position <= position)
+        return next(shown, Caption("", position, 0.0, waits=False))
 
     def until(self, position: Position) -> Captions:
         """Return a copy without the captions after a position."""

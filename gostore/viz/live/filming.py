@@ -134,10 +134,11 @@ class Filming(Steering, RecordSource):
             self.picture = picture
 
     def _write_caption(self, picture: Picture) -> None:
-        position = self._position(picture)
-        picture["caption"] = self._film.captions.text_at(position)
-        if names := self._film.captions.figures_at(position):
-            picture["focus"] = titles_named(names, list(figure_contents(picture)))
+        caption = self._film.captions.at(self._position(picture))
+        picture["caption"] = caption.text
+        picture["caption_lines"] = list(caption.lines)
+        if caption.figures:
+            picture["focus"] = titles_named(caption.figures, list(figure_contents(picture)))
 
     def _present_s(self) -> float:
         present = self._simulation()

@@ -346,11 +346,11 @@ def test_only_a_named_cluster_shows_its_name(protocol):
                 assert ("lisbon" in picture) == is_named
 
 
-def test_a_still_has_the_first_sentence_of_a_caption_as_its_title_and_keeps_the_rest():
+def test_a_still_has_the_first_line_of_a_caption_as_its_title_and_keeps_the_rest():
     with store() as (_, view):
         view.follow("bob")
         rest = "All three replicas have the same value. " * 4
-        view.caption(f"The replicas agree. {rest}")
+        view.caption(f"All agree, e.g. on bob.\n{rest}")
         title, *others = texts(view)
-        assert title == "The replicas agree."
+        assert title == "All agree, e.g. on bob."
         assert " ".join(others).startswith(f"{rest}bob is 1.")
