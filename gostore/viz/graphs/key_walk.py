@@ -76,7 +76,8 @@ class KeyWalk:
             head = f"{cause}, so {subject} now goes to {owners}."
         else:
             head = f"{subject[0].upper()}{subject[1:]} goes to {owners}."
-            head = f"{cause}. {head}" if faulty else head
+            if cause and (faulty or self._lost):  # In a small cluster, no node may take the place of a lost owner.
+                head = f"{cause}. {head}"
         if not self._stops:
             return head, f"{place} The class {self._scene.cluster.snapshot['placement']} has chosen the nodes."
         count = len(self._owners)

@@ -167,3 +167,13 @@ def test_a_wrong_parent_is_caught(stack, monkeypatch):
     monkeypatch.setattr(RumourReport, "__init__", with_wrong_parent)
     with pytest.raises(AssertionError, match="wrong parents"):
         scene.check()
+
+
+def test_a_followed_file_names_the_lost_owner_that_no_node_replaces():
+    with gs.simulate(3, seed=1, db={"shards": 2}) as cluster, closing(cluster.view("ring")) as view:
+        cluster.fs.write_sync("/film", bytes(20_000))
+        view.follow("/film")
+        cluster.faults.kill_sync("n3")
+        cluster.wait_settled_sync()
+        view.refresh()
+        assert view.picture["story"]["head"].startswith("n3 is down. /film goes to ")
