@@ -209,14 +209,14 @@ class ViewRecording:
 
     def lose_node(self, fault: Callable[[], object]) -> None:
         """Write files before a fault, and after it until the cluster has recovered."""
-        self.write_files(2, after="all healthy")
+        self.write_files(2, after={"ok"})
         fault()
-        self.write_files(1.5, after="fully replicated")
+        self.write_files(1.5, after={"ok", "gone"})
 
-    def write_files(self, seconds: float, *, after: str) -> None:
-        """Write files until the view's summary contains the words ``after``, and then for ``seconds`` more."""
+    def write_files(self, seconds: float, *, after: set[str]) -> None:
+        """Write files until the view's status chips have just the looks ``after``, and then for ``seconds`` more."""
         deadline_s = time.monotonic() + 60
-        while after not in str([self.view.picture[part] for part in ("news", "story")]):
+        while {look for look, _ in self.view.picture["chips"]} - {"busy"} != after:
             assert time.monotonic() < deadline_s, f"the view still says: {self.view.picture['story']}"
             self._write_file()
         deadline_s = time.monotonic() + seconds
@@ -290,7 +290,7 @@ def film_live_view(target: Path) -> None:
             cluster.fs.write_sync(f"/notes/{number}.txt", f"note {number:3}" * 5_000)
         cluster.wait_settled_sync()
         with closing(ViewRecording(cluster)) as recording:
-            recording.write_files(3, after="all healthy")
+            recording.write_files(3, after={"ok"})
             recording.view.follow("alice, bob", container="bank")
             for amount in range(10):
                 with cluster.db.transaction() as transfer:
