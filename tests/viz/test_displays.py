@@ -98,7 +98,7 @@ DISPLAYS = {
 """A cell for each class that displays itself."""
 
 BASES = {"FallbackWidget", "PictureView", "RecordedView", "DebuggerWidget"}
-INVISIBLE = {"_PrintedResult"}
+INVISIBLE = {"_PrintedResult", "DebuggerPage"}
 DISPLAY_METHODS = {"_repr_html_", "_repr_png_", "_repr_svg_", "_repr_mimebundle_", "_ipython_display_"}
 
 
