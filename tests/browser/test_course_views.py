@@ -18,9 +18,17 @@ OPENS_VIEW = re.compile(r"(?s)\.view\((?!.*\.still\()|dock=True")
 ROOT = Path(__file__).parents[2]
 PATHS = {path.name: path for path in (*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/*.ipynb"))}
 NOTEBOOKS = {name: nbformat.read(path, 4).cells for name, path in PATHS.items()}
+
+
+def shows_view(cell):
+    if cell.cell_type != "code" or not OPENS_VIEW.search(cell.source):
+        return False
+    only_prints = {output.output_type for output in cell.outputs} == {"stream"}  # It keeps a view for a later still.
+    return "dock=True" in cell.source or not only_prints
+
+
 VIEW_CELLS = {
-    name: [index for index, cell in enumerate(cells) if cell.cell_type == "code" and OPENS_VIEW.search(cell.source)]
-    for name, cells in sorted(NOTEBOOKS.items())
+    name: [index for index, cell in enumerate(cells) if shows_view(cell)] for name, cells in sorted(NOTEBOOKS.items())
 }
 
 NEW_STAGE_IN_SIGHT = """

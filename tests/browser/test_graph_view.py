@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from pathlib import Path
 from types import ModuleType
@@ -131,7 +132,7 @@ def test_live_graphs_are_legible_in_each_layout_and_theme(tools, lab, chromium, 
 
     def has_settled(view, kind, headline):
         story = text_of(view, ".gs-story")
-        return "running nodes have heard" in story and "All" in story if kind == "gossip" else headline in story
+        return re.search(r"(All \d+|Both) running nodes have heard", story) if kind == "gossip" else headline in story
 
     def look(scene, headline):
         for index, kind in enumerate(kinds, 1):
