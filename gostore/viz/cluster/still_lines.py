@@ -84,8 +84,6 @@ def _chunks_heading(file: Line) -> Line:
 
 def _relabel(line: Line, below: Line | None) -> Line:
     """Return a line in words that a reader understands without the live view around it."""
-    if line["kind"] == "entry":
-        return line | {"label": f"log entry {line['index']}"}
     if line["kind"] != "heading":
         return line
     if below is None or below["kind"] == "heading":

@@ -142,6 +142,7 @@ class NodeColumns:
                 draw = {"step": self._step, "chunk": self._copy, "shard": self._copy}.get(line["kind"], self._words)
                 strip.join(draw(line, node, text))
         if line["kind"] == "entry":
+            self._legend["log n:"] = "entry number n in the replicas' log, their ordered list of writes"
             empty = (x for node, x in self._xs.items() if node in line.get("absent", ()))
             strip.parts += [text_at(x, 14, "no entry", size=11, color=MUTED, anchor="middle") for x in empty]
         strip.y += 2

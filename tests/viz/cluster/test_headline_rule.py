@@ -306,7 +306,7 @@ def test_each_gap_in_a_log_is_marked_with_its_size():
                 cluster.db.set_sync("bank", f"k{number}", count)
             cluster.db.set_sync("bank", "bob", count + 10)
         cluster.sleep_sync(0.3)
-        found = re.findall(r"log entry (\d+)|\((\d+) entr\w+ not shown\)", " ".join(texts(view)))
+        found = re.findall(r"log (\d+)|\((\d+) entr\w+ not shown\)", " ".join(texts(view)))
         expected = int(found[0][0])
         for index, omitted in found:
             assert index in ("", str(expected))
