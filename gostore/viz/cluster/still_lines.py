@@ -27,6 +27,12 @@ _MESSAGES: Final = {
 }
 """The words on the arrows of a write, by the stage and the kind of arrow."""
 
+_FILE_MESSAGES: Final = _MESSAGES | {
+    ("leader", "request"): "commit header",
+    ("replicate", "copy"): "header",
+}
+"""The same for a file with chunks, whose header lists them."""
+
 _TITLES: Final = {"belief": "What each node believes", "request": "Requests of clients"}
 """The label of a heading, by the kind of the lines below it."""
 
@@ -84,6 +90,8 @@ def _chunks_heading(file: Line) -> Line:
 
 def _relabel(line: Line, below: Line | None) -> Line:
     """Return a line in words that a reader understands without the live view around it."""
+    if line["kind"] == "belief" and "follow" in line:
+        return line | {"label": f"{line['follow']} is"}
     if line["kind"] != "heading":
         return line
     if below is None or below["kind"] == "heading":
@@ -111,9 +119,10 @@ def _explains_trouble(header: Line, lines: Sequence[Line]) -> bool:
 def write_lines(steps: Sequence[Mapping[str, Any]]) -> tuple[list[str], list[Line]]:
     """Return the columns and the lines of a followed write, with a line for each message."""
     lines = []
+    words = _FILE_MESSAGES if any(step["stage"] == "chunks" for step in steps) else _MESSAGES
     for number, step in enumerate(steps, 1):
         arrows = [
-            _message(a, b, _MESSAGES.get((step["stage"], kind), kind)) | {"is_lost": kind == "lost"}
+            _message(a, b, words.get((step["stage"], kind), kind)) | {"is_lost": kind == "lost"}
             for a, b, kind in step["arrows"]
             if a != b
         ]

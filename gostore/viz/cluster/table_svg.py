@@ -35,6 +35,8 @@ _SYMBOLS: Final = {
     "starting": "↑", "stopped": "off", "paused": "‖",
 }  # fmt: skip
 """Replace the words that are wider than their column."""
+_GLOSSES: Final = {"pre-candidate": "seeks votes", "decided": "as the master"}
+"""Explain a node's role, or its part in a rumour, below that word."""
 _TROUBLES: Final = ("stale", "failed", "overwritten", "no effect", "refused", "abort", "down", "suspect", "not yet")
 _SHADE: Final = "#edf0f3"
 
@@ -142,7 +144,7 @@ class NodeColumns:
                 draw = {"step": self._step, "chunk": self._copy, "shard": self._copy}.get(line["kind"], self._words)
                 strip.join(draw(line, node, text))
         if line["kind"] == "entry":
-            self._legend["log n:"] = "entry number n in the replicas' log, their ordered list of writes"
+            self._legend["log n:"] = "entry n of the log of writes; shaded if applied"
             empty = (x for node, x in self._xs.items() if node in line.get("absent", ()))
             strip.parts += [text_at(x, 14, "no entry", size=11, color=MUTED, anchor="middle") for x in empty]
         strip.y += 2
@@ -156,6 +158,9 @@ class NodeColumns:
         cell = self._cell(node)
         look = line.get("looks", {}).get(node, "" if "looks" in line else text)
         notes = [line.get("notes", {}).get(node)]
+        if line.get("has_terms") and notes[0]:
+            self._legend["term:"] = "the number of an election"
+        notes += [_GLOSSES.get(text)] if line["kind"] in ("role", "text") else []
         notes += ["former replica"] if node in line.get("former", ()) else []
         if line["kind"] == "belief" or text in _SYMBOLS:
             text = self._fitted(text)

@@ -141,4 +141,5 @@ def _role_line(reports: Mapping[str, ReplicaReport], silent: Mapping[str, str], 
     cells = {**silent, **{node: roles.get(report.role, report.role) for node, report in reports.items()}}
     terms = {node: f"{'term' if report.runs else 'generation'} {report.term}" for node, report in reports.items()}
     looks = {node: "leader" for node, role in cells.items() if role == roles["leader"]}
-    return {"kind": "role", "label": "role", "cells": cells, "notes": terms, "looks": looks}
+    has_terms = any(report.runs for report in reports.values())
+    return {"kind": "role", "label": "role", "cells": cells, "notes": terms, "looks": looks, "has_terms": has_terms}
