@@ -99,11 +99,12 @@ def ring_legend(sheet: Sheet, picture: Mapping[str, Any], ring: Mapping[str, Any
     pins = table["rows"][table["open"]]["ring"].get("pins") if table else ()
     _, letter, is_short = pins[0] if pins else (0, "", False)
     colors = {node["id"]: node["color"] for node in picture["nodes"]}
-    color = next(iter(colors.values()), GONE)
+    ranges = zip((-9, -3, 3), colors.values(), strict=False)
+    band = "".join(line_paths([(left, left + 6)], color, 8) for left, color in ranges)
     new_color = next((colors.get(node, GONE) for _, _, node in joined.get("ranges", ())), GONE)
     halo = f'<circle cx="0" cy="0" r="7" fill="{LINE}" stroke="{INK}"/>'
     entries = [
-        (True, line_paths([(-8, 8)], color, 8), "a range of hashes, in the colour of its first owner"),
+        (True, band, "the ring of all hashes; each range has its first owner's colour"),
         (pins, rank_badge(0j, letter, DROP if is_short else INK), "a chunk (piece) of this file, placed at its hash"),
         (mark.get("ticks") and not pins, line_paths([(-8j, 8j)], INK, 3), f"the hash of {mark.get('name')}"),
         (mark.get("walk"), "".join(arrow_paths([(-8, 9)], 0, INK, 2)), "from that hash clockwise to the next nodes"),

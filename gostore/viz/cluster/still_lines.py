@@ -10,6 +10,8 @@ from gostore.viz.cluster.view_model import Picture
 
 ENTRIES_MAX: Final = 4
 REQUESTS_PER_KEY_MAX: Final = 5
+TOLD_MAX: Final = 8
+"""The way of a rumour to more nodes stays a table, because each arrow needs a line."""
 
 Line = dict[str, Any]
 
@@ -80,7 +82,25 @@ def essential_lines(picture: Picture, replay: Mapping[str, Any]) -> tuple[list[s
     terms = {term for line in lines if line["kind"] in ("role", "entry") for term in line["notes"].values()}
     if len(terms) == 1:  # Terms matter only where they differ.
         lines = [line | {"notes": {}} if line["kind"] in ("role", "entry") else line for line in lines]
-    return columns, [_relabel(line, below) for line, below in zip_longest(lines, lines[1:])]
+    return columns, _with_rumour_as_arrows([_relabel(line, below) for line, below in zip_longest(lines, lines[1:])])
+
+
+def _with_rumour_as_arrows(lines: list[Line]) -> list[Line]:
+    """Replace the two lines on a rumour's way with an arrow for each node, if each has heard it from another."""
+    texts = {line.get("id"): line for line in lines if line["kind"] == "text"}
+    if "source" not in texts:
+        return lines
+    sources = texts["source"]["cells"]
+    delays = texts["delay"]["cells"]
+    master, *told = delays
+    if len(sources) != len(delays) or len(told) > TOLD_MAX or any(sources[node] not in delays for node in told):
+        return lines
+    steps = [{"kind": "step", "label": "at first", "cells": {master: "master decides"}}]
+    for node in told:
+        label = f"after {delays[node]} {texts['delay']['unit']}"
+        steps.append(_message(sources[node], node, "tells") | {"label": label})
+    start = lines.index(texts["source"])
+    return [*lines[:start], *steps, *lines[start + 2 :]]
 
 
 def _chunks_heading(file: Line) -> Line:

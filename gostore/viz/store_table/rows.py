@@ -369,7 +369,7 @@ def rumour_lines(rumour: Rumour, count: int) -> list[Line]:
     return [
         heading(f"News: {news_of(rumour)}", f"epoch {rumour.epoch}"),
         {"kind": "text", "id": "source", "label": "heard it from", "cells": sources},
-        {"kind": "text", "id": "delay", "label": f"after ({unit})", "cells": texts},
+        {"kind": "text", "id": "delay", "label": f"after ({unit})", "unit": unit, "cells": texts},
     ]
 
 

@@ -354,3 +354,14 @@ def test_a_still_has_the_first_line_of_a_caption_as_its_title_and_keeps_the_rest
         title, *others = texts(view)
         assert title == "All agree, e.g. on bob."
         assert " ".join(others).startswith(f"{rest}bob is 1.")
+
+
+@pytest.mark.parametrize(("nodes", "arrows"), [(5, 3), (12, 0)])
+def test_a_still_of_a_node_has_an_arrow_for_each_step_of_a_short_rumour(nodes, arrows):
+    with gs.simulate(nodes, seed=1, db={"shards": 1}) as cluster, contextlib.closing(cluster.view()) as view:
+        cluster.faults.kill_sync("n2")
+        cluster.wait_settled_sync()
+        view.follow("n2")
+        shown = texts(view)
+        assert shown.count("tells") == arrows
+        assert ("heard it from" in " ".join(shown)) == (not arrows)
