@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 from IPython.core.events import EventManager, available_events
+from IPython.core.formatters import DisplayFormatter
 from IPython.core.interactiveshell import InteractiveShell
 
 import gostore as gs
@@ -143,7 +144,7 @@ def test_marks_return_with_a_class_that_could_not_travel(monkeypatch: pytest.Mon
 @pytest.mark.slow
 def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """After a cell that changed it, and only then, the output of the cell with ``watch`` is replaced."""
-    shell = SimpleNamespace(user_ns={})
+    shell = SimpleNamespace(user_ns={}, display_formatter=DisplayFormatter())
     shell.events = EventManager(shell, available_events)
     monkeypatch.setattr(InteractiveShell, "initialized", lambda: True)
     monkeypatch.setattr(InteractiveShell, "instance", lambda: shell)
