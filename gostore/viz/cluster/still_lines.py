@@ -110,8 +110,6 @@ def _chunks_heading(file: Line) -> Line:
 
 def _relabel(line: Line, below: Line | None) -> Line:
     """Return a line in words that a reader understands without the live view around it."""
-    if line["kind"] == "belief" and "follow" in line:
-        return line | {"label": f"{line['follow']} is"}
     if line["kind"] != "heading":
         return line
     if below is None or below["kind"] == "heading":
