@@ -45,6 +45,10 @@ def write_files(folder: Path) -> dict[str, list[tuple[str, str]]]:
     found: dict[str, list[tuple[str, str]]] = {"notebooks": [], "labs": []}
     for file, place in places.items():
         (folder / place).parent.mkdir(parents=True, exist_ok=True)
+        if file.suffix == ".svg":
+            # JupyterLite may read it as text, and then cannot render a page if a character is outside Latin-1.
+            (folder / place).write_bytes(file.read_text(encoding="utf-8").encode("ascii", "xmlcharrefreplace"))
+            continue
         if file.suffix in PICTURES:
             shutil.copy(file, folder / place)
             continue

@@ -145,6 +145,12 @@ def test_a_protocol_is_steered_in_the_live_view(tools, chromium, course):
     steer_election(Controls(tools, chromium, "course_protocol", jupyter_theme(tools, chromium)))
 
 
+def test_pictures_that_may_be_read_as_text_are_ascii() -> None:
+    pictures = {file.relative_to(SITE): file.read_bytes().isascii() for file in (SITE / "files").rglob("*.svg")}
+    assert pictures
+    assert all(pictures.values()), pictures
+
+
 def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, course: str, tmp_path: Path) -> None:
     chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
     spy = "navigator.storage.persist = async () => (window.askedToPersist = true)"
