@@ -231,7 +231,7 @@ class UserCodeCluster(Cluster):
         return str(self._failures[0]) if self._failures else ""
 
     def _end_error(self, node: str, message: str = "", *, definite: bool | None = None) -> Unavailable:
-        """Return an error whose message quotes why a node has ended. Whoever reads it has seen the node's failure."""
+        """Return the error for a request to a terminated node. Reading its message marks the failure as seen."""
         message = message or self._failure_of(node) or f"{node} does not run: it {self.why_ended(node)}"
         error = Unavailable(message, definite=definite)
         if failure := self._latest_failure(node):

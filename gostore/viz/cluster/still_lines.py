@@ -10,8 +10,8 @@ from gostore.viz.cluster.view_model import Picture
 
 ENTRIES_MAX: Final = 4
 REQUESTS_PER_KEY_MAX: Final = 5
-TOLD_MAX: Final = 8
-"""The way of a rumour to more nodes stays a table, because each arrow needs a line."""
+RECEIVERS_MAX: Final = 8
+"""A rumour with more receivers is shown as a table, because each arrow needs its own line."""
 
 Line = dict[str, Any]
 
@@ -86,17 +86,18 @@ def essential_lines(picture: Picture, replay: Mapping[str, Any]) -> tuple[list[s
 
 
 def _with_rumour_as_arrows(lines: list[Line]) -> list[Line]:
-    """Replace the two lines on a rumour's way with an arrow for each node, if each has heard it from another."""
+    """Replace a rumour's lines of senders and delays with an arrow to each receiver, if all senders are known."""
     texts = {line.get("id"): line for line in lines if line["kind"] == "text"}
     if "source" not in texts:
         return lines
     sources = texts["source"]["cells"]
     delays = texts["delay"]["cells"]
-    master, *told = delays
-    if len(sources) != len(delays) or len(told) > TOLD_MAX or any(sources[node] not in delays for node in told):
+    master, *receivers = delays
+    is_complete = len(sources) == len(delays) and all(sources[node] in delays for node in receivers)
+    if not is_complete or len(receivers) > RECEIVERS_MAX:
         return lines
     steps = [{"kind": "step", "label": "at first", "cells": {master: "master decides"}}]
-    for node in told:
+    for node in receivers:
         label = f"after {delays[node]} {texts['delay']['unit']}"
         steps.append(_message(sources[node], node, "tells") | {"label": label})
     start = lines.index(texts["source"])

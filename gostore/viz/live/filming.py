@@ -84,7 +84,7 @@ class Filming(Steering, RecordSource):
         """Make a text the headline, from the moment that is shown until the next caption. A saved film pauses there.
 
         Args:
-            text: Up to 200 characters. "" ends the previous caption.
+            text: Up to 200 characters. Its first line is the title of a still. "" ends the previous caption.
             pause_s: The time for which a film holds this moment.
             wait: Whether a saved page stops here until its reader presses Play.
             step: Attach the caption to this earlier step of a simulated protocol instead.
