@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gostore.viz.cluster.networkx_graph import ClusterGraph
-from gostore.viz.cluster.recent_events import RecentEvents
 from gostore.viz.cluster.view_model import cluster_picture
+from gostore.viz.status.recent_events import RecentEvents
 from tests.support.truth import contradictions
 
 LIVES = ("running", "starting", "paused", "killed", "crashed", "stopped", "")

@@ -12,10 +12,10 @@ import pytest
 
 from gostore.viz.assets import script
 from gostore.viz.cluster.networkx_graph import graph_of
-from gostore.viz.cluster.svg import TEXTURES, arc_path, merge_arcs, node_places, svg_of
 from gostore.viz.cluster.view_model import cluster_picture, graph_picture, ring_of
 from gostore.viz.live.event_downsampling import Gauges, with_traffic
 from gostore.viz.live.event_ticker import Ticker
+from gostore.viz.stills.svg import TEXTURES, arc_path, merge_arcs, node_places, svg_of
 
 SPACE = "{http://www.w3.org/2000/svg}"
 

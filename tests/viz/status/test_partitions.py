@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.viz.cluster.headline import story_of
 from gostore.viz.cluster.networkx_graph import ClusterGraph
-from gostore.viz.cluster.partitions import sides_of
-from gostore.viz.cluster.state import moment_of
 from gostore.viz.cluster.view_model import cluster_picture
+from gostore.viz.status.headline import story_of
+from gostore.viz.status.partitions import sides_of
+from gostore.viz.status.state import moment_of
 
 
 def cut(feed: ModuleType, *groups: list[str], one_way: bool = False, **changes: Any) -> dict[str, Any]:

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from gostore.viz.cluster.explanations import why as answer_of
-from gostore.viz.cluster.recent_events import RecentEvents
-from gostore.viz.cluster.state import moment_of
+from gostore.viz.status.explanations import why as answer_of
+from gostore.viz.status.recent_events import RecentEvents
+from gostore.viz.status.state import moment_of
 
 
 def why(about: str, snapshot: dict[str, Any], events: list[Any]) -> dict[str, str]:

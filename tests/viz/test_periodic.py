@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from gostore.viz.live.periodic import PeriodicLoopTask, PeriodicThread
+from gostore.viz.periodic import PeriodicLoopTask, PeriodicThread
 
 WAIT_S = 300.0
 
@@ -119,7 +119,7 @@ def nudge():
     updates._thread.join()
     print("ended")
 
-from gostore.viz.live.periodic import PeriodicThread
+from gostore.viz.periodic import PeriodicThread
 
 def update():
     print("updated")

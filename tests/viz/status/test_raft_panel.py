@@ -12,8 +12,8 @@ import pytest
 import gostore as gs
 from gostore.sim.clusters.store_cluster import SimCluster
 from gostore.viz.cluster.networkx_graph import graph_of
-from gostore.viz.cluster.raft_panel import GROUPS_MAX, consensus_panel, terms_led
 from gostore.viz.cluster.view_model import cluster_picture
+from gostore.viz.status.raft_panel import GROUPS_MAX, consensus_panel, terms_led
 
 NODES = [f"n{i}" for i in range(1, 6)]
 

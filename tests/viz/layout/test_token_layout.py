@@ -7,7 +7,7 @@ import random
 import pytest
 
 import gostore as gs
-from gostore.viz.cluster.token_layout import LARGE_DISCS_MAX, layout_at_tokens
+from gostore.viz.layout.token_layout import LARGE_DISCS_MAX, layout_at_tokens
 
 
 def turn_at(position):
