@@ -11,12 +11,16 @@ from typing import Any, Final
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 DESCRIPTION: Final = ROOT / "docs" / "course.toml"
+GUIDE: Final = ROOT / "docs" / "guide"
 CONTENTS: Final = ROOT / "notebooks" / "00_contents.ipynb"
 
 
 @dataclass(frozen=True)
 class Unit:
-    """A notebook or a lab. ``file`` is the notebook, or the lab's text, and ``title`` is its first heading."""
+    """A notebook or a lab. ``file`` is the notebook, or the lab's text, and ``title`` is its first heading.
+
+    ``guide`` has the chapters of the guide to the store's source that match it.
+    """
 
     name: str
     file: Path
@@ -24,6 +28,7 @@ class Unit:
     minutes: int
     requires: tuple[str, ...]
     goals: tuple[str, ...]
+    guide: tuple[Path, ...]
 
     @property
     def is_lab(self) -> bool:
@@ -97,4 +102,5 @@ def _unit(entry: dict[str, Any]) -> Unit:
         minutes=entry["minutes"] if "minutes" in entry else 60 * entry["hours"],
         requires=tuple(entry.get("requires", ())),
         goals=tuple(entry["goals"]),
+        guide=tuple(GUIDE / f"{chapter}.md" for chapter in entry.get("guide", ())),
     )

@@ -72,7 +72,7 @@ def course_files() -> dict[Path, str]:
     for part in course.parts:
         for unit in part.units:
             header = _header(course, part, unit)
-            following = _next_link(course, unit) + _tour_link(course, unit)
+            following = _guide_links(unit) + _next_link(course, unit) + _tour_link(course, unit)
             if unit.is_lab:
                 files[unit.file] = _with_block(_with_block(_read(unit.file), "header", header), "next", following)
                 files[unit.file.with_name("lab.toml")] = _lab_settings(unit)
@@ -108,6 +108,20 @@ def _header(course: Course, part: Part, unit: Unit) -> str:
 def _listed(items: list[str]) -> str:
     *others, last = items
     return f"{', '.join(others)} and {last}" if others else last
+
+
+def _guide_links(unit: Unit) -> str:
+    """Return a paragraph that leads into the store's source, or nothing if the guide has no chapter for the unit."""
+    if not unit.guide:
+        return ""
+    links = [link_to(chapter, unit.file, _subject(chapter)) for chapter in unit.guide]
+    return f"**In the source:** the guide to the store follows {_listed(links)} through GoStore's code.\n\n"
+
+
+def _subject(chapter: Path) -> str:
+    """Return what follows the colon in a chapter's title, such as "a file"."""
+    title = _read(chapter).partition("\n")[0]
+    return title.partition(": ")[2]
 
 
 def _tour_link(course: Course, unit: Unit) -> str:
