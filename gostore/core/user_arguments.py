@@ -17,7 +17,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Collection
-from typing import Any, TypeGuard
+from typing import Any, Final, TypeGuard
 
 from gostore.core.errors import BadRequest, ConfigError
 
@@ -70,3 +70,17 @@ def accepted_arguments(function: Callable[..., Any], offered: Collection[str], w
         if needed and (parameter.name not in offered or parameter.kind is parameter.POSITIONAL_ONLY):
             raise BadRequest(f"{what} takes {parameter.name!r}; the available parameters are {', '.join(offered)}")
     return tuple(parameter.name for parameter in parameters if parameter.name in offered)
+
+
+ZONE_LENGTH_MAX: Final = 255
+"""The most characters in the name of a zone. It has room for any host name."""
+
+
+def check_zone_name(name: str, zone: object) -> str:
+    """Return ``zone`` if it is a valid name of a zone. Otherwise raise a :class:`ConfigError` that names ``name``."""
+    if isinstance(zone, str) and 1 <= len(zone) <= ZONE_LENGTH_MAX and zone.isprintable() and zone == zone.strip():
+        return str(zone)
+    raise ConfigError(
+        f"{name} = {zone!r:.80}: expected a name such as 'rack1', of 1 to {ZONE_LENGTH_MAX} printable characters "
+        "without spaces at its ends"
+    )

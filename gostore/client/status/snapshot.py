@@ -35,6 +35,7 @@ class NodeFacts:
     rest: str | None
     status: Mapping[str, Any] = field(default_factory=dict)
     stale: bool = False
+    zone: str = ""
 
 
 def snapshot(
@@ -114,6 +115,7 @@ def _node(
     member = members.get(fact.name, {})
     return {
         "name": fact.name,
+        **({"zone": fact.zone} if fact.zone else {}),
         "state": member.get("state", "offline" if not fact.alive else "joining"),
         "alive": fact.alive,
         "paused": fact.paused,

@@ -139,9 +139,9 @@ class ProgramFaults(HostFaults):
         """Validate a name in a network fault. Besides the hosts, it may be the machine of the test code."""
         return str(node) if node == self._cluster.sim.net.client else super()._node(node)
 
-    async def _machine(self, kind: str, node: Any, arguments: dict[str, Any]) -> None:
-        """Inject a fault into a host's process or disk. The machine of the test code is rejected here."""
-        await super()._machine(kind, super()._node(node), arguments)
+    def _victim(self, node: Any) -> str:
+        """Validate a name in a fault of a process or disk. The machine of the test code is rejected here."""
+        return super()._node(node)
 
 
 class SimHostCluster(SimulatedCluster, ProtocolStubs):
