@@ -11,8 +11,8 @@ from functools import cached_property
 from typing import Any, Final
 
 from gostore.core.events import Event
-from gostore.core.hlc import stamp_wall_ms
 from gostore.faults.injector import NETWORK_FAULTS
+from gostore.trace.event_clock import EventClock
 from gostore.trace.rumour import is_decision
 
 KINDS: Final = ("fault", "suspect", "refute", "member", "master", "raft_leader", "node_started", "node_stopping",
@@ -35,11 +35,14 @@ _IS_ACTIVE: Final[dict[str, Callable[[Mapping[str, Any]], object]]] = {
 
 
 class RecentEvents:
-    """A searchable list of a cluster's latest fault, membership and leadership events, at most ``EVENTS_MAX``."""
+    """A searchable list of a cluster's latest fault, membership and leadership events, at most ``EVENTS_MAX``.
 
-    def __init__(self, events: Iterable[Event] = (), *, started_ms: int = 0) -> None:
-        self.started_ms = started_ms
-        ordered = sorted((e for e in events if e.kind in KINDS), key=lambda e: e.stamp)
+    ``clock`` gives the events their times and their order. By default it reads their stamps, from ``started_ms`` on.
+    """
+
+    def __init__(self, events: Iterable[Event] = (), *, started_ms: int = 0, clock: EventClock | None = None) -> None:
+        self.clock = clock or EventClock(started_ms)
+        ordered = sorted((e for e in events if e.kind in KINDS), key=self.clock.order)
         self.events = ordered[-EVENTS_MAX:]
         self.injected = [event for event in ordered if event.kind == "fault" and not _is_echo(event)]
         """The faults and their ends, oldest first. Other events do not push them out."""
@@ -66,7 +69,7 @@ class RecentEvents:
                     given = {**given, "offset_s": round(given["offset_s"] + before.data["arguments"]["offset_s"], 9)}
                 if _IS_ACTIVE[kind](given) if kind in _IS_ACTIVE else kind != "restart":
                     of_nodes[key] = replace(event, data={"fault": kind, "arguments": given})
-        return sorted([*network, *of_nodes.values()], key=lambda event: event.stamp)
+        return sorted([*network, *of_nodes.values()], key=self.clock.order)
 
     @cached_property
     def joins_and_leaves(self) -> list[Event]:
@@ -84,12 +87,15 @@ class RecentEvents:
         return format_clock(self.seconds(event), digits=1)
 
     def seconds(self, event: Event) -> float:
-        return (stamp_wall_ms(event.stamp) - self.started_ms) / 1000
+        return self.clock.seconds(event)
+
+    def precedes(self, first: Event, second: Event) -> bool:
+        return self.clock.order(first) < self.clock.order(second)
 
     def last(self, kind: str, before: Event | None = None, **fields: Any) -> Event | None:
         """Return the latest event of this kind with these field values, optionally before another event; or None."""
         for event in reversed(self._by_kind.get(kind, ())):
-            earlier = before is None or event.stamp < before.stamp
+            earlier = before is None or self.precedes(event, before)
             if earlier and all(event.data.get(key) == fields[key] for key in fields):
                 return event
         return None
@@ -97,7 +103,7 @@ class RecentEvents:
     def blow(self, node: str, before: Event | None = None) -> Event | None:
         """Return the latest event that injected a harmful fault into a node, optionally up to ``before``; or None."""
         for event in reversed(self._by_kind.get("fault", ())):
-            earlier = before is None or event.stamp <= before.stamp
+            earlier = before is None or not self.precedes(before, event)
             if (
                 earlier
                 and event.data["fault"] not in HARMLESS
@@ -110,7 +116,7 @@ class RecentEvents:
         """Return whether a restart of the node was requested after its latest fault."""
         restart = self.last("fault", fault="restart", arguments={"node": node})
         fault = self.blow(node)
-        return restart is not None and (fault is None or fault.stamp < restart.stamp)
+        return restart is not None and (fault is None or self.precedes(fault, restart))
 
     def life(self, node: str) -> list[Event]:
         """Return the kept events of all nodes since ``node`` last started, or all kept events if that is unknown."""
@@ -154,7 +160,7 @@ class RecentEvents:
         """Return the event that healed the last partition, or None if there was none or one is still active."""
         cut = next((e for e in reversed(self._by_kind.get("fault", ())) if e.data["fault"] in CUTS), None)
         heal = self.last("fault", fault="heal")
-        return heal if cut and heal and heal.stamp > cut.stamp and not self.cuts() else None
+        return heal if cut and heal and self.precedes(cut, heal) and not self.cuts() else None
 
     def deposed(self, old: str, new: str, before: Event, won: Event) -> Event | None:
         """Return the injected fault that explains why ``new`` replaced ``old`` as the leader of a Raft group, or None.
@@ -162,7 +168,7 @@ class RecentEvents:
         ``before`` and ``won`` are the events of their elections. The fault must have been injected between the two.
         """
         fault = self.blow(old, won)
-        if fault is None or fault.stamp < before.stamp or self.seconds(won) - self.seconds(fault) >= CAUSE_S:
+        if fault is None or self.precedes(fault, before) or self.seconds(won) - self.seconds(fault) >= CAUSE_S:
             return None
         arguments = fault.data.get("arguments") or {}
         if any(old in group and new in group for group in arguments.get("groups", ())):
@@ -170,7 +176,7 @@ class RecentEvents:
         if fault.data["fault"] in DEADLY:
             return fault
         over = self.last("fault", before=won, fault="resume" if fault.data["fault"] == "pause" else "heal")
-        return fault if over is None or over.stamp < fault.stamp else None
+        return fault if over is None or self.precedes(over, fault) else None
 
 
 def _is_echo(fault: Event) -> bool:
