@@ -16,7 +16,7 @@ from gostore.client.store_client import StoreClient
 from gostore.core.errors import ConfigError
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.usage_hints import MemberHints, suggests_keywords
-from gostore.core.view_arguments import Encoding, GraphSource, Layout, Show
+from gostore.core.view_arguments import Encoding, GraphList, GraphSource, Layout, Show
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from gostore.client.nodes import Nodes
     from gostore.core.events import Event
     from gostore.protocol.layer_views import Hide
-    from gostore.public_types import ClusterView, DiagramOptions, GraphView, PlotOptions, Report, SpaceTime
+    from gostore.public_types import BoardView, ClusterView, DiagramOptions, GraphView, PlotOptions, Report, SpaceTime
     from gostore.testbed.attached import AttachedCluster, AttachedFaults
     from gostore.testbed.base import Cluster
     from gostore.testbed.membership import ClsHandle
@@ -152,10 +152,12 @@ class Client(StoreClient, MemberHints):
     def view(
         self, graph: GraphSource, *, layout: str | None = ..., dock: bool = ..., update_s: float | None = ...
     ) -> GraphView: ...
+    @overload
+    def view(self, graph: GraphList, *, dock: bool = ..., update_s: float | None = ...) -> BoardView: ...
     @suggests_keywords
     def view(
         self,
-        graph: GraphSource | None = None,
+        graph: GraphSource | GraphList | None = None,
         *,
         color: Encoding = None,
         label: Encoding = None,
@@ -175,6 +177,7 @@ class Client(StoreClient, MemberHints):
             graph: The store's ``"ring"``, ``"replicas"`` or ``"gossip"``, or a function that takes the cluster and
                 returns a networkx graph. The result is then a :class:`~gostore.GraphView` that follows the cluster,
                 once a second by default. It takes only ``dock``, ``update_s`` and that class's ``layout``.
+                A list of these gives a *board*, which shows them side by side with one time bar and one selection.
             color: The value that colours each node. Numbers get a colour scale; other values, and integers named
                 ``color``, get a colour each. The default is the node's role, which is an enumeration, a ``leader`` that
                 names the node itself, a granted lock, or a flag.

@@ -17,12 +17,20 @@ SIZES: Final = {"wide": (576, 376), "narrow": (396, 460)}
 """The wide layout fills the width of a printed page, and the narrow one that of the dock."""
 
 
-class Drawing(Protocol):
-    """A picture with its headline: the answer, and its explanation."""
+class PaneDrawing(Protocol):
+    """A picture on a board. Its ``answer`` is a short headline and its explanation, without the cause."""
 
-    story: tuple[str, str]
+    @property
+    def answer(self) -> tuple[str, str]: ...
 
     def draw(self, sketch: Sketch) -> None: ...
+
+
+class Drawing(PaneDrawing, Protocol):
+    """A picture that may also stand alone. Its ``story`` then tells the cause too."""
+
+    @property
+    def story(self) -> tuple[str, str]: ...
 
 
 def drawing_of(scene: Scene) -> Drawing:
@@ -38,10 +46,11 @@ def drawing_of(scene: Scene) -> Drawing:
 
 def tell(scene: Scene, drawing: Drawing) -> dict[str, str]:
     head, more = drawing.story
-    for mark in scene.marks:
-        if "error" in mark:
-            more += f" Cannot follow {fit(mark['name'], 200)}: {mark['error']}."
-    return {"head": head, "more": " ".join([more, *scene.circumstances()]).strip()}
+    return {"head": head, "more": " ".join([more, *follow_errors(scene), *scene.circumstances()]).strip()}
+
+
+def follow_errors(scene: Scene) -> list[str]:
+    return [f"Cannot follow {fit(mark['name'], 200)}: {mark['error']}." for mark in scene.marks if "error" in mark]
 
 
 def lay_out(scene: Scene) -> Picture:
