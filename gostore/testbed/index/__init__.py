@@ -4,8 +4,8 @@ The live view and ``cluster.graph(kind)`` share one index, which has three sourc
 beliefs. The nodes' *inventories* have the file headers and the chunks: ``reader`` fetches them in pages, and afterwards
 only their changes, and ``contents`` keeps them. Events could not do that, because a node may die between a commit and
 its event. They tell a view when to read again, and ``activity`` derives from them the steps that a view replays.
-``history`` has the state at each such step, and ``read_paths`` tells which nodes can read a file. ``queries`` combines
-all of this into the ``records``.
+``history`` has the state at each such step, and ``file_changes`` finds the latest write. ``read_paths`` alone tells
+which nodes can read a file or a shard. ``queries`` combines all of this into the ``records``.
 """
 
 from gostore.testbed.index.queries import StoreIndex

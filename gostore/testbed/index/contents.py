@@ -13,6 +13,9 @@ from gostore.core.inventory_pages import InventoryPage
 
 ROOT_ID: Final = "root"
 
+Identity = str | int | None
+"""What a rename keeps: a directory's ID, or a file's modification time. None stands for no entry."""
+
 
 @dataclass
 class Listing:
@@ -55,6 +58,11 @@ def chunks_named(outline: Any) -> Iterator[str]:
     match outline:
         case [_, _, chunks, earlier]:
             yield from (digest.hex() for digest in [*chunks, *earlier])
+
+
+def identity_of(outline: Any) -> Identity:
+    """Return the identity of a row of a shard's inventory."""
+    return outline if outline is None or isinstance(outline, str) else int(outline[0])
 
 
 class FileTree:
@@ -108,6 +116,10 @@ class FileTree:
             if not self.users[chunk]:
                 del self.users[chunk]
         return entry.referenced
+
+    def identity(self, key: str) -> Identity:
+        """Return the identity of the entry with this key."""
+        return self.files[key].mtime if key in self.files else self._directories.get(key)
 
     def lineage(self, key: str) -> list[str]:
         """Return an entry's key, followed by those of its known ancestors."""

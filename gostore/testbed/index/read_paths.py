@@ -7,6 +7,7 @@ No report describes the caches, so a read can be certain, impossible, or neither
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -23,6 +24,15 @@ FIRST_USE_KEYS: Final = (HEADERS, "fs.intents", ROOT_ID, RENAMES_KEY)
 Clients = dict[int | str, frozenset[str]]
 
 
+class _Need(NamedTuple):
+    """A part of a read, which any of the ``sources`` can supply. ``level`` is as in an access's ``blockers``."""
+
+    name: str
+    sources: Sequence[int | str]
+    shard: int | None = None
+    level: int | None = None
+
+
 class ReadPaths(NamedTuple):
     """The nodes that can read from each shard (a number) and each disk (a name): for ``certain``, and ``possibly``."""
 
@@ -30,6 +40,9 @@ class ReadPaths(NamedTuple):
     shards: int
     certain: Clients
     possibly: Clients
+    electing: frozenset[int] = frozenset()
+    """The shards that have no leader, but a majority that can elect one."""
+    read_quorum: int | None = None
 
     @property
     def is_whole(self) -> bool:
@@ -39,28 +52,56 @@ class ReadPaths(NamedTuple):
 
     def access(self, lineage: Sequence[str], holders: Iterable[Sequence[str]]) -> Access:
         """Assess a read. ``lineage`` has the keys of the file and of its ancestors; ``holders`` are by chunk."""
-        header, *directories = lineage
-        always = [header] if header.startswith(f"{ROOT_ID}/") else [header, RENAMES_KEY]
-        needs: list[tuple[str, Sequence[int | str]]] = [("a chunk", names) for names in holders]
-        required = len(needs) + len(always)
-        for key in (*always, *directories, *FIRST_USE_KEYS):
-            shard = shard_of(key, "/", self.shards)
-            needs.append((f"shard {shard}", [shard]))
+        header, *directories = (self._entry(key, level) for level, key in enumerate(lineage))
+        required = [*(_Need("a chunk", names) for names in holders), header]
+        if not lineage[0].startswith(f"{ROOT_ID}/"):
+            required.append(self._entry(RENAMES_KEY))
+        cached = [*directories, *map(self._entry, FIRST_USE_KEYS)]
         if not lineage[-1].startswith(f"{ROOT_ID}/"):
-            needs.append(("its directory", []))
-        if obstacle := self._narrow(self.possibly, needs[:required])[1]:
-            return Access((), obstacle, is_possible=False, is_universal=False)
-        readers, obstacle = self._narrow(self.certain, needs)
-        return Access(tuple(sorted(readers)), obstacle, is_possible=True, is_universal=readers == self.up)
+            cached.append(_Need("its directory", []))
+        return self._assess(required, cached)
 
-    def _narrow(self, clients: Clients, needs: Iterable[tuple[str, Sequence[int | str]]]) -> tuple[frozenset[str], str]:
-        """Return the nodes that reach a source of each need, and the name of the need that leaves none."""
+    def shard_access(self, shard: int) -> Access:
+        """Assess a read of a key in a shard, through a node that knows the key's container."""
+        return self._assess([_Need(f"shard {shard}", [shard], shard)], [])
+
+    def _entry(self, key: str, level: int | None = None) -> _Need:
+        shard = shard_of(key, "/", self.shards)
+        return _Need(f"shard {shard}", [shard], shard, level)
+
+    def _assess(self, required: Sequence[_Need], cached: Sequence[_Need]) -> Access:
+        """Every view's claim about reading comes from here. A node may have the ``cached`` parts already."""
+        needs = [*required, *cached]
+        candidates, barriers = self._narrow(self.possibly, required)
+        readers, doubts = self._narrow(self.certain, needs)
+        own = [need for need in required if need.level == 0 and self.certain.get(need.sources[0]) != self.up]
+        blockers = {(need.shard, need.level): None for need in (*own, *barriers, *doubts) if need.shard is not None}
+        if not candidates:
+            return Access((), barriers[-1].name, is_possible=False, is_universal=False, blockers=tuple(blockers))
+        if readers == self.up:
+            return Access(tuple(sorted(readers)))
+        waiting, _ = self._narrow(self.certain | {shard: self.possibly[shard] for shard in self.electing}, needs)
+        return Access(
+            readers=tuple(sorted(readers)),
+            obstacle="" if readers else doubts[-1].name,
+            is_universal=False,
+            unsure=tuple(sorted(candidates - readers)),
+            blockers=tuple(blockers),
+            is_delayed=waiting == self.up,
+        )
+
+    def _narrow(self, clients: Clients, needs: Iterable[_Need]) -> tuple[frozenset[str], list[_Need]]:
+        """Return the nodes that reach a source of each need, and the needs that have excluded a node or left none."""
         nodes = self.up
-        for name, sources in needs:
-            nodes &= {node for source in sources for node in clients.get(source, ())}
+        excluding = []
+        for need in needs:
+            remaining = nodes & {node for source in need.sources for node in clients.get(source, ())}
+            if remaining != nodes or not remaining:
+                excluding.append(need)
+            nodes = remaining
             if not nodes:
-                return nodes, name
-        return nodes, ""
+                break
+        return nodes, excluding
 
     def merge(self, other: ReadPaths) -> ReadPaths:
         """Return what is known about a moment between this one and another."""
@@ -70,9 +111,13 @@ class ReadPaths(NamedTuple):
         return self._replace(certain=certain, possibly=possibly)
 
 
-def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str]) -> ReadPaths:
-    """Derive the paths from a snapshot, and from whether each node is ``up``, ``down`` or ``unknown``."""
-    cut = {frozenset((link["from"], link["to"])) for link in snapshot.get("links", ()) if link.get("blocked")}
+def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str], read_quorum: int | None = None) -> ReadPaths:
+    """Derive the paths from a snapshot, and from whether each node is ``up``, ``down`` or ``unknown``.
+
+    ``read_quorum`` is the R of a leaderless policy, if the nodes have told it.
+    """
+    links = [link for link in snapshot.get("links", ()) if link.get("blocked") or link.get("drop") == 1]
+    cut = {frozenset((link["from"], link["to"])) for link in links}
     beliefs = snapshot.get("beliefs", {})
     shards = snapshot.get("health", {}).get("shards", ())
     # A node that has yet to join serves no request.
@@ -82,20 +127,42 @@ def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str]) -> ReadPa
     for name in (node["name"] for node in snapshot["nodes"]):
         linked = frozenset(other for other in up if frozenset((name, other)) not in cut)
         possibly[name] = frozenset() if states.get(name, "down") == "down" else linked
-        certain[name] = frozenset(other for other in linked if name in up and beliefs[other].get(name) != "offline")
+        # A node that was declared offline may be behind a cut link of which this program does not know.
+        mutual = (other for other in linked if "offline" not in (beliefs[other].get(name), beliefs[name].get(other)))
+        certain[name] = frozenset(mutual if name in up else ())
+    electing = set()
     for shard in shards:
         number = shard["shard"]
-        servers, needed = (shard["holders"], shard["needed"]) if shard["leaderless"] else ([shard["leader"]], 1)
-        served = up if shard["state"] in AVAILABLE else ()
-        certain[number] = _reaching(served, certain, servers, needed)
-        # Any majority may elect a leader. The teaching policies can also answer from a single, stale replica.
-        holders = [node["name"] for node in snapshot["nodes"] if number in node.get("shards_held", ())]
-        needed = shard["needed"] if snapshot.get("replication") == "raft" else 1
-        quorate = _reaching(up, possibly, holders, needed).intersection(holders)
-        possibly[number] = up if shard["state"] == UNKNOWN else _reaching(up, possibly, list(quorate), 1)
-    return ReadPaths(up, len(shards), certain, possibly)
+        if shard["leaderless"]:
+            served = up if shard["state"] in AVAILABLE else ()
+            certain[number] = _reaching(served, certain, shard["holders"], read_quorum or shard["needed"])
+        else:
+            certain[number] = _reaching(up, certain, [shard["leader"]], 1)
+            has_majority = _reaching(shard["holders"], certain, shard["holders"], shard["needed"])
+            if has_majority and shard["leader"] is None:
+                electing.add(number)
+        callers = _reaching(up, possibly, _possible_servers(snapshot, shard, possibly, read_quorum), 1)
+        # Another node passes on a request that a cut link stops.
+        relayed = _reaching(up, possibly, list(callers), 1) if cut else callers
+        possibly[number] = up if shard["state"] == UNKNOWN else relayed
+    return ReadPaths(up, len(shards), certain, possibly, frozenset(electing), read_quorum)
+
+
+def _possible_servers(
+    snapshot: Mapping[str, Any], shard: Mapping[str, Any], possibly: Clients, read_quorum: int | None
+) -> list[str]:
+    """Return the replicas that may answer a read, now or after an election."""
+    holders = [node["name"] for node in snapshot["nodes"] if shard["shard"] in node.get("shards_held", ())]
+    policy = snapshot.get("replication")
+    if policy not in ("raft", "primary_backup"):  # A user's policy may answer from a single, stale replica.
+        return list(_reaching(holders, possibly, holders, read_quorum or 1))
+    servers = list(_reaching(holders, possibly, holders, shard["needed"]))
+    if policy == "primary_backup":  # A primary answers until it notices that it has lost its majority.
+        groups = (group for group in snapshot["groups"] if group["name"] == f"shard {shard['shard']}")
+        servers += [name for group in groups for name, one in group["replicas"].items() if one.get("role") == "leader"]
+    return servers
 
 
 def _reaching(nodes: Iterable[str], clients: Clients, servers: Sequence[str], needed: int) -> frozenset[str]:
-    reached = [node for name in servers for node in clients.get(name, ())]
-    return frozenset(node for node in nodes if reached.count(node) >= needed)
+    reached = Counter(node for name in servers for node in clients.get(name, ()))
+    return frozenset(node for node in nodes if reached[node] >= needed)

@@ -29,6 +29,26 @@ class Access(NamedTuple):
     is_possible: bool = True
     is_universal: bool = True
     """Whether all running members can read it. They need not be listed then."""
+    unsure: tuple[str, ...] = ()
+    """The further nodes through which a read may succeed."""
+    blockers: tuple[tuple[int, int | None], ...] = ()
+    """The shards that keep a node from reading. Each has the level of the directory whose entries it holds, from 0 for
+    the file's own, or None if the read needs one of the file system's own records from it."""
+    is_delayed: bool = False
+    """Whether all running members can read it as soon as the shards have elected their leaders."""
+
+
+class FileChange(NamedTuple):
+    """A file or directory that was written, overwritten, deleted or renamed at some time between two moments."""
+
+    path: str
+    verb: str
+    since_s: float
+    until_s: float
+    source: str = ""
+    """The path before a rename."""
+    others: int = 0
+    """The number of further paths that have changed between the same two polls."""
 
 
 class File(NamedTuple):
