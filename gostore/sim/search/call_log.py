@@ -122,6 +122,8 @@ class CallLog:
         self.phase = "setup"
         self.unhandled: dict[Line, str] = {}
         """The errors of faults that have ended a task, by the line that they came from."""
+        self.early_errors: list[BaseException] = []
+        """The errors of the calls that have ended before the workload."""
         self.lines = lines
         self.hidden: set[StoryRow] = set()
         """The rows for which another row of the same method stands in the story."""
@@ -281,6 +283,8 @@ class CallLog:
             result = await proceed()
         except (Exception, asyncio.CancelledError) as error:
             call.result = f"raises {type(error).__name__}"
+            if self.phase == "setup":
+                self.early_errors.append(error)
             call.error = f"{type(error).__name__}: {getattr(error, 'message', error)}"
             raise
         else:

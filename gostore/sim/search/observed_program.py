@@ -87,6 +87,8 @@ class ObservedProgram:
         self.shows_output = not self.faults.planned
         self.db_history = DbHistory(cluster, self.log)
         self.leases: LeaseLog | None = None
+        self.has_failed_early = False
+        """Whether a service has had a node failure before the workload began."""
         self._cluster = cluster
         self._has_model = has_model
         scheduler = cluster.sim.scheduler
@@ -114,7 +116,7 @@ class ObservedProgram:
             node.user.host.connection.observers.append(self._count_refusal)
             self._attach(node.user.host.connection)
         for life in node.user.lives.values():
-            life.on_failure = self.log.note_failure
+            life.on_failure = self._note_failure
 
     async def _count_refusal(self, operation: Operation, proceed: Proceed) -> Any:
         """Do for a service's calls what the cluster's runner does for those of the test."""
@@ -125,8 +127,12 @@ class ObservedProgram:
             if on_refusal is not None and isinstance(error := sys.exception(), Exception):
                 await on_refusal(error)
 
-    def _on_uncaught(self, node: str, error: BaseException) -> None:
+    def _note_failure(self, error: BaseException) -> None:
         self.log.note_failure(error)
+        self.has_failed_early |= self.log.phase == "setup" or error in self.log.early_errors  # A report may be late.
+
+    def _on_uncaught(self, node: str, error: BaseException) -> None:
+        self._note_failure(error)
         if self._report_uncaught is not None:
             self._report_uncaught(node, error)
 
