@@ -12,11 +12,7 @@ from bisect import bisect_left
 from collections import Counter
 from pathlib import Path
 
-import pytest
-
 import gostore as gs
-from gostore.core.hlc import stamp_wall_ms
-from gostore.viz.graphs.sketch import ACCENT
 from gostore.viz.palette import DROP, INK, MUTED, ON_MARKER
 from tests.support.index_oracle import Holdings
 from tests.support.store_oracle import intact_chunks
@@ -25,7 +21,6 @@ CHUNK_BYTES = 65_536
 NAME = r"n\d+"
 NAMES = rf"{NAME}(?:(?:, | and ){NAME})*"
 SHARE = r"(?:< 0\.1|\d+\.\d) %"
-TIME = r"[\d.]+ m?s"
 
 
 def names_in(words):
@@ -34,11 +29,6 @@ def names_in(words):
 
 def is_share(words, share):
     return share < 0.0005 if "<" in words else abs(float(words[:-2]) - 100 * share) < 0.051
-
-
-def is_time(words, time_s):
-    number, unit = words.split()
-    return float(number) / (1000 if unit == "ms" else 1) == pytest.approx(time_s, rel=0.01, abs=0.0011)
 
 
 class Truth:
@@ -251,107 +241,4 @@ def check_replicas(reading, now, before):
         r"(\d+) cannot be used": lambda count: int(count) <= stuck,
     }
     assert not folded or f"+ {len(folded)} more" in reading.rest()
-    check_words(reading.rest(), now, before, claims)
-
-
-def check_gossip(reading, now, before):
-    if "hop 1" in reading.words or "master" in reading.words:
-        check_rumour(reading, now, before)
-        return
-    discs = {text.words: (text.x, text.y - 4) for text in reading.take_matching(NAME)}
-    assert discs.keys() == now.nodes.keys()
-    beliefs = now.snapshot["beliefs"]
-    doubts = {(a, b) for a in beliefs for b in beliefs[a] if beliefs[a][b] == "suspect" and a != b}
-    curves = [numbers for numbers in reading.paths(stroke=DROP) if len(numbers) == 6]
-    assert {(nearest(discs, curve[:2]), nearest(discs, curve[-2:])) for curve in curves} == doubts
-    labels = reading.take_matching("down|paused|cut off")
-    assert {nearest(discs, (text.x, text.y - 4)): text.words for text in labels} == now.faults
-    claims = {
-        rf"({NAME}) is suspected by (\d+) node": lambda name, count: (
-            int(count) == sum(b == name and a not in now.faults for a, b in doubts)
-        )
-    }
-    check_words(reading.rest(), now, before, claims)
-
-
-def nearest(discs, point):
-    return min(discs, key=lambda name: math.dist(discs[name], point))
-
-
-def check_rumour(reading, now, before):
-    changes = [event for event in now.events if event.kind == "member"]
-    decisions = [event for event in changes if list(event.data["path"]) == [event.node]]
-    # Nodes that join together share an epoch, so any of these decisions is the latest.
-    decision = max(decisions, key=lambda event: (event.data["epoch"], f"“{event.data['member']} " in reading.story))
-    member, state, epoch = (decision.data[field] for field in ("member", "state", "epoch"))
-    reports = {decision.node: decision}
-    for event in changes:
-        if (event.data["member"], event.data["state"]) == (member, state) and event.data["epoch"] >= epoch:
-            reports.setdefault(event.node, event)
-    parents = {name: event.data["path"][-2] for name, event in reports.items() if event is not decision}
-    times = {name: event.time_s - decision.time_s for name, event in reports.items()}
-    running = {name for name in now.nodes if now.faults.get(name) != "down"}
-    missed = running - reports.keys()
-    total = len(reports) + len(missed)
-
-    hollow = [one for one in reading.elements if one.get("stroke-dasharray") and one.tag == "rect"]
-    boxed = [(float(one.get("x")) + float(one.get("width")) / 2, float(one.get("y")) + 15) for one in hollow]
-    listed = reading.take(lambda text: any(math.dist((text.x, text.y), at) < 1 for at in boxed))
-    assert {text.words for text in listed} == missed
-    discs = {text.words: (text.x, text.y - 4) for text in reading.take_matching(NAME)}
-    assert discs.keys() == reports.keys()
-    curves = [numbers for numbers in reading.paths(stroke=ACCENT) if len(numbers) == 8]
-    assert {nearest(discs, curve[-2:]): nearest(discs, curve[:2]) for curve in curves} == parents, "wrong parents"
-
-    def hops_to(name):
-        return 1 + hops_to(parents[name]) if name in parents else 0
-
-    for title in reading.take_matching(r"master|hop \d+|\d+ nodes?"):
-        column = [name for name, (x, _) in discs.items() if abs(x - title.x) < 1]
-        if "node" in title.words:
-            assert int(title.words.split()[0]) == len(column)
-        else:
-            assert {hops_to(name) for name in column} == {int(title.words[4:]) if "hop" in title.words else 0}
-    for word in reading.take_matching("hop"):  # A narrow column has its number on a second line.
-        (number,) = reading.take(lambda text, word=word: math.dist((text.x, text.y), (word.x, word.y + 14)) < 1)
-        assert {hops_to(name) for name, (x, _) in discs.items() if abs(x - word.x) < 1} == {int(number.words)}
-    (zero,) = reading.take_matching("0")
-    for time in reading.take_matching(TIME):
-        is_on_axis = abs(time.y - zero.y - 11) < 1 and time.x > zero.x
-        assert is_time(time.words, max(times.values()) if is_on_axis else times[nearest(discs, (time.x, time.y - 24))])
-    assert [text.words for text in reading.take_matching(r"\d+")] == [str(total)]
-    assert [text.words for text in reading.take_matching(r"\d+ of \d+")] == [f"{len(reports)} of {total}"]
-
-    def is_first_doubt(name, subject, suspected, decided):
-        faults = [event for event in now.events if event.kind == "fault" and event.node == "testbed"]
-        fault = [event for event in faults if subject in names_in(str(event.data["arguments"]))][-1]
-        doubts = (event for event in now.events if event.kind == "suspect" and event.stamp > fault.stamp)
-        doubt = next(event for event in doubts if event.data["member"] == member)
-        waits_s = [(stamp_wall_ms(event.stamp) - stamp_wall_ms(fault.stamp)) / 1000 for event in (doubt, decision)]
-        return (subject, name) == (member, doubt.node) and all(map(is_time, (suspected, decided), waits_s))
-
-    beliefs = now.snapshot["beliefs"]
-    ordered = sorted(times.values())
-    claims = {
-        rf"“({NAME}) (?:is|has) (\w+)”": lambda *news: news == (member, state),
-        r"All (\d+) (running )?nodes have heard": lambda count, are_running: (
-            int(count) == len(reports) and not missed and (not are_running or reports.keys() == running)
-        ),
-        r"(\d+) of (\d+) (?:running )?nodes": lambda heard, count: (int(heard), int(count)) == (len(reports), total),
-        rf"from reaching ({NAMES})": lambda names: (
-            names_in(names) == {one for one in missed if now.faults.get(one) == "cut off"}
-        ),
-        rf"half: ({TIME})": lambda time: is_time(time, ordered[(total - 1) // 2]),
-        rf"({NAME}) heard it (?:last|most recently), after ({TIME})": lambda name, time: (
-            is_time(time, times[name]) and is_time(time, ordered[-1])
-        ),
-        rf"({NAME}), the master, has decided": lambda name: name == decision.node,
-        rf"({NAME}) was the first to suspect ({NAME}), ({TIME}) after the fault. .* after ({TIME})": is_first_doubt,
-        rf"declared ({NAMES}) offline. This is the latest of (\d) decisions": lambda names, count: (
-            names_in(names) == {event.data["member"] for event in decisions[-int(count) :]}
-        ),
-        rf"({NAMES}) still (?:suspects? {member}|believes? {member} to be (\w+))": lambda names, belief: all(
-            beliefs[name][member] == (belief or "suspect") for name in names_in(names)
-        ),
-    }
     check_words(reading.rest(), now, before, claims)

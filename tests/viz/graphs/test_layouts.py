@@ -142,9 +142,11 @@ def test_nothing_moves_during_a_repair_or_at_rest(start):
         cluster.sleep_sync(0.1)
     assert (len(rows), len(stories) > 2) == (1, True)
     cluster.wait_settled_sync()
-    pictures = [read(view).layout for view in (ring, replicas, gossip)]
+    pictures = [read(view).layout for view in (ring, replicas)]
+    texts = set(read(gossip).texts)
     cluster.sleep_sync(30)
-    assert [read(view).layout for view in (ring, replicas, gossip)] == pictures
+    assert [read(view).layout for view in (ring, replicas)] == pictures
+    assert [text.words for text in set(read(gossip).texts) - texts] == ["timeline (30 s ago)"]
 
 
 def test_a_replay_reveals_one_node_at_each_step_and_an_old_rumour_is_labelled(start):
@@ -194,7 +196,7 @@ def test_a_flood_of_suspicions_does_not_hide_the_news(start):
     cluster.faults.kill_sync("n4")
     cluster.wait_settled_sync()
     before = read(gossip).rest()
-    assert "was the first to suspect n4" in before
+    assert "suspects n4 first" in before
     suspicion = cluster.events.recent(1, kinds=["suspect"])[0]
     for _ in range(EVENTS_MAX):
         cluster_index(cluster).activity.add(suspicion)

@@ -11,7 +11,8 @@ import gostore as gs
 from gostore.viz.cluster import graph_changes
 from gostore.viz.graphs.replica_rows import ReplicaRows
 from gostore.viz.graphs.rumour_report import RumourReport
-from tests.support.sketch_oracle import CHUNK_BYTES, Truth, check_gossip, check_key, check_replicas, check_ring
+from tests.support.gossip_oracle import check_gossip
+from tests.support.sketch_oracle import CHUNK_BYTES, Truth, check_key, check_replicas, check_ring
 from tests.support.sketch_reader import Reading
 
 CHECKS = {"ring": check_ring, "replicas": check_replicas, "gossip": check_gossip}
