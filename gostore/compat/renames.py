@@ -13,6 +13,7 @@ Modules and their top-level names are covered by :mod:`gostore.compat.table` ins
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import fields
 from functools import wraps
 from inspect import iscoroutinefunction
 from typing import Any, TypeVar, cast
@@ -111,3 +112,19 @@ def renamed_keywords(**present_names: str) -> Callable[[F], F]:
         return cast(F, wraps(function)(call_async if iscoroutinefunction(function) else call))
 
     return decorate
+
+
+def loads_shorter_pickles(cls: C) -> C:
+    """Let a frozen dataclass with slots load the pickles of a release that lacked its last fields, which have defaults.
+
+    Such a class is pickled as a list of values. Put this decorator above ``@dataclass``.
+    """
+
+    def set_state(self: object, values: list[Any]) -> None:
+        declared = fields(cast(Any, cls))
+        defaults = [field.default for field in declared[len(values) :]]
+        for field, value in zip(declared, [*values, *defaults], strict=False):
+            object.__setattr__(self, field.name, value)
+
+    cast(Any, cls).__setstate__ = set_state
+    return cls

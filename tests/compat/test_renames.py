@@ -1,6 +1,7 @@
 """The decorators that keep old names of methods, attributes and keywords working."""
 
 import asyncio
+import copy
 import inspect
 import json
 import pickle
@@ -13,6 +14,7 @@ import gostore as gs
 from gostore.bench.result_format import case
 from gostore.cli import main
 from gostore.compat.renames import renamed_keywords, renamed_members
+from gostore.trace.followed_write import Hop
 
 
 @renamed_members(worlds="states", begin="start")
@@ -92,3 +94,13 @@ def test_a_benchmark_prints_the_present_name_of_a_case_and_reports_the_released_
     first, _, last = CliRunner().invoke(main, ["bench", "sim", "--json"]).output.splitlines()
     assert first.startswith("create a simulation, 5 nodes")
     assert [case["name"] for case in json.loads(last)["cases"]] == ["fresh world, 5 nodes", "graded protocol messages"]
+
+
+def test_a_pickle_without_a_later_field_gets_its_default():
+    saved = (
+        b"ccopy_reg\n_reconstructor\n(cgostore.trace.followed_write\nHop\nc__builtin__\nobject\nNtR"
+        b"(lVrequest\naVThe client sends.\naF0.5\na(ta(da(tab."
+    )
+    hop = copy.deepcopy(pickle.loads(saved))
+    assert (hop, hop.quorum) == (Hop("request", "The client sends.", 0.5), None)
+    assert pickle.loads(pickle.dumps(replace(hop, quorum=(2, 3)))).quorum == (2, 3)
