@@ -140,6 +140,12 @@ def test_traitlets_sets_a_flag_while_it_holds_notifications():
     assert not holder._cross_validation_lock
 
 
+def test_traitlets_lists_the_observers():
+    holder = traitlets.HasTraits()
+    holder.observe(print, "graph")
+    assert holder._trait_notifiers == {"graph": {"change": [print]}}
+
+
 @pytest.fixture
 def shell(monkeypatch, tmp_path):
     monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])  # The shell replaces it.

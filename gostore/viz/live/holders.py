@@ -9,6 +9,8 @@ from collections.abc import Callable
 from types import CellType, FrameType, FunctionType, MethodType
 from typing import Any
 
+from traitlets import EventHandler
+
 from gostore.core.notebook_markup import running_shell
 
 
@@ -19,24 +21,32 @@ def is_in_variable(widget: object) -> bool:
     return any(value is widget and hidden.get(name) is not widget for name, value in list(variables.items()))
 
 
-def is_held(widget: Any, registry: object) -> bool:
-    """Return whether a container, an object or a notebook's closure refers to a widget.
+def is_observed(widget: Any) -> bool:
+    """Return whether the program has registered an observer of a widget's traits, or a link to one."""
+    handlers = [one for by_type in widget._trait_notifiers.values() for some in by_type.values() for one in some]
+    return not all(isinstance(handler, EventHandler) for handler in handlers)  # These belong to the widget's class.
 
-    IPython's history of results does not count. Nor do bound methods, ipywidgets' own table and the ``registry``.
+
+def is_held(widget: Any, registry: object) -> bool:
+    """Return whether a container, an object, or the program's closure or bound method refers to a widget.
+
+    IPython's history of results does not count. Nor do ipywidgets' own table and the ``registry``.
     """
     known = [registry, vars(builtins)]
     ignored: Any = MethodType | CellType | FrameType
     if (shell := running_shell()) is not None:
-        functions = [one for one in gc.get_referrers(shell.user_global_ns) if isinstance(one, FunctionType)]
-        if any(value is widget for function in functions for value in gc.get_referents(*function.__closure__ or ())):
-            return True
         known += shell.user_ns, shell.user_ns_hidden, shell.user_ns.get("_oh"), vars(shell.displayhook)
         ignored |= type(shell.last_execution_result)
+    holders = gc.get_referrers(widget)  # after vars(), which creates the dictionary that it returns
+    if any(isinstance(holder, MethodType) and _is_public(holder) for holder in holders):
+        return True
+    if any(not _is_own(closure) for closure in _closures_among(holders)):
+        return True
     return not all(
         isinstance(holder, ignored)
         or any(holder is one for one in known)
         or (type(holder) is dict and holder.get(widget.model_id) is widget)
-        for holder in gc.get_referrers(widget)
+        for holder in holders
     )
 
 
@@ -47,12 +57,21 @@ def is_in_function(reference: Callable[[], object]) -> bool:
     """
     holders = gc.get_referrers(reference())
     cells = [holder for holder in holders if isinstance(holder, CellType)]
-    functions = [one for one in gc.get_referrers(*gc.get_referrers(*cells)) if isinstance(one, FunctionType)]
-    own = {
-        id(cell)
-        for one in functions
-        if one.__globals__.get("__package__") == __package__
-        for cell in one.__closure__ or ()
-    }
+    own = {id(cell) for closure in filter(_is_own, _closures_among(holders)) for cell in closure.__closure__ or ()}
     counted = sum(one is reference() for one in gc.get_referents(*holders))
     return any(id(cell) not in own for cell in cells) or sys.getrefcount(reference()) > counted + 1  # its argument
+
+
+def _is_public(method: MethodType) -> bool:
+    """Return whether a bound method is part of its widget's interface. A view's own callbacks are all private."""
+    return not method.__name__.startswith("_") and hasattr(type(method.__self__), method.__name__)
+
+
+def _closures_among(holders: list[object]) -> list[FunctionType]:
+    """Return the functions that refer to an object through its ``holders``, which include their cells."""
+    cells = [holder for holder in holders if isinstance(holder, CellType)]
+    return [one for one in gc.get_referrers(*gc.get_referrers(*cells)) if isinstance(one, FunctionType)]
+
+
+def _is_own(closure: FunctionType) -> bool:
+    return closure.__globals__.get("__package__") == __package__

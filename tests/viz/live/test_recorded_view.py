@@ -379,13 +379,29 @@ def test_a_view_that_was_made_for_a_picture_leaves_no_thread(notebook, cell):
     notebook.run("own.stop_sync()")
 
 
-@pytest.mark.parametrize("holder", ["view", "[view]", "(lambda view: lambda: view)(view)"])
+IN_A_MODULE = "eval('lambda view: lambda: view.picture', {})(view)"
+
+
+@pytest.mark.parametrize("holder", ["view", "[view]", "(lambda view: lambda: view)(view)", "[view.svg]", IN_A_MODULE])
 def test_a_view_that_has_given_a_picture_goes_on_until_the_program_drops_it(notebook, holder):
     before = view_threads()
     notebook.run(f"{FOLLOW}view.still(); kept = {holder}; del view")
     assert len(view_threads() - before) == 2
     notebook.run("del kept")
     assert view_threads() <= before
+
+
+def test_an_observer_keeps_a_view_running_after_its_picture(notebook):
+    watch = "view = cluster.view('gossip'); view.observe(lambda change: sizes.append(len(change['new'])), 'graph')"
+    notebook.run("sizes = []", f"{watch}; view.svg(); del view")
+    notebook.run("cluster.add_node_sync(); cluster.wait_settled_sync()")
+    assert 4 in notebook.shell.user_ns["sizes"]
+
+
+def test_a_cell_that_runs_again_replaces_its_observed_view(notebook):
+    before = view_threads()
+    notebook.run(*["view = cluster.view('gossip'); view.observe(id, 'graph'); view"] * 3)
+    assert len(view_threads() - before) == 2
 
 
 def test_a_loop_of_stills_ends_its_earlier_views_but_none_that_a_function_has(cluster):
@@ -396,7 +412,7 @@ def test_a_loop_of_stills_ends_its_earlier_views_but_none_that_a_function_has(cl
         take()
     for _ in range(3):
         cluster.view().still()
-    assert len(view_threads() - before) == 2 * len([local, enclosed, "the latest"])
+    assert len(view_threads() - before) == 2 * len([local, enclosed, draw, "the latest"])
     cluster.faults.kill_sync("n2")
     assert "1 down" in repr(draw())
 
