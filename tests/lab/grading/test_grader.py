@@ -12,14 +12,14 @@ import pytest
 from click.testing import CliRunner
 
 from gostore.cli import main
-from gostore.core.errors import BadRequest, NotFound
+from gostore.core.errors import BadRequest, NotFound, PolicyError
 from gostore.core.policy_slots import PolicySource
 from gostore.lab import GradedCheck, GraderError, Lab, Wrong, find_labs, grade, labs_folder, load_lab, simplest
 from gostore.lab.checks import Check, Draws
 from gostore.lab.class_under_test import Subject
 from gostore.lab.grading.grader import run_checks
 from gostore.lab.known_bugs import mistakes_of
-from gostore.lab.results import ON_A_COMPUTER
+from gostore.lab.results import NOT_RUN, ON_A_COMPUTER
 from gostore.lab.sandbox import client
 from gostore.system.process.confinement import LOADER_VARIABLES
 
@@ -340,3 +340,16 @@ def test_a_student_s_own_seeds_cost_one_point_at_most(shared: tuple[bool, ...]) 
     }
     assert points <= {with_luck, max(0, with_luck - 1)}
     assert max(points) == with_luck
+
+
+@pytest.mark.parametrize("names", [("passes", "rejects"), ("rejects", "passes"), ("rejects",)])
+def test_a_hint_says_that_no_check_has_run_only_if_none_has(names: tuple[str, ...]) -> None:
+    def reject(*_: object) -> None:
+        raise PolicyError("a node has rejected the class")
+
+    functions = {"passes": lambda *_: None, "rejects": reject}
+    checks = [Check(name, 1, "its own hint", functions[name]) for name in names]
+    told: list[GradedCheck] = []
+    results = list(run_checks(checks, Subject(PolicySource("Unused", "")), range(1, 2), told=told.append))
+    assert results[names.index("rejects")].hint == ("its own hint" if "passes" in names else NOT_RUN)
+    assert [result.hint for result in told] == ["its own hint" if names[0] == "passes" else NOT_RUN]
