@@ -308,6 +308,8 @@ def test_a_policy_that_never_returns_is_refused_before_anything_starts():
         ({"virtual_s_max": 0}, "virtual_s_max = 0: expected a number above 0"),
         ({"callbacks_max": None}, "callbacks_max = None"),
         ({"name": 5}, "cluster = 5: expected str"),
+        ({"db": {"replication": dict}}, r"the choices are raft, primary_backup, quorum\. .* policies=\{'replication'"),
+        ({"db": {"leaders": dict}}, r"the choices are first_owner, balanced\. .* policies="),
         ({"db": 5}, "db = 5: expected a table of settings"),
     ],
 )
