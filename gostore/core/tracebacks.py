@@ -44,6 +44,16 @@ def hide_internal_frames(error: BaseException) -> None:
         vars(error)["_render_traceback_"] = MethodType(render, error)
 
 
+def is_usage_error(error: BaseException | None) -> bool:
+    """Return whether GoStore itself has raised ``error`` about a wrong name or argument. No user has worded it then."""
+    from gostore.core.errors import ConfigError  # That module imports this one.
+
+    if not isinstance(error, AttributeError | TypeError | ConfigError):
+        return False
+    owners = [_owner(frame) for frame in _frames(error.__traceback__)]
+    return owners[-1:] == ["gostore"]
+
+
 def _folded(trace: TracebackType | None) -> TracebackType | None:
     """Return a copy of a traceback without the stack frames of GoStore and of the libraries that it called."""
     visible: list[TracebackType] = []

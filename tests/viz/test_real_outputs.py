@@ -72,6 +72,17 @@ def test_the_users_values_are_compared_although_they_resemble_a_report():
     assert not passes(status(1), report)
 
 
+def test_an_unusual_value_identifies_a_short_excerpt():
+    report = {"started_ms": 1_800_000_000_002, "rest": None, "time_s": 0.2, "name": "a", "nodes": 3}
+    NOTES.add_result(REAL, report, Varying("time_s", values="started_ms rest"))
+    saved = {"started_ms": 1_800_000_000_001, "time_s": 0.1}
+    new = {"started_ms": 1_800_000_000_002, "time_s": 0.2}
+    assert passes(saved, new)
+    assert not passes(saved | {"nodes": 5}, new | {"nodes": 3})
+    assert not passes(saved, new | {"time_s": 0.3})
+    assert not passes({"rest": None, "time_s": 0.1}, {"rest": None, "time_s": 0.2})
+
+
 @pytest.mark.parametrize(("runner", "varying"), [(SIMULATED, STATUS), (REAL, NOTHING)])
 def test_a_simulated_or_stored_value_is_compared_although_it_equals_a_report(runner, varying):
     NOTES.add_result(REAL, status(2), STATUS)
