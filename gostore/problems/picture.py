@@ -17,6 +17,7 @@ from gostore.core.errors import NotSupported
 from gostore.problems.problem import Picture, Problem
 from gostore.system.extras import how_to_install
 from gostore.viz import palette
+from gostore.viz.plot_legibility import LITERAL, prepare_picture
 from gostore.viz.protocol_state.node_layout import NodeLayout, has_positions
 from gostore.viz.svg_colors import printable
 
@@ -71,8 +72,7 @@ def draw_run(heading: str, problem: Problem, view: RunView, ax: Axes | None, lay
         _draw_network(ax, view, picture, layout)
         caption = picture.caption or problem.name
     title = printable(f"{heading}: {caption}")
-    ax.set_title(title, fontsize=10, color=palette.INK, loc="left", parse_math=False, wrap=True)
-    ax.set_axis_off()
+    prepare_picture(ax, title, wrap=True)
     return ax
 
 
@@ -236,9 +236,9 @@ def _draw_labels(
             va="center",
             fontsize=size,
             color=palette.INK,
-            parse_math=False,
             bbox={"boxstyle": "round,pad=0.05", "facecolor": palette.PAPER, "edgecolor": "none", "alpha": 0.75},
             zorder=4,
+            **LITERAL,
         )
 
 
@@ -349,13 +349,13 @@ def _draw_timeline(
     width_pt = ax.bbox.width * 72 / ax.figure.dpi
     height_pt = ax.bbox.height * 72 / ax.figure.dpi
     size = min(width_pt / TIMELINE_CHARACTERS / MONOSPACE_EMS, height_pt / (pitch * len(bands)) / 2)
-    font: dict[str, Any] = {"va": "center", "fontsize": size, "family": "monospace", "parse_math": False}
+    font: dict[str, Any] = {"va": "center", "fontsize": size, "family": "monospace", "color": palette.INK, **LITERAL}
     right = TIMELINE_CHARACTERS - MORE_CHARACTERS
     for row, (node, cells) in enumerate(rows.items()):
         heights = [-pitch * number - row for number in range(len(bands))]
         ax.hlines(heights, len(names[node]) + 1, right - 1, color=palette.LINE, linewidth=1, zorder=1)
         for band, y in zip(bands, heights, strict=True):
-            ax.text(0, y, names[node], color=palette.INK, **font)
+            ax.text(0, y, names[node], **font)
             for column in filter(cells.__contains__, band):
                 text, key = cells[column]
                 edge = palette.MUTED if key is None else colours[key]

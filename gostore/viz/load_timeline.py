@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 import matplotlib.pyplot as plt
 
+from gostore.viz.plot_legibility import LITERAL
 from gostore.viz.savable_axes import SavableAxes
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ def plot_timeline(
                 axes.stairs(timeline[column], edges, baseline=None, label=name, linewidth=1.6)
                 axes.legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
         for time_s, _ in faults:
-            axes.axvline(time_s, color="0.3", linestyle="--", linewidth=1)
+            axes.axvline(time_s, color=plt.rcParams["axes.edgecolor"], alpha=0.7, linestyle="--", linewidth=1)
         axes.set_ylabel(label)
     throughput, latency, failures = panels
     if (timeline["median_ms"] > 0).any():
@@ -46,13 +47,14 @@ def plot_timeline(
     if sent_until_s is not None:
         for axes in panels:
             span = (sent_until_s, max(sent_until_s, edges[-1]))
-            axes.axvspan(*span, facecolor="0.92", edgecolor="0.6", zorder=0, label="sending has ended")
+            axes.axvspan(*span, facecolor=("0.5", 0.16), edgecolor="0.6", zorder=0, label="sending has ended")
         throughput.legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
     labels: dict[float, list[str]] = {}
     for time_s, text in faults:  # Faults within one interval share a label, which would otherwise overlap.
         latest_s = next(reversed(labels), time_s)
         labels.setdefault(latest_s if time_s - latest_s < every_s else time_s, []).append(text)
     for time_s, texts in labels.items():
-        throughput.text(time_s, 1.03, "\n".join(texts), transform=throughput.get_xaxis_transform(), ha="center")
+        above = throughput.get_xaxis_transform()
+        throughput.text(time_s, 1.03, "\n".join(texts), transform=above, ha="center", **LITERAL)
     failures.set_xlabel("time since the start of the load (s)")
     return cast("Axes", throughput)

@@ -125,6 +125,12 @@ def shade(number: float, low: float, high: float) -> str:
     return "#" + bytes(round(a + (b - a) * (position - index)) for a, b in zip(first, second, strict=True)).hex()
 
 
+def is_dark(color: str) -> bool:
+    """Return whether a colour such as "#1f2933" needs light text on it."""
+    red, green, blue = (int(color[at : at + 2], 16) for at in (1, 3, 5))
+    return 0.3 * red + 0.59 * green + 0.11 * blue < 128
+
+
 def _hue(hue: float) -> str:
     """Return a colour of this hue (0..1) with about the same luminance as other hues; yellow and green are darkened."""
     value = 0.86

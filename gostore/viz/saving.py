@@ -16,6 +16,8 @@ from xml.etree import ElementTree
 from gostore.system.browser_stubs import refuse_without
 from gostore.system.files.local_paths import expand_home
 from gostore.system.files.output_files import FileKind, open_output, write_output
+from gostore.viz.palette import PAPER
+from gostore.viz.plot_legibility import LITERAL
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -49,7 +51,7 @@ def save(svg: str, path: str | Path) -> Path:
         write_output(path, _IMAGE, svg)
         return path
     refuse_without("matplotlib", f"A {path.suffix} file", f'use save("{path.stem}.svg") here')
-    write_figure(figure_of(svg).savefig, path, dpi=PNG_DPI)
+    write_figure(figure_of(svg).savefig, path, dpi=PNG_DPI, facecolor=PAPER)
     return path
 
 
@@ -59,7 +61,7 @@ def figure_of(svg: str, dpi: int = 100) -> Figure:
 
     root = ElementTree.fromstring(svg)  # noqa: S314 - we generated this SVG
     width, height = (float(number) for number in root.attrib["viewBox"].split()[2:])
-    figure = Figure(figsize=(width / PX_PER_INCH, height / PX_PER_INCH), dpi=dpi)
+    figure = Figure(figsize=(width / PX_PER_INCH, height / PX_PER_INCH), dpi=dpi, facecolor=PAPER, layout="none")
     ax = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(height, 0))
     ax.set_axis_off()
     draw(root, ax, ax.transData)
@@ -181,7 +183,7 @@ class _SvgRenderer:
             weight = "bold" if int(style.get("font-weight", 400)) >= 600 else "normal"
             font = FontProperties(family=families, size=size, weight=weight)
             self._ax.text(
-                x, y, text, transform=transform, color=style["fill"], fontproperties=font, parse_math=False,
+                x, y, text, transform=transform, color=style["fill"], fontproperties=font, **LITERAL,
                 ha=side, va="baseline", rotation=-turned, rotation_mode="anchor", zorder=1,
             )  # fmt: skip
             x += text_to_path.get_text_width_height_descent(text, font, ismath=False)[0] / self._point

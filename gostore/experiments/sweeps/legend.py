@@ -6,6 +6,7 @@ import textwrap
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.experiments.sweeps.styles import PAGE, PlotDimensions
+from gostore.viz.plot_legibility import keep_from_latex
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -37,7 +38,9 @@ def add_legend(ax: Axes, look: PlotDimensions) -> None:
 
     def draw(wrap: int | None, **options: Any) -> Any:
         texts = [textwrap.fill(label, wrap) if wrap and "$" not in label else label for label in labels]
-        return ax.legend(handles, texts, fontsize=look.tick, frameon=False, **options).get_window_extent()
+        legend = ax.legend(handles, texts, fontsize=look.tick, frameon=False, **options)
+        keep_from_latex(legend)
+        return legend.get_window_extent()
 
     if look == PAGE:
         box = draw(None, loc="upper left", bbox_to_anchor=(1.0, 1.0))

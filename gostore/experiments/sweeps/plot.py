@@ -42,6 +42,7 @@ from gostore.experiments.sweeps.samples import (
 from gostore.experiments.sweeps.series_drawing import check_percentiles
 from gostore.experiments.sweeps.styles import COLUMN, PAGE, PlotDimensions, choose_foreground_colors
 from gostore.experiments.sweeps.tables import flatten_table, group_rows, is_categorical, keys_of
+from gostore.viz.plot_legibility import keep_from_latex
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -353,6 +354,7 @@ def _finish(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
             axis.set_major_locator(AutoLocator())
         style_log_axis(axis)
     ax.tick_params(which="both", labelsize=look.tick)
+    keep_from_latex(ax.xaxis, ax.yaxis)
     ax.grid(alpha=0.3, lw=0.8 * look.line / PAGE.line)
     ax.set_axisbelow(True)
     ax.spines[["top", "right"]].set_visible(False)
@@ -394,6 +396,6 @@ def _caption(ax: Axes, layers: list[Layer], look: PlotDimensions) -> None:
     title = caption if look == PAGE else ", ".join(interrupted)  # in a paper, the rest goes into the figure's caption
     width = look.width if hasattr(ax, "caption") else min(look.width, ax.bbox.width / ax.figure.dpi)  # in inches
     wide = max(1, int(width * 72 / (0.58 * look.tick)))  # characters per line
-    ax.set_title(
-        "\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=choose_foreground_colors(ax)[1]
-    )
+    _, muted = choose_foreground_colors(ax)
+    heading = ax.set_title("\n".join(textwrap.wrap(title, wide)), fontsize=look.tick - 1, loc="left", color=muted)
+    keep_from_latex(heading)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.viz.palette import is_dark
+
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
@@ -75,11 +77,6 @@ def choose_series_style(number: int, ax: Axes, look: PlotDimensions) -> SeriesSt
         color = "#ffffff"
     marker = MARKERS[(number + turn) % len(MARKERS)]
     return SeriesStyle(color, marker, STROKES[turn % len(STROKES)], turn % 2 == 1, paper, look)
-
-
-def is_dark(paper: str) -> bool:
-    red, green, blue = (int(paper[at : at + 2], 16) for at in (1, 3, 5))
-    return 0.3 * red + 0.59 * green + 0.11 * blue < 128
 
 
 def choose_foreground_colors(ax: Axes) -> tuple[str, str]:
