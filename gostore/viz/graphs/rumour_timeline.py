@@ -12,6 +12,7 @@ from gostore.viz.graphs.sketch import ACCENT, Box, Sketch
 from gostore.viz.graphs.wording import fit
 from gostore.viz.palette import GONE, INK, LINE, MUTED
 from gostore.viz.status.recent_events import affected_nodes, is_healed
+from gostore.viz.status.state import ARRIVING
 from gostore.viz.svg_text import TROUBLE, text_px
 
 if TYPE_CHECKING:
@@ -58,7 +59,11 @@ class Timeline:
         self._rumour = rumour
         self._decision = decision = rumour.arrivals[0].event
         self.former_master = ""
-        steps = self._find_causes()
+        steps = []
+        if rumour.state == "offline":
+            steps = self._find_detection(rumour.member)
+        elif rumour.state in (*ARRIVING, "online"):
+            steps = self._find_return(rumour.member)
         steps += self._find_election(steps)
         awaited = _TIMEOUT if rumour.state == "offline" else _JOIN
         words = f"{decision.node} declares {rumour.member} {'gone' if rumour.state == 'left' else rumour.state}"
@@ -86,34 +91,31 @@ class Timeline:
         chosen = lasting[:1] or silencing[-1:]
         return [Step(fault, f"{member} {_FAILURES[fault.data['fault']]}", victim=member) for fault in chosen]
 
-    def _find_causes(self) -> list[Step]:
-        member = self._rumour.member
-        if self._rumour.state == "offline":
-            failure = self._find_failure(member)
-            # The scene keeps a first suspicion that a flood of others has pushed out of the recent events.
-            events = [*self._past.events, *self._scene.doubts.values()]
-            doubts = [one for one in events if one.kind == "suspect" and one.data["member"] == member]
-            doubts = self._since_decision(doubts, member, "online")
-            doubts = [one for one in doubts if all(self._past.precedes(step.event, one) for step in failure)]
-            # A refutation raises the incarnation, and so ends the earlier suspicions.
-            doubts.sort(key=lambda one: (-one.data["incarnation"], self._past.clock.order(one)))
-            return failure + [Step(one, f"{one.node} suspects {member} first", _PROBE) for one in doubts[:1]]
-        if self._rumour.state not in ("joining", "connecting", "online"):
-            return []
-        events = [one for one in self._past.events if one.kind == "node_started"] + self._past.injected
-        events = sorted(self._since_decision(events, member, "offline"), key=self._past.clock.order)
-        has_been_offline = any(
-            (one.data["member"], one.data["state"]) == (member, "offline") for one in self._scene.decisions
-        )
-        returns = []
-        for event in events:
+    def _find_detection(self, member: str) -> list[Step]:
+        """Return a member's failure and its first suspicion, as far as they are known."""
+        failure = self._find_failure(member)
+        # The scene keeps a first suspicion that a flood of others has pushed out of the recent events.
+        events = [*self._past.events, *self._scene.doubts.values()]
+        doubts = [one for one in events if one.kind == "suspect" and one.data["member"] == member]
+        doubts = self._since_decision(doubts, member, "online")
+        doubts = [one for one in doubts if all(self._past.precedes(step.event, one) for step in failure)]
+        # A refutation raises the incarnation, and so ends the earlier suspicions.
+        doubts.sort(key=lambda one: (-one.data["incarnation"], self._past.clock.order(one)))
+        return failure + [Step(one, f"{one.node} suspects {member} first", _PROBE) for one in doubts[:1]]
+
+    def _find_return(self, member: str) -> list[Step]:
+        """Return the latest event that has let a member join or come back, if there is one."""
+        events = [one for one in self._past.events if one.kind == "node_started" and one.node == member]
+        events = self._since_decision([*events, *self._past.injected], member, "offline")
+        absent = {one.data["member"] for one in self._scene.decisions if one.data["state"] == "offline"}
+        for event in sorted(events, key=self._past.clock.order, reverse=True):
             if event.kind == "node_started":
-                returns += [Step(event, f"{member} starts")] if event.node == member else []
-            elif event.data["fault"] == "resume" and event.data["arguments"]["node"] == member:
-                returns.append(Step(event, f"{member} resumes"))
-            elif event.data["fault"] == "heal" and has_been_offline:
-                returns.append(Step(event, "the network heals"))
-        return returns[-1:]
+                return [Step(event, f"{member} starts")]
+            if event.data["fault"] == "resume" and event.data["arguments"]["node"] == member:
+                return [Step(event, f"{member} resumes")]
+            if event.data["fault"] == "heal" and member in absent:
+                return [Step(event, "the network heals")]
+        return []
 
     def _find_election(self, causes: list[Step]) -> list[Step]:
         """Return the election of the deciding master, and its predecessor's failure, if they belong to this rumour."""
