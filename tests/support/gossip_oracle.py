@@ -16,7 +16,7 @@ from gostore.viz.graphs.sketch import ACCENT
 from gostore.viz.palette import DROP, GONE
 from tests.support.sketch_oracle import NAME, NAMES, check_words, names_in
 
-TIME = r"[\d.]+ m?s"
+TIME = r"[\d.]+ m?s\b"
 FAULT = "down|stopped|paused|cut off|not answering"
 SOME = rf"{NAMES}(?: and \d+ more)?"
 FAULT_KINDS = {
@@ -69,6 +69,7 @@ def check_durations(reading, times):
     if "decides that" not in reading.words:
         assert not [words for words in reading.words if re.search(TIME, words)]
         return 0
+    heading, rows = take_timeline(reading)
     (news,) = reading.take_matching(rf"{NAME} (is|has) \w+")
     member, _, state = news.words.split()
     changes = times.of("member", member=member, state=state)
@@ -80,7 +81,6 @@ def check_durations(reading, times):
             delays.setdefault(event.node, time_s - decided_s)
     discs = {text.words: (text.x, text.y) for text in reading.take_matching(NAME)}
 
-    heading, rows = take_timeline(reading)
     check_age(heading.words, times.cluster.time_s - decided_s, slack_s=0.01 if times.is_simulated else 5)
     moments = [moments_of(row[1].words, times, decision, decided_s, delays) for row in rows]
     shown = [row[0].words for row in rows]

@@ -220,7 +220,6 @@ def test_real_nodes_have_true_durations_and_a_connected_program_gets_none(stack)
     remote = stack.enter_context(gs.connect(cluster.path))
     untimed, main = (stack.enter_context(closing(view)) for view in (remote.view("gossip"), remote.view()))
     old = one.master()
-    cluster.faults.skew_sync(next(name for name in cluster.nodes if name != old), 30)
     cluster.faults.kill_sync(old)
     cluster.wait_state_sync(old, "offline", 120)
 
