@@ -13,6 +13,7 @@ from typing import Any, Final
 import click
 
 from gostore.client.status import health
+from gostore.cluster.zones import parse_zones
 from gostore.core.errors import GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.glossary import pointer
 from gostore.core.user_arguments import is_integer
@@ -33,6 +34,10 @@ at_option = click.option(
     help="The cluster's directory (`gostore up --path`), or HOST:PORT[,...] with the secret in GOSTORE_SECRET.",
 )  # fmt: skip
 
+zones_option = click.option(
+    "--zones", metavar="N|NAME,...", type=parse_zones,
+    help="The failure domains, which the nodes take in turn: a number, or names such as a,b,c.",
+)  # fmt: skip
 set_option = click.option(
     "--set", "pairs", multiple=True, metavar="NAME=VALUE",
     help="A setting, such as db.shards=8 (docs/reference/settings.md); may be repeated.",

@@ -7,13 +7,14 @@ from pathlib import Path
 
 import click
 
-from gostore.cli.common import FILE, FOLDER, checking_command, report, say, seed_option, wants_json
+from gostore.cli.common import FILE, FOLDER, checking_command, report, say, seed_option, wants_json, zones_option
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import EXIT_STATUS
 
 
 @click.command()
 @click.option("--nodes", default=5, show_default=True, type=click.IntRange(1, 64), help="Number of simulated nodes.")
+@zones_option
 @seed_option
 @click.option(
     "--seeds", default=1, show_default=True, type=click.IntRange(1, 1_000_000), help="Number of seeds, from --seed on."
@@ -34,7 +35,8 @@ from gostore.core.verdict import EXIT_STATUS
     "swarm (random kinds of faults for each seed), disks (lost and copied disks), busy (nodes starved of CPU), "
     "full (swarm with power failures, failed syncs and flipped bits) "
     "or admin (nodes are added, removed and replaced during faults). "
-    "A list of kinds, such as kill,loss, works too.",
+    "A list of kinds, such as kill,loss, works too. "
+    "With --zones, the kind zone strikes whole zones, as in full,zone.",
 )
 @click.option(
     "--replication", default="raft", show_default=True, type=click.Choice(["raft", "primary_backup", "quorum"]),
@@ -74,7 +76,7 @@ from gostore.core.verdict import EXIT_STATUS
 def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
     tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None, leases: bool,
-    failover: bool,
+    failover: bool, zones: int | tuple[str, ...] | None = None,
 ) -> None:  # fmt: skip
     """Run deterministic simulations with faults and all checks.
 
@@ -92,7 +94,7 @@ def sim(
         flag = "--leases" if leases else "--failover"
         raise BadRequest(f"{flag} needs --replication raft, not {replication}")
     else:
-        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover)
+        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover, zones)
         summary = sim_command.run_seeds(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )

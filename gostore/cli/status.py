@@ -12,6 +12,7 @@ import click
 
 from gostore.cli.common import client, on_cluster, print_json, say, shown_size, table
 from gostore.client.status import health
+from gostore.client.status.zone_risks import layout_notes
 from gostore.core.errors import GoStoreError
 from gostore.core.health import AVAILABLE
 
@@ -41,6 +42,7 @@ def status(at: str) -> None:
     rows = [
         {
             "node": node["name"],
+            **({"zone": node["zone"]} if "zone" in node else {}),
             "state": node["state"] + (" (does not answer)" if node["stale"] and node["alive"] else ""),
             "role": ", ".join(node["roles"]),
             "address": node["address"],
@@ -92,7 +94,7 @@ async def _look(c: Any) -> dict[str, Any]:
     if snapshot["health"]["chunks"]["lost"]:
         problems += await _losses(c, snapshot["health"]["shards"])
     snapshot["problems"] = list(map(str, problems))
-    snapshot["notes"] = health.notes(answers)
+    snapshot["notes"] = health.notes(answers) + layout_notes(snapshot)
     await asyncio.gather(*(_add_version(c, node) for node in snapshot["nodes"]))
     return snapshot
 

@@ -1,5 +1,4 @@
-"""The key placement policy for classroom clusters, which keeps a majority of each key's replicas on the instructor's
-nodes.
+"""The key placement policy of classrooms, which keeps a majority of each key's replicas on the instructor's nodes.
 
 Consistent hashing (:mod:`gostore.cluster.ring`) treats all nodes alike. In a class, however, most nodes are laptops
 that may all be closed at once. So only a minority of each preference list comes from the students' nodes. The rest are
@@ -14,6 +13,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from gostore.cluster.ring import HashRing
+from gostore.cluster.zones import interleave_zones
 
 ANCHOR: Final = r"n[0-9]+"
 """The pattern of the names of anchors (the instructor's nodes). A launcher names its nodes n1, n2 and so on."""
@@ -50,6 +50,27 @@ class AnchoredRing(HashRing):
                 if len(chosen) == length:
                     return tuple(chosen)
             return (*chosen, *spare)[:length]
+
+        if holders:
+            lists = [walk(start) for start in range(len(holders))]
+            self._owners = [*lists, lists[0]]
+
+
+class ZonedAnchoredRing(HashRing):
+    """The placement of a classroom with zones: a majority of anchors, spread over the zones by the usual rule."""
+
+    def __init__(
+        self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int, *, zones: Mapping[str, str]
+    ) -> None:
+        super().__init__(nodes, replicas, tokens_per_node)
+        holders = [holder for _, holder in self.tokens]
+
+        def walk(start: int) -> tuple[str, ...]:
+            clockwise = list(dict.fromkeys(holders[start:] + holders[:start]))
+            guests = [name for name in clockwise if not is_anchor(name)]
+            spare = guests[(replicas - 1) // 2 :]
+            preferred = interleave_zones([name for name in clockwise if name not in spare], zones)
+            return (*preferred, *spare)[:replicas]
 
         if holders:
             lists = [walk(start) for start in range(len(holders))]

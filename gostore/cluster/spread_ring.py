@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from gostore.cluster.ring import TOKENS, HashRing
+from gostore.cluster.ring import TOKENS, HashRing, _preference_lists
 from gostore.core.ring_tokens import token_of
 
 GOLDEN_STEP: Final = 0x9E3779B97F4A7C15
@@ -20,13 +20,30 @@ class SpreadRing(HashRing):
     another joins or leaves. Further tokens, and those of nodes with other names than ``n1``, ``n2``, ..., are hashed.
     """
 
-    def __init__(
-        self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int, *, zones: Mapping[str, str] | None = None
-    ) -> None:
+    def __init__(self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int) -> None:
         super().__init__(nodes, replicas, tokens_per_node)
         holders = dict(self.tokens)
         for name in self.nodes:
             if re.fullmatch(r"n[1-9][0-9]{0,8}", name):
                 holders.pop(token_of(f"{name}#0".encode()), None)
                 holders[int(name[1:]) * GOLDEN_STEP % TOKENS] = name
-        self._place_tokens(holders, zones)
+        self._tokens = sorted(holders)
+        self._owners = _preference_lists([holders[token] for token in self._tokens], min(replicas, len(nodes)))
+
+
+class ZonedSpreadRing(SpreadRing):
+    """A :class:`SpreadRing` that also spreads each key's owners over ``zones``. A cluster with zones uses it instead.
+
+    It is a separate class because nodes receive a placement as source text, which must not change without zones.
+    """
+
+    def __init__(
+        self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int, *, zones: Mapping[str, str] | None = None
+    ) -> None:
+        super().__init__(nodes, replicas, tokens_per_node)
+        self._place_tokens(dict(self.tokens), zones)
+
+
+def adapt_to_zones(policies: Mapping[str, type]) -> dict[str, type]:
+    """Return the policy classes, by slot, for a cluster with zones."""
+    return {slot: ZonedSpreadRing if cls is SpreadRing else cls for slot, cls in policies.items()}

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import math
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -42,7 +42,7 @@ _SLOWING: Final = ("slow_disk", "busy")
 class Step:
     """One fault of a schedule. It begins at ``at_s`` and is undone at ``until_s``, in seconds from the start.
 
-    ``word`` is the kind of fault, such as ``"kill"``.
+    ``word`` is the kind of fault, such as ``"kill"``. Its argument ``node`` may be a list of nodes that fail together.
     """
 
     at_s: float
@@ -61,6 +61,17 @@ class Step:
     def __str__(self) -> str:
         arguments = ", ".join(f"{name}={value!r}" for name, value in self.arguments.items())
         return f"{self.at_s:8.3f} .. {self.until_s:8.3f} s  {self.word}({arguments})"
+
+
+def victims_of(node: Any) -> list[Any]:
+    """Return the nodes that the argument ``node`` of a fault stands for: a list of them, or one."""
+    return node if isinstance(node, list) else [node]
+
+
+def nodes_down(steps: Iterable[Step], time_s: float) -> list[str]:
+    """Return the nodes that these steps, which have begun by ``time_s``, still keep from responding."""
+    stopping = [step for step in steps if step.keeps_node_down(time_s)]
+    return [name for step in stopping for name in victims_of(step.arguments["node"])]
 
 
 def check_schedule(schedule: Sequence[Step], nodes: Collection[str], clients: Collection[str] = ()) -> None:
@@ -91,6 +102,10 @@ def _check_step(step: Step, nodes: Collection[str]) -> None:
             check_seconds(name, value)
         elif name == "direction" and value not in ("in", "out", "both"):
             raise BadRequest(f"direction must be one of out, in, both, got {value!r}")
+        elif name == "node" and step.word == "isolate" and isinstance(value, list):
+            raise BadRequest("isolate takes one node; to cut off several, use partition")
+        elif name == "node" and value == []:
+            raise BadRequest("its list of nodes is empty")
         elif name in ("node", "group", "source", "target") and value is not None:
             _check_nodes(value, nodes)
 
@@ -149,7 +164,7 @@ class Nemesis:
         Raises :class:`BadRequest` if the node's state does not allow the fault, for example because it is already down.
         """
         if kind == CRASH_STOP:  # This comes first, because a node that is down already must stay so too.
-            self._stay_down.add(self._target.nodes[arguments["node"]].name)
+            self._stay_down.update(self._target.nodes[node].name for node in victims_of(arguments["node"]))
         method = _METHODS.get(kind, kind)
         options = {**arguments, "one_way": True} if kind == "one_way" else arguments
         result = await getattr(self._target.faults, method)(*groups, **options)
@@ -206,13 +221,14 @@ class Nemesis:
         with suppress(BadRequest):  # The node's state does not allow the fault; it may have crashed by itself.
             # The store does not survive the loss of a majority's disks, so such a step is skipped there.
             can_spare = getattr(self._target, "can_spare", None) if step.word == "lose_disk" else None
-            if can_spare is None or can_spare(arguments["node"]):
+            if can_spare is None or can_spare(*victims_of(arguments["node"])):
                 self._active[index] = await self.inject(step.word, *groups, **arguments)
 
     async def _end(self, index: int, step: Step) -> None:
         injection = self._active.pop(index, None)
         if step.word in STOPPING:
-            await self._revive(step.arguments["node"])
+            for node in victims_of(step.arguments["node"]):
+                await self._revive(node)
         elif injection is not None:
             await self.undo(injection)
         elif step.word in (*_SLOWING, "copy_disks"):  # An overlapping step of the same kind ends here, too.

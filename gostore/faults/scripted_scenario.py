@@ -24,7 +24,7 @@ from typing import Any, Final
 
 from gostore.core.errors import BadRequest, GoStoreError
 from gostore.faults.injector import WORDS
-from gostore.faults.nemesis import Nemesis, Step, Timeline
+from gostore.faults.nemesis import Nemesis, Step, Timeline, victims_of
 
 STEPS_MAX: Final = 200
 LASTING_S_MAX: Final = 120.0
@@ -140,8 +140,8 @@ async def _perform(cluster: Any, steps: Sequence[PlannedStep | Step], poll: str)
         except (TypeError, BadRequest) as error:
             raise BadRequest(f"step {number}, {step.word} at {step.at_s:g} s: {error}") from None
         if step.word in (*_DOWN, "restart"):
-            node = step.arguments[0] if step.arguments else step.options["node"]
-            down[cluster.nodes[getattr(node, "name", node)].name] = step.word != "restart"
+            for node in victims_of(step.arguments[0] if step.arguments else step.options["node"]):
+                down[cluster.nodes[getattr(node, "name", node)].name] = step.word != "restart"
 
     timeline: Timeline = nemesis.timeline()
     for number, step in enumerate(steps, 1):

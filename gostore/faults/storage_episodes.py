@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from gostore.core.env_interfaces import Rng
-from gostore.faults.nemesis import Step
+from gostore.faults.nemesis import Step, nodes_down
 
 EPISODES: Final = ("blackout", "blackout", "slow_disks", "failed_sync", "bit_rot")
 """The kinds of episode. One that is listed twice is chosen twice as often."""
@@ -36,7 +36,7 @@ class StorageEpisodes:
 
     def draw(self, kind: str, at_s: float, until_s: float, earlier: Sequence[Step]) -> list[Step]:
         """Return the steps of an episode between two times, or none if the ``earlier`` steps leave no room for it."""
-        down = [step.arguments["node"] for step in earlier if step.keeps_node_down(at_s)]
+        down = nodes_down(earlier, at_s)
         middle_s = at_s + min(self._rng.uniform(0.5, 2.0), (until_s - at_s) / 2)
         if kind == "slow_disks":
             return self._slow_disks(at_s, until_s)

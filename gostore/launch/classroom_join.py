@@ -10,12 +10,14 @@ import getpass
 import os
 import re
 import unicodedata
+from collections.abc import Mapping
 from typing import Any, Final
 
 from gostore.client.cluster_location import Target
 from gostore.client.io_thread import client_thread
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.cluster.classroom_placement import is_anchor
+from gostore.cluster.zones import choose_zone
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, ConfigError, Timeout, Unauthorized, Unreachable
 from gostore.core.sync_wrappers import sync_twin
@@ -50,10 +52,11 @@ class _StudentNodeCluster(ProcessCluster):
 class ClassroomClient(Client):
     """A student's client of a classroom cluster, which also runs the student's node. :func:`join` creates it."""
 
-    def __init__(self, code: JoinCode, name: str) -> None:
+    def __init__(self, code: JoinCode, name: str, zone: str | None = None) -> None:
         super().__init__(Target(CLUSTER, code.secret, seeds=(Address(code.host, code.port, 0),)))
         self.code = code
         self.name = name
+        self._zone = zone
         self._own: _StudentNodeCluster | None = None
 
     @property
@@ -89,6 +92,7 @@ class ClassroomClient(Client):
     async def _add_node(self) -> None:
         code = self.code
         status = (await self._connected().call("admin", "status")).value
+        zone = self._choose_zone(status["members"])
         directory = ClusterDirectory(None)
         directory.boot()
         # If the classroom is on another computer, this node must be reachable from the network too.
@@ -103,6 +107,7 @@ class ClassroomClient(Client):
             directory, name=CLUSTER, secret=code.secret, timeout_s=JOIN_TIMEOUT_S,
             settings={**SETTINGS, "host": host, "db": {"shards": status["shard_count"]}},
             contacts={self.name: (str(Address(code.host, code.port, 0)), *self._members())},
+            zones=None if zone is None else [zone],
         )  # fmt: skip
         try:
             await self._own.start()
@@ -115,6 +120,15 @@ class ClassroomClient(Client):
             raise Timeout(
                 f"the classroom cannot reach the node of this notebook; {_hint(self.code.host)}\n{error.message}"
             ) from None
+
+    def _choose_zone(self, members: Mapping[str, Any]) -> str | None:
+        """Return the zone of the student's node. In a zone without a teacher's node, it would become a master."""
+        zones = {name: facts["zone"] for name, facts in members.items() if "zone" in facts and facts["state"] != "left"}
+        zone = choose_zone(zones.get(self.name) if self._zone is None else self._zone, zones)
+        anchored = sorted({zones[name] for name in zones if is_anchor(name)})
+        if zone is not None and zone not in anchored:
+            raise BadRequest(f"zone = {zone!r}: choose one of the classroom's zones, which are {', '.join(anchored)}")
+        return zone
 
     def _members(self) -> tuple[str, ...]:
         """Return the addresses of all of the teacher's nodes, through which the student's node joins the cluster.
@@ -172,7 +186,7 @@ _seats: dict[str, ClassroomClient] = {}
 
 
 @suggests_keywords
-def join(code: str, name: str | None = None) -> ClassroomClient:
+def join(code: str, name: str | None = None, *, zone: str | None = None) -> ClassroomClient:
     """Add a node to the teacher's cluster with this join code. The node belongs to this notebook and exits with it.
 
     The call returns when the node is a member of the cluster. Joining again under the same name returns the existing
@@ -181,6 +195,7 @@ def join(code: str, name: str | None = None) -> ClassroomClient:
     Args:
         code: The join code that the teacher's classroom displays.
         name: The node's name; by default your login name.
+        zone: In a classroom with zones, the node's zone; by default its earlier one, or else the smallest.
 
     Returns:
         A client with the cluster's ``fs`` and ``db``, ``view()``, and ``leave_sync()``.
@@ -203,7 +218,9 @@ def join(code: str, name: str | None = None) -> ClassroomClient:
         other.close_sync()
         del _seats[other.name]
     if name not in _seats:
-        _seats[name] = ClassroomClient(parsed, name).open_sync()
+        _seats[name] = ClassroomClient(parsed, name, zone).open_sync()
+    elif zone is not None and zone != _seats[name].cluster.zones.get(name):
+        raise BadRequest(f"zone = {zone!r}: {name} has joined already; to change its zone, call leave_sync() first")
     return _seats[name]
 
 

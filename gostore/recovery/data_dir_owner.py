@@ -9,6 +9,7 @@ node the disk ID belongs to.
 from __future__ import annotations
 
 from gostore.cluster import Member, NodeState, View
+from gostore.config import NodeConfig
 from gostore.core.errors import ConfigError
 from gostore.env import Env
 from gostore.recovery.removed_marker import LEFT
@@ -28,6 +29,12 @@ def other_owner(view: View | None, name: str, mark: str) -> Member | None:
     return min(owners, key=lambda member: member.state is NodeState.LEFT, default=None)
 
 
+def check_data_dir(env: Env, saved: View | None, config: NodeConfig) -> None:
+    """Raise :class:`ConfigError` unless the node may start on its data directory, whose last view is ``saved``."""
+    refuse_other_owner(env, saved, config.data_dir)
+    _refuse_other_zone(env, saved, config.zone)
+
+
 def refuse_other_owner(env: Env, saved: View | None, data_dir: str) -> None:
     """Raise :class:`ConfigError` if ``data_dir`` holds the data of another node.
 
@@ -40,3 +47,15 @@ def refuse_other_owner(env: Env, saved: View | None, data_dir: str) -> None:
             f"data_dir = {data_dir!r}: holds the data of {owner.name}, not of {env.name}. Start it as {owner.name}, or "
             f"give {env.name} its own directory; nothing was changed"
         )
+
+
+def _refuse_other_zone(env: Env, saved: View | None, zone: str) -> None:
+    """Raise :class:`ConfigError` if the data directory has joined its cluster with another zone than ``zone``."""
+    member = None if saved is None else saved.members.get(env.name)
+    if member is None or member.disk != read_disk_id(env) or member.zone == zone:
+        return
+    if not member.zone:
+        remedy = "its cluster was created without zones; leave the setting out"
+    else:
+        remedy = f"it is in the zone {member.zone!r}; start it with that. To move it, remove it and add a new node"
+    raise ConfigError(f"zone = {zone!r}: {env.name} cannot change its zone, and nothing was changed: {remedy}")

@@ -88,6 +88,19 @@ class Client(StoreClient, MemberHints):
         return self.cluster.nodes
 
     @property
+    def zones(self) -> dict[str, str]:
+        """The zone of each node. It is empty if the cluster has no zones."""
+        return self.cluster.zones
+
+    def nodes_in(self, zone: str) -> list[str]:
+        """Return the names of a zone's nodes, like ``cluster.nodes_in``.
+
+        Args:
+            zone: The name of the zone.
+        """
+        return self.cluster.nodes_in(zone)
+
+    @property
     def events(self) -> Journal:
         """The log of the events that the nodes published.
 
