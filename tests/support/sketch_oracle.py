@@ -8,7 +8,6 @@ from __future__ import annotations
 import hashlib
 import math
 import re
-from bisect import bisect_left
 from collections import Counter
 from pathlib import Path
 
@@ -76,7 +75,7 @@ def check_words(words, now, before, claims):
     common = {
         rf"({NAMES}) (?:is|are) (down|paused|cut off)": is_in_state,
         rf"({NAMES}) ha(?:s|ve) joined": lambda names: names_in(names) == now.nodes.keys() - before.nodes.keys(),
-        rf"({NAMES}) ha(?:s|ve) been removed": lambda names: names_in(names) == before.nodes.keys() - now.nodes.keys(),
+        rf"({NAMES}) (?:was|were) removed": lambda names: names_in(names) == before.nodes.keys() - now.nodes.keys(),
         rf"({NAMES}) (?:is|are) back": lambda names: names_in(names) <= before.faults.keys() - now.faults.keys(),
         rf"({NAMES}) (?:is|are) joining": lambda names: all(now.nodes[one] != "online" for one in names_in(names)),
         r"The network loses (\d+) % of all messages|Some links lose up to (\d+) %": (
@@ -89,57 +88,6 @@ def check_words(words, now, before, claims):
             assert is_true(*match.groups()), f"{match[0]!r} is wrong in {words!r}"
         rest = re.sub(pattern, "", rest)
     assert not re.search(r"\d", rest), f"unchecked: {rest!r}"
-
-
-def check_ring(reading, now, before):
-    shares = now.shares
-    moved = Counter()
-    rings = list(before.ring.arcs()), list(now.ring.arcs())
-    for end in {arc.end for arcs in rings for arc in arcs}:
-        giver, taker = (arcs[bisect_left(arcs, end, key=lambda arc: arc.end)] for arcs in rings)
-        if giver.owners[0] != taker.owners[0]:
-            moved.update(
-                dict.fromkeys([giver.owners[0], taker.owners[0], "all"], (end - max(giver.start, taker.start)) / 2**64)
-            )
-    subjects = shares.keys() ^ before.shares.keys()
-    others = moved.keys() - subjects - {"all"}
-    shown = set()
-    for name in [text for text in reading.texts if re.fullmatch(NAME, text.words) and text.size == 11]:
-        _, share, *change = reading.take(
-            lambda text, name=name: abs(text.y - name.y) < 1 and text.x >= name.x and text.size == 11
-        )
-        assert is_share(share.words, shares[name.words]), (name.words, share.words)
-        assert all(is_share(one.words.replace("nothing", "0.0 %"), moved[name.words]) for one in change), name.words
-        shown.add(name.words)
-    folded = [shares[name] for name in shares.keys() - shown]
-    failing = shares.keys() & now.faults.keys()
-    (hub,) = reading.take(lambda text: text.size == 14)
-    centre = failing or subjects or {max(shares, key=shares.get)}
-    assert names_in(hub.words) == centre or hub.words == f"{len(centre)} nodes"
-    claims = {
-        rf"({NAME}) owns the most, ({SHARE}), and ({NAME}) the least, ({SHARE})": lambda top, most, low, least: (
-            (top, low) == (max(shares, key=shares.get), min(shares, key=shares.get))
-            and is_share(most, shares[top])
-            and is_share(least, shares[low])
-        ),
-        rf"but (?:{NAMES} )?still owns? ({SHARE})": lambda share: is_share(share, sum(map(shares.get, failing))),
-        rf"({SHARE}) of the ring has changed owner": lambda share: is_share(share, moved["all"]),
-        rf"({NAMES}) took the marked": lambda names: names_in(names) == subjects,
-        rf"(?:to|from) ({NAME})": lambda name: {name} == subjects,
-        r"(\d+) other nodes?": lambda count: int(count) == len(others),
-        r"The ring has (\d+) arcs": lambda count: int(count) == 32 * len(shares),
-        r"Each node has (\d+) tokens": lambda count: count == "32",
-        r"(\d+) arcs": lambda count: int(count) == 32 * len(centre),
-        rf"even share: 1/(\d+) = ({SHARE})": lambda n, share: (
-            int(n) == len(shares) and is_share(share, 1 / len(shares))
-        ),
-        rf"\+ (\d+) more nodes: ({SHARE})(?: to ({SHARE}))?": lambda count, low, high: (
-            int(count) == len(folded) and is_share(low, min(folded)) and is_share(high or low, max(folded))
-        ),
-        "hash 0": lambda: True,
-    }
-    assert not folded or f"+ {len(folded)} more" in reading.rest()
-    check_words(reading.rest(), now, before, claims)
 
 
 def check_key(reading, located):

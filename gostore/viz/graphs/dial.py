@@ -5,11 +5,11 @@ from __future__ import annotations
 import cmath
 import math
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gostore.viz.cluster.networkx_graph import NAMED_TOKENS_MAX
-from gostore.viz.graphs.sketch import Sketch, box_around, disc_px, point, polyline
+from gostore.viz.graphs.sketch import Box, Sketch, box_around, disc_px, point, polyline
 from gostore.viz.palette import INK, LINE, MUTED
 
 if TYPE_CHECKING:
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 BAND_PX: Final = 11
 DISC_PX: Final = 24
+LABEL_PX: Final = 14
 SPREAD_ROUNDS: Final = 200
 
 
@@ -52,8 +53,9 @@ class Dial(NamedTuple):
         """Return the path of an arc, which is drawn at least ``least_px`` long."""
         more = max(least_px / (math.tau * self.radius) - (end - start), 0) / 2
         radii = point(complex(1, 1) * (self.radius + offset))
-        # Two halves, because a single arc cannot close a circle.
-        turns = [(start + end) / 2, end] if end - start > 0.45 else [end + more]
+        # Three parts, because a single arc cannot close a circle, and rounding displaces a half circle.
+        third = (end - start) / 3
+        turns = [start + third, end - third, end] if end - start > 0.45 else [end + more]
         arcs = "".join(f"A{radii} 0 0 1 {point(self.at(turn, offset))}" for turn in turns)
         return f"M{point(self.at(start - more, offset))}{arcs}"
 
@@ -73,8 +75,8 @@ class Dial(NamedTuple):
         room = math.tau * (self.radius - 14 - width / 2) / len(tokens) - 1
         return min(width, room) if room >= width - 6 and width < 0.7 * self.radius else 0
 
-    def draw_tokens(self, sketch: Sketch, tokens: Sequence[Token], faulty: Mapping[str, str]) -> dict[float, float]:
-        """Draw each token as a named disc, and return the discs' positions by those of the tokens.
+    def draw_tokens(self, sketch: Sketch, tokens: Sequence[Token], faulty: Mapping[str, str]) -> dict[float, Box]:
+        """Draw each token as a named disc, and return the discs by the positions of the tokens.
 
         A disc that lacks room moves along the ring, and keeps a line to its token.
         """
@@ -95,7 +97,29 @@ class Dial(NamedTuple):
         boxes = [box_around(self.at(place, offset), width, DISC_PX) for place in places]
         for box in boxes:
             sketch.cover(box)
+            sketch.reserve(box)
         for token, box in zip(tokens, boxes, strict=True):
             sketch.disc(box, token.node, token.color, is_hollow=token.node in faulty)
             sketch.target("node", token.node, box)
-        return {token.turn: place for token, place in zip(tokens, places, strict=True)}
+        return {token.turn: box for token, box in zip(tokens, boxes, strict=True)}
+
+    def inner_edge(self, disc: Box) -> complex:
+        """Return the place for a badge on the side of a disc that faces the centre."""
+        way = cmath.rect(1, cmath.phase(self.centre - _middle(disc)))
+        return _middle(disc) + complex(way.real * ((disc.right - disc.left) / 2 + 6), way.imag * (DISC_PX / 2 + 6))
+
+    def places_beside(self, disc: Box, discs: Collection[Box], width: float) -> Iterator[complex]:
+        """Yield the places inside the ring where a label touches this disc, and is nearer to it than to others."""
+        middle = _middle(disc)
+        inwards = cmath.phase(self.centre - middle)
+        half = complex(width + disc.right - disc.left, DISC_PX + LABEL_PX) / 2 + complex(2, 0.5)
+        for degrees in sorted(range(-90, 91, 10), key=abs):
+            way = cmath.rect(1, inwards + math.radians(degrees))
+            at = middle + way / max(abs(way.real) / half.real, abs(way.imag) / half.imag)
+            is_inside = all(abs(at + side - self.centre) < self.radius - BAND_PX for side in (-width / 2, width / 2))
+            if is_inside and min(discs, key=lambda other: abs(_middle(other) - at)) == disc:
+                yield at
+
+
+def _middle(box: Box) -> complex:
+    return complex(box.left + box.right, box.top + box.bottom) / 2

@@ -1,4 +1,4 @@
-"""Decides what pictures call the nodes of a user's graph."""
+"""Decides what pictures call the nodes of a user's graph, and the zones of a store."""
 
 from __future__ import annotations
 
@@ -9,7 +9,15 @@ from typing import Any, Final
 from gostore.protocol.topology import Topology
 from gostore.viz.svg_colors import printable
 
+ZONE_LETTERS_MAX: Final = 48
+
 _NAME: Final = re.compile(r"\w+(?:[.-]\w+)*")
+
+
+def zone_label(zone: str) -> str:
+    """Shorten a zone's name. Both ends stay, because host names differ at their start, and addresses at their end."""
+    half = ZONE_LETTERS_MAX // 2
+    return zone if len(zone) <= ZONE_LETTERS_MAX else f"{zone[:half]}…{zone[1 - half :]}"
 
 
 def shown_names(topology: Topology | None) -> dict[str, str]:

@@ -87,7 +87,7 @@ def voters_of(snapshot: Mapping[str, Any]) -> Sequence[str]:
 def replica_shortfall(snapshot: Mapping[str, Any]) -> int:
     """Return how many replicas every item lacks because fewer nodes are running than the replication factor."""
     members = [n for n in snapshot["nodes"] if n.get("life") != "stopped" and n["state"] != "left"]
-    running = sum(bool(node.get("alive", True)) for node in members)
+    running = sum(bool(node.get("alive", True)) and not node.get("paused") for node in members)
     return max(min(snapshot.get("replicas") or 0, len(members)) - running, 0) if running else 0
 
 

@@ -12,7 +12,8 @@ from gostore.viz.cluster import graph_changes
 from gostore.viz.graphs.replica_rows import ReplicaRows
 from gostore.viz.graphs.rumour_report import RumourReport
 from tests.support.gossip_oracle import check_gossip
-from tests.support.sketch_oracle import CHUNK_BYTES, Truth, check_key, check_replicas, check_ring
+from tests.support.ring_oracle import check_ring
+from tests.support.sketch_oracle import CHUNK_BYTES, Truth, check_key, check_replicas
 from tests.support.sketch_reader import Reading
 
 CHECKS = {"ring": check_ring, "replicas": check_replicas, "gossip": check_gossip}
