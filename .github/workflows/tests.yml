@@ -61,6 +61,7 @@ jobs:
           - slow
           - notebooks
           - old-notebooks
+          - newest
           - sweeps
           - proofs
           - commands
