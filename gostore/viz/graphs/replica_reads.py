@@ -1,0 +1,185 @@
+"""Puts into words through which nodes the rows can be read, and why not.
+
+It judges nothing itself. Every claim comes from an access of :mod:`gostore.testbed.index.read_paths`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from typing import Final, NamedTuple
+
+from gostore.core.plural import plural
+from gostore.testbed.index.records import Access
+from gostore.viz.graphs.replica_rows import ReplicaRows, Row
+from gostore.viz.graphs.scene import NOT_ANSWERING
+from gostore.viz.graphs.wording import in_order, name_path
+from gostore.viz.status.headline import names_of
+
+NAMED_MAX: Final = 4
+GROUPS_MAX: Final = 2
+"""The most groups of readers that get a sentence each."""
+MORE_NODES: Final = "+?"
+
+
+class Blocker(NamedTuple):
+    """A shard that keeps some node from reading a file, and the directories whose entries it holds."""
+
+    row: Row
+    directories: list[str]
+
+
+class ReadReport:
+    """What a client would meet. Reads are *limited* unless every running member can make each, or must wait."""
+
+    def __init__(self, data: ReplicaRows) -> None:
+        self._data = data
+        self._scene = scene = data.scene
+        accesses = {row.name: self.access(row.name) for row in data.rows}
+        self._troubled = {name: access for name, access in accesses.items() if not access.is_universal}
+        self.is_limited = not all(access.is_delayed for access in self._troubled.values())
+        self.unreadable = {name for name, access in self._troubled.items() if not access.is_possible}
+        self.blockers = self._find_blockers() if self.is_limited and data.files else []
+        self._running = [name for name in scene.cluster.states if scene.faults.get(name, "cut off") == "cut off"]
+
+    def access(self, name: str) -> Access:
+        return self._scene.access.get(name, Access())
+
+    def _find_blockers(self) -> list[Blocker]:
+        """Return the shards that limit reads, the most harmful first."""
+        directories: dict[int, set[str]] = {}
+        paths: dict[int, set[str]] = {}
+        for path, access in self._troubled.items():
+            for shard, level in access.blockers:
+                held = directories.setdefault(shard, set())
+                if level is not None:
+                    held.add(path.rsplit("/", level + 1)[0] or "/")
+                paths.setdefault(shard, set()).add(path)
+
+        def rank(shard: int) -> tuple[int, ...]:
+            is_possible = self.access(f"shard {shard}").is_possible
+            own = paths[shard]
+            return is_possible, own.isdisjoint(self._data.followed), -len(own & self.unreadable), -len(own)
+
+        order = sorted(paths, key=rank)
+        return [Blocker(self._data.shards[shard], in_order(directories[shard])) for shard in order]
+
+    def read_via(self, name: str) -> list[str]:
+        """Return the words for a row's readers, from the most explicit to the shortest."""
+        access = self.access(name)
+        if access.is_universal or not access.is_possible:
+            return ["any node" if access.is_universal else "no node"]
+        unsure = [f"perhaps {' '.join(in_order(access.unsure))}"] if 0 < len(access.unsure) <= NAMED_MAX else []
+        if not access.readers:
+            return [*unsure, "perhaps"]
+        certain = list(self._names_for(access))
+        if not access.unsure:
+            return certain
+        return [*(f"{certain[0]}, {words}" for words in unsure), *(f"{words} {MORE_NODES}" for words in certain)]
+
+    def count_limits(self, names: Sequence[str]) -> dict[str, int]:
+        """Count the rows with these names by what limits their reads."""
+        accesses = [self._troubled[name] for name in names if name in self._troubled]
+        partial = [access for access in accesses if access.readers]
+        is_alike = len({(access.readers, access.unsure) for access in partial}) == 1 and not partial[0].unsure
+        return {
+            "unreadable": sum(not access.is_possible for access in accesses),
+            "perhaps readable": sum(access.is_possible and not access.readers for access in accesses),
+            f"via {next(self._names_for(partial[0])) if is_alike else 'some nodes'}": len(partial),
+        }
+
+    def _names_for(self, access: Access) -> Iterator[str]:
+        if len(access.readers) <= NAMED_MAX:
+            yield " ".join(in_order(access.readers))
+        others = [name for name in self._running if name not in access.readers]
+        if len(others) == 1 and not access.unsure:
+            yield f"all but {others[0]}"
+        if self._is_side(access.readers):
+            yield side_name(access.readers)
+        yield plural(len(access.readers), "node")
+
+    def _is_side(self, nodes: Sequence[str]) -> bool:
+        return any(set(side.nodes) == set(nodes) for side in self._scene.cluster.sides)
+
+    def _list(self, nodes: Sequence[str]) -> str:
+        if len(nodes) > NAMED_MAX and self._is_side(nodes):
+            return f"the {len(nodes)} nodes on {side_name(nodes)}"
+        return names_of(in_order(nodes), NAMED_MAX + 1)
+
+    def _subject(self, names: Sequence[str]) -> str:
+        if len(names) > 1:
+            return plural(len(names), self._data.noun)
+        return name_path(names[0], (row.name for row in self._data.rows))
+
+    def sentences(self) -> list[str]:
+        """Say what cannot be read and why, what only some nodes can read, and what is uncertain."""
+        if not self.is_limited:
+            waiting = plural(len(self._troubled), self._data.noun)
+            return [f"Reads of {waiting} wait for an election."] if self._troubled else []
+        sentences = []
+        if stuck := sorted(in_order(self.unreadable), key=lambda name: name not in self._data.followed):
+            sentences += [f"{self._subject(stuck)} cannot be read.", self._explain(stuck)]
+        groups: dict[tuple[tuple[str, ...], bool], list[str]] = {}
+        for name, access in self._troubled.items():
+            if access.readers:
+                groups.setdefault((access.readers, bool(access.unsure)), []).append(name)
+        if len(groups) > GROUPS_MAX:
+            sentences.append(f"{self._subject(list(chain(*groups.values())))} can be read through some nodes.")
+            groups = {}
+        for (readers, is_unsure), names in groups.items():
+            nodes = self._list(readers)
+            how = f"through {nodes}, and perhaps others" if is_unsure else f"only through {nodes}"
+            sentences.append(f"{self._subject(names)} can be read {how}.")
+        if unsure := [name for name, access in self._troubled.items() if access.is_possible and not access.readers]:
+            sentences += [f"{self._subject(unsure)} can perhaps be read.", self._explain_doubt(unsure[0])]
+        return sentences
+
+    def _explain(self, stuck: Sequence[str]) -> str:
+        """Return why the first of these rows cannot be read, and say so if the others have different reasons."""
+        dataless = {row.name for row in self._data.files if not row.is_tiny and not row.nodes_with("held", "new")}
+        reasons = [self._reason(name, has_data=name not in dataless) for name in stuck]
+        alike = [name for name, reason in zip(stuck, reasons, strict=True) if reason == reasons[0]]
+        reason = reasons[0].format(its="its" if len(alike) == 1 else "their")
+        return f"{reason.capitalize()}." if alike == stuck else f"For {self._subject(alike)}, {reason}."
+
+    def _reason(self, name: str, *, has_data: bool) -> str:
+        if not self._data.files:
+            return "too few of {its} copies are in reach"
+        if not has_data:
+            return "some of {its} data is on no running node"
+        blockers = self.access(name).blockers
+        for shard, level in blockers:
+            if not self.access(f"shard {shard}").is_possible:
+                part = "{its} directory" if level == 0 else "a shard that {its} path needs"
+                return f"{part} has too few copies in reach"
+        shards = [self.access(name) for name in in_order({f"shard {shard}" for shard, _ in blockers})]
+        if shards and not set.intersection(*({*one.readers, *one.unsure} for one in shards)):
+            numbers = names_of(in_order({str(shard) for shard, _ in blockers}))
+            return f"{{its}} path needs shards {numbers}, whose majorities are on different sides"
+        if any(level != 0 for _, level in blockers):
+            return "no side has both {its} data and the shards that {its} path needs"
+        if blockers:
+            return "no side has both {its} data and enough copies of {its} directory"
+        return "no node reaches all of {its} data"
+
+    def _explain_doubt(self, name: str) -> str:
+        blockers = self.access(name).blockers
+        shards = [(self.access(f"shard {shard}"), level) for shard, level in blockers]
+        if NOT_ANSWERING in self._scene.faults.values() or self._scene.cluster.named("starting"):
+            return "A node has not answered."
+        if any(access.is_possible and not access.readers for access, _ in shards):
+            return "A shard has enough copies, but has yet to serve requests."
+        if any(level != 0 for _, level in shards) or name.startswith("<"):
+            return "A node can read only if it has cached the path."
+        return "That depends on replicas that may be out of date."
+
+    def tell_shards(self) -> str:
+        """Return a sentence on the shards that nobody can read, if that harms no file."""
+        count = sum(not self.access(row.name).is_possible for row in self._data.shards)
+        is_hidden = count and self._data.files and not self.is_limited
+        return f"{plural(count, 'shard')} of the database cannot be read." if is_hidden else ""
+
+
+def side_name(nodes: Sequence[str]) -> str:
+    """Name a side of a partition after its first node."""
+    return f"{in_order(nodes)[0]}'s side"
