@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager
 from typing import Any, Final, TypeVar
 
 from gostore.config import NodeConfig
+from gostore.core.env_interfaces import Clock
 from gostore.core.errors import GoStoreError
 from gostore.env import LOG_FORMAT, Env, real_env
 from gostore.system import event_loop
@@ -62,12 +63,13 @@ def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, 
 
 @asynccontextmanager
 async def open_real_node(
-    make: Callable[[NodeConfig, Env], N], config: NodeConfig, sockets: dict[str, socket.socket]
-) -> AsyncIterator[N]:
+    make: Callable[[NodeConfig, Env], N], config: NodeConfig, sockets: dict[str, socket.socket],
+    clock: Clock | None = None,
+) -> AsyncIterator[N]:  # fmt: skip
     """Yield a new node with a real clock and disk. SIGTERM and SIGINT ask it to stop; exiting closes its disk."""
     logging.basicConfig(format=LOG_FORMAT, level=logging.INFO)
     gc.set_threshold(max(gc.get_threshold()[0], COLLECT_AFTER_OBJECTS_MIN))
-    env = real_env(config.name, config.data_dir, sockets=sockets)
+    env = real_env(config.name, config.data_dir, sockets=sockets, clock=clock)
     node = make(config, env)
     on_stop_request(node.request_stop)
     try:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import json
 import os
-from pathlib import Path
+from pathlib import Path, PureWindowsPath
 from typing import Any
 
 from gostore.core.errors import ConfigError
@@ -19,6 +19,17 @@ from gostore.system.files.durability import replace, sync_directory, sync_file
 
 RECORD = "cluster.json"
 RECORD_VERSION = 1
+
+SHARED_RECORDS: dict[str, dict[str, Any]] = {}
+"""In a dask worker, the content of ``cluster.json`` of each store on that dask cluster, by the name of its directory.
+
+The directory is on the notebook's machine, and its name is random (:mod:`gostore.launch.workers.store_pool`).
+"""
+
+
+def shared_record(at: str | os.PathLike[str]) -> dict[str, Any] | None:
+    """Return the entry of :data:`SHARED_RECORDS` for a directory, whose path may come from any operating system."""
+    return SHARED_RECORDS.get(PureWindowsPath(at).name) if SHARED_RECORDS else None
 
 
 def read_record(root: Path) -> dict[str, Any] | None:

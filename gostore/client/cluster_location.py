@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from gostore.client.cluster_file import RECORD, read_record
+from gostore.client.cluster_file import RECORD, read_record, shared_record
 from gostore.config import split_host_port
 from gostore.core.address import Address
 from gostore.core.errors import ConfigError
@@ -64,11 +64,12 @@ def read_connection(at: str | os.PathLike[str]) -> Target:
     For addresses, the secret is read from the environment variable ``GOSTORE_SECRET`` and the name of the cluster from
     ``GOSTORE_CLUSTER``. Raises a :class:`ConfigError` that says what to do.
     """
-    record = read_record(Path(expand_home(at)))
+    record = shared_record(at) or read_record(Path(expand_home(at)))
     if record is not None:
         members = {
             name: Address(facts["host"], facts["ports"]["tcp"], facts["ports"]["udp"])
             for name, facts in record["nodes"].items()
+            if facts["ports"]  # A node that is being added has none yet.
         }
         chosen = record["settings"].get("rest", {}).get("token", "")
         return Target(record["cluster"], record["secret"], members, chosen_token=chosen, at=absolute(at))

@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import os
 import weakref
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from gostore.client.bootstrap import open_connection
-from gostore.client.cluster_file import RECORD
+from gostore.client.cluster_file import RECORD, shared_record
 from gostore.client.cluster_location import Target, read_connection
 from gostore.client.file_operations import FileOperations
 from gostore.client.io_thread import ClientThread, client_thread
@@ -23,7 +23,7 @@ from gostore.core.sync_wrappers import SyncTwins, sync_twin
 if TYPE_CHECKING:
     from gostore.client.connection import Connection
 
-_Stamp = tuple[int, int, int] | None
+_Stamp = tuple[int, int, int] | dict[str, Any] | None
 
 _REMEDY: Final = (
     'For a cluster from gs.launch, pass storage_options={"at": cluster.fs.at}; '
@@ -89,8 +89,10 @@ class LazyConnection(SyncTwins):
     def _stamp(self) -> _Stamp:
         """Return a fingerprint of the cluster's connection file, ``cluster.json``, or None if the file is missing.
 
-        The fingerprint changes with every write.
+        The fingerprint changes with every write. A dask worker has the content instead of the file.
         """
+        if record := shared_record(self._at):
+            return record
         try:
             status = os.stat(os.path.join(self._at, RECORD))
         except OSError:

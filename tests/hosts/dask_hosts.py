@@ -101,17 +101,23 @@ class DaskHosts(Switch):
         """Send a signal to the worker of a host, or on ``h1`` to the scheduler."""
         self._nodes[host].send_signal(number)
 
+    def signal_all(self, host: str, number: int) -> None:
+        """Send a signal to every process of a host."""
+        for pid in self._processes(host):
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
+
     def drop_udp(self, host: str, sender: str) -> None:
         """Make the datagrams of one host to another vanish, and leave its TCP connections alone."""
         self._ip(sender, "rule", "add", "to", f"10.77.7.{host[1:]}", "ipproto", "udp", "blackhole")
 
-    def notebook(self) -> Notebook:
-        """Start a Jupyter kernel on ``h1``, in which ``client`` is connected to all workers."""
+    def notebook(self, first_cell: str = CONNECT) -> Notebook:
+        """Start a Jupyter kernel on ``h1``, in which ``client`` is connected to all workers by default."""
         folder = self._root / f"kernel{len(self._notebooks)}"
         folder.mkdir()
         notebook = Notebook(self._inside("h1"), self.environment("h1"), folder)
         self._notebooks.append(notebook)
-        notebook.run(CONNECT)
+        notebook.run(first_cell)
         return notebook
 
     def _processes(self, host: str) -> list[int]:
@@ -139,9 +145,7 @@ class DaskHosts(Switch):
         for host in list(self._nodes):
             self.kill(host)
         for host in self._hosts:  # Only this object has started processes in these namespaces.
-            for pid in self._processes(host):
-                with suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
+            self.signal_all(host, signal.SIGKILL)
         super().close()
 
 

@@ -1,4 +1,4 @@
-"""Runs the nodes of a protocol on the machines of a dask cluster: ``gs.launch(..., on=client)``.
+"""Runs the nodes of the store or of a protocol on the machines of a dask cluster: ``gs.launch(..., on=client)``.
 
 Theory of operation
 -------------------
@@ -14,8 +14,9 @@ When the lifeline closes, the supervisor kills its nodes and deletes its directo
 worker's nodes end together, whether the cluster stops, the owner dies, or the owner gives up on a frozen worker. It
 needs neither dask nor the worker. In the other direction, a closed lifeline tells the owner that the worker has died.
 
-``pool`` places the nodes and presents all links as one supervisor, and ``cluster`` is the cluster class. ``software``
-and ``probes`` are the checks before the start. :mod:`gostore.launch.machine_clock` corrects the nodes' times.
+``pool`` presents all links as one supervisor. ``cluster_base`` places the nodes, and its subclasses run a protocol
+(``cluster``) or the store (``store``, with ``store_pool`` and ``store_node``). ``software`` and ``probes`` are the
+checks before the start. :mod:`gostore.launch.machine_clock` corrects the nodes' times.
 
-No module imports dask: they only call the methods of the user's client (``dask_client``).
+No module needs dask to be imported: they call the methods of the user's client (``dask_client``).
 """

@@ -6,6 +6,7 @@ import asyncio
 import socket
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
@@ -17,6 +18,9 @@ WorkerSelection = str | int | Sequence[str | int]
 """A dask worker's name, address or host, or a list of these."""
 
 SCHEDULER_TIMEOUT_S: Final = 30.0
+
+BROADCAST_TIMEOUT_S: Final = 5.0
+"""How long to wait for all workers to add or remove a plugin, in seconds. A slower worker does so later."""
 
 _PRIVATE_SCHEMES: Final = ("tls", "wss", "inproc")
 """The protocols of dask whose traffic cannot be read on a network."""
@@ -76,6 +80,21 @@ class DaskClient:
         except Exception as error:  # dask has many errors for a lost scheduler
             raise Unavailable(f"the dask scheduler {self._scheduler} does not answer: {error!r}") from None
         return sorted(Worker(address, str(facts["name"])) for address, facts in identity["workers"].items())
+
+    async def add_plugin(self, name: str, plugin: object) -> None:
+        """Give a ``WorkerPlugin`` to all present and future workers."""
+        await self._broadcast(lambda: self._client.register_plugin(plugin, name=name))
+
+    async def remove_plugin(self, name: str) -> None:
+        """Take a plugin from all workers."""
+        with suppress(ValueError):  # An interrupt has kept it from being added.
+            await self._broadcast(lambda: self._client.unregister_worker_plugin(name))
+
+    async def _broadcast(self, function: Callable[[], Awaitable[object]]) -> None:
+        # The scheduler notes the change before it tells the workers, so a frozen or dying worker hinders no other one.
+        # If the scheduler or the client is gone, the links report that.
+        with suppress(OSError):  # includes the timeout
+            await asyncio.wait_for(self._call(function), BROADCAST_TIMEOUT_S)
 
     def unencrypted_hop(self, workers: Iterable[Worker]) -> str:
         """Return the address of another machine to which dask sends these workers' calls in the clear, or ""."""
