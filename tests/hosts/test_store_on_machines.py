@@ -167,7 +167,7 @@ def test_six_nodes_of_an_ssh_cluster_serve_a_load_while_a_machine_is_cut_off_fro
     assert clocks == pytest.approx([CLOCK_OFFSETS_S[host] for host in WORKERS], abs=20)
     notebook.run(BEGIN)
     assert notebook.run(TASKS) == (435, [(False, 76_800)] * 3)
-    assert notebook.run("await asyncio.to_thread(cluster.nodes['n2'].log) != ''")
+    assert notebook.run("'n2' in cluster.nodes['n2'].logs()")
 
     survive(notebook, "10.77.7.2", lambda: ssh_hosts.link("h2", "down"))
     ssh_hosts.link("h2", "up")
