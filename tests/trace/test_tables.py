@@ -55,7 +55,7 @@ def test_rows_are_chosen_and_keep_their_place() -> None:
     assert list(j.table(since_s=2.0, until_s=2.0)["kind"]) == ["view"]
     assert j.select(nodes=["n1"], since_s=1.5) == [SYNC]
     empty = j.table("commit")
-    assert (len(empty), list(empty.columns)) == (0, [*COLUMNS, "cluster_time_s"])
+    assert (len(empty), list(empty.columns)) == (0, [*COLUMNS, *KINDS["commit"][1], "cluster_time_s"])
 
 
 def test_what_does_not_exist_is_refused() -> None:
@@ -97,3 +97,19 @@ def test_receives_join_their_sends(run: Run) -> None:
     sends, received = table[table["kind"] == "send"], table[table["kind"] == "recv"]
     joined = pd.merge(received, sends, left_on="cause", right_on="id", suffixes=("", "_sent"))
     assert len(joined) >= len(received)
+
+
+@pytest.mark.parametrize("plain", [False, True])
+@pytest.mark.parametrize("event", [SUSPECT, VIEW, SYNC])
+def test_a_table_without_events_has_the_columns_of_its_kind(event: Event, plain: bool) -> None:
+    events = journal(event)
+    empty = events.table(event.kind, since_s=100, plain=plain)
+    assert len(empty) == 0
+    assert list(empty.columns) == list(events.table(event.kind).columns)
+
+
+def test_a_table_without_events_has_the_columns_of_its_categories() -> None:
+    empty = journal(SUSPECT).table(categories=iter(["repair"]))
+    assert empty["bytes"].sum() == 0
+    assert {"chunk", "source", "missing"} < set(empty.columns)
+    assert "member" not in empty.columns
