@@ -7,6 +7,7 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
+from gostore.system.notices import NOTICE_MARK
 
 
 def rows(mean, count, seed=1, **settings):
@@ -95,3 +96,12 @@ def test_every_analysis_names_the_error_if_all_runs_have_failed():
             with pytest.raises(BadRequest, match=said):
                 gs.plot(failed, x="n", y="y", kind=kind)
     assert all(said in note for note in gs.compare(table.assign(y=None), "n", "y", lambda n: n)["note"])
+
+
+@pytest.mark.parametrize("statistic", ["mean", "median"])
+@pytest.mark.parametrize(("runs", "notices"), [(1, 1), (2, 1), (3, 0)])
+def test_a_row_with_fewer_than_three_runs_gets_one_notice(capsys, statistic, runs, notices):
+    table = pd.DataFrame([*rows(100, runs, nodes=3), *rows(100, runs, nodes=4), *rows(100, 20, nodes=5)])
+    gs.compare(table, "nodes", "y", lambda nodes: 300, statistic=statistic)
+    said = capsys.readouterr().err
+    assert said.count(NOTICE_MARK) == said.count("fewer than 3 runs in 2 of 3 rows") == notices
