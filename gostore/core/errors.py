@@ -55,6 +55,8 @@ class GoStoreError(ErrorWithGlossary):
     code: ClassVar[str] = "error"
     definite: bool = True
     receipt: ReadReceipt | None = None
+    missing_path: str = ""
+    """On the node that raises the error, the path whose absence it reports. It is not sent to the caller."""
 
     def __init__(self, message: str, *, definite: bool | None = None, **details: object) -> None:
         super().__init__(message)

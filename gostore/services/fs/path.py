@@ -15,7 +15,7 @@ from __future__ import annotations
 from typing import Final
 
 from gostore.core import file_name_encoding as stored
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, NotFound
 
 ROOT: Final = "/"
 
@@ -91,3 +91,10 @@ def join(names: tuple[str, ...]) -> str:
 def child(path: str, name: str) -> str:
     """Return the path of the entry ``name`` in the directory ``path``, which must be in canonical form."""
     return f"/{name}" if path == ROOT else f"{path}/{name}"
+
+
+def missing(path: str) -> NotFound:
+    """Return the error for a path that does not exist."""
+    error = NotFound(f"{path} does not exist")
+    error.missing_path = path
+    return error

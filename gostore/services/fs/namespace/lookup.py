@@ -99,7 +99,7 @@ class PathResolver:
         try:
             return await self._at(names, job)
         except _MissingDirectory as missing:
-            raise NotFound(missing.message) from None
+            raise paths.missing(paths.join(names[: missing.depth + 1])) from None
 
     async def _at(self, names: tuple[str, ...], job: Callable[[str], Awaitable[T]]) -> T:
         moves = self._moves
