@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import heapq
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 from hypothesis import given, settings
@@ -97,6 +97,19 @@ def test_interest_is_lost_after_a_logarithmic_number_of_tellings() -> None:
     while one.due_s < 100.0:
         told += [effect.to for effect in one.tick(peers, one.due_s) if isinstance(effect, SendGossip)]
     assert len(told) == FAST.tellings(100) == len(set(told))
+
+
+@pytest.mark.parametrize(("fanout", "members"), [(14, 15), (64, 100), (64, 20), (3, 100)])
+def test_the_first_round_reaches_the_whole_fanout(fanout: int, members: int) -> None:
+    one: Gossip[Step] = Gossip("a", replace(FAST, fanout=fanout), random.Random(1))
+    one.publish(history(1)[0], members, 0.0)
+    effects = one.tick([f"n{i}" for i in range(members - 1)], 0.0)
+    assert len({effect.to for effect in effects if isinstance(effect, SendGossip)}) == min(fanout, members - 1)
+
+
+def test_the_default_fanout_never_raises_the_number_of_tellings() -> None:
+    """Seeded runs with the default settings depend on these numbers."""
+    assert [FAST.tellings(members) for members in range(7)] == [0, 2, 3, 3, 4, 4, 4]
 
 
 def test_a_small_cluster_is_told_completely_before_anybody_twice() -> None:
