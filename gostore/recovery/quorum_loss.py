@@ -27,6 +27,7 @@ directory cannot start with the new secret.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -144,7 +145,7 @@ async def open_stopped_logs(envs: Iterable[Env], storage: StorageConfig) -> Asyn
 
 @asynccontextmanager
 async def open_stopped_nodes(
-    places: Mapping[str, Path], storage: StorageConfig
+    places: Mapping[str, Path], storage: StorageConfig, *, are_copies: bool = False
 ) -> AsyncIterator[tuple[dict[str, Env], dict[str, Wal]]]:
     """Open the data directories of stopped nodes, and yield their environments and logs by node name.
 
@@ -155,6 +156,8 @@ async def open_stopped_nodes(
     try:
         for name, path in places.items():
             envs[name] = real_env(name, path)
+            if are_copies:  # The copy of a running node's log may end within a record, which deserves no warning.
+                envs[name].log = logging.Logger(name, logging.ERROR)
         async with open_stopped_logs(envs.values(), storage) as wals:
             yield envs, wals
     finally:
