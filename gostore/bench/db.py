@@ -44,15 +44,15 @@ TARGETS: Final[dict[tuple[int, str], float]] = {(64, "put"): 1.5, (64, "get"): 1
 """The ``target`` of each row, by (number of clients, operation): a multiple of etcd's throughput."""
 
 
-def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
+def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None], **settings: Any) -> list[Case]:
     """Run the database benchmark and return its result rows, as medians of ``rounds`` rounds.
 
-    Raises ``BadRequest`` for an unknown store in ``peers``.
+    GoStore's nodes get the ``settings``. Raises ``BadRequest`` for an unknown store in ``peers``.
     """
     check_peers(peers, PEERS)
     rates: dict[tuple[str, int, str], list[float]] = {}
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory, ExitStack() as stack:
-        stores: list[BenchStore] = [GoStore(Path(directory), stack)]
+        stores: list[BenchStore] = [GoStore(Path(directory), stack, **settings)]
         for peer in peers:
             try:
                 stores.append(PEERS[peer](Path(directory), stack))
@@ -86,7 +86,7 @@ def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
     name = f"recovery, {ENTRIES:,} entries"
     cases.append(case(name, "s", seconds, RECOVERY_S_MAX, "target", digits=1, less_is_better=True))
     with_etcd = any(store.name == Etcd.name for store in stores)
-    return cases + bench_defaults(with_etcd=with_etcd, rounds=rounds, progress=progress)
+    return cases + bench_defaults(with_etcd=with_etcd, rounds=rounds, progress=progress, **settings)
 
 
 def _case(rates: dict[tuple[str, int, str], list[float]], peer: str, clients: int, operation: str) -> Case:

@@ -19,7 +19,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import gostore as gs
 from gostore.bench.processes import cpu_s
@@ -89,13 +89,13 @@ class _Sample(NamedTuple):
     cpu_ms: float
 
 
-def bench_defaults(*, with_etcd: bool, rounds: int, progress: Callable[[str], None]) -> list[Case]:
+def bench_defaults(*, with_etcd: bool, rounds: int, progress: Callable[[str], None], **settings: Any) -> list[Case]:
     """Return a row for each of :data:`CASES`, and then the rows that compare with etcd's batching client.
 
     ``cpu_ms`` and ``peer_cpu_ms`` are the CPU times per operation.
     """
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory, ExitStack() as stack:
-        cluster = stack.enter_context(gs.launch(MEMBERS, path=Path(directory, "gostore")))
+        cluster = stack.enter_context(gs.launch(MEMBERS, path=Path(directory, "gostore"), **settings))
         cluster.db.create_container_sync(CONTAINER, separator=SEPARATOR)
         cluster.wait_settled_sync()
         ours = _Store("gostore", _HandleClient(cluster.db), cluster.pids())

@@ -69,12 +69,13 @@ class GoStore(BenchStore):
 
     name = "gostore"
 
-    def __init__(self, directory: Path, stack: ExitStack) -> None:
+    def __init__(self, directory: Path, stack: ExitStack, **settings: Any) -> None:
         import gostore
 
         self._secret = secrets.token_hex(16)
+        settings["db"] = {**settings.get("db", {}), "shards": 1}  # Its clients call the only leader.
         self._cluster = stack.enter_context(
-            gostore.launch(MEMBERS, path=directory / "gostore", secret=self._secret, db={"shards": 1})
+            gostore.launch(MEMBERS, path=directory / "gostore", secret=self._secret, **settings)
         )
         self._cluster.db.create_container_sync(CONTAINER)
         self._cluster.wait_settled_sync()
