@@ -194,12 +194,45 @@ async def crash(cluster: Any) -> SequenceDiagram:
     return run
 
 
+async def ring(cluster: Any) -> SequenceDiagram:
+    master = (await cluster.snapshot())["master"]
+    new = "n6"
+    adding = asyncio.ensure_future(cluster.add_node(new))
+    await asyncio.sleep(0)  # The node now exists, and has sent nothing yet.
+    run = SequenceDiagram(cluster, "A node joins", {"new node": new, "master": master})
+    await adding
+    await cluster.wait_settled()
+    is_online = {"member": new, "state": "online"}
+    decided = run.find(None, "member", node=master, **is_online)
+
+    def is_to_another_member(sent: Event) -> bool:
+        return sent.data["to"] not in run.nodes.values()
+
+    for teller, hearer in (("master", "member"), ("member", "other member")):
+        told = run.find(decided, "send", is_to_another_member, node=run.nodes[teller], function="event")
+        run.nodes[hearer] = told.data["to"]
+
+    asked = run.message(None, "new node", "master", "its address", function="join")
+    admitted = run.local(asked, "master", "commits a view with the node joining", "member", state="joining")
+    run.reply(admitted, asked, "master", "new node", "the view")
+    run.step = 2
+    online = run.local(admitted, "master", "commits a view with the node online", "member", **is_online)
+    run.step = 3
+    run.message(online, "master", "member", "gossip", function="event")
+    run.message(online, "member", "other member", "gossip", function="event")
+    run.step = 4
+    run.local(online, "other member", "installs the view", "member", **is_online)
+    run.step = 5
+    run.local(online, "new node", "becomes a voter of its shards", "raft_configuration", learners=[])
+    return run
+
+
 def _ask_shard(run: SequenceDiagram, after: Event, source: str, target: str, function: str) -> Event:
     asked = run.find(after, "shard_asked", node=run.nodes[source], to=run.nodes[target], function=function)
     return run.message(asked, source, target, function, function="shard")
 
 
-SCENES: Final = {"call": call, "put": put, "transaction": transaction, "file": file, "crash": crash}
+SCENES: Final = {"call": call, "put": put, "transaction": transaction, "file": file, "crash": crash, "ring": ring}
 
 
 def draw(chapter: str, target: Path, seed: int = 1) -> None:
