@@ -90,8 +90,9 @@ def pytest_runtest_call(item):
             item.raise_cell_error("no comparison", "traceback")
         kernel, timeout_s = item.parent.kernel, item.config.option.nbval_cell_timeout
         assert kernel.is_alive() and kernel.language in (None, "python")
-        reply = kernel.kc.execute("", silent=True, user_expressions={"x": "x"}, reply=True, timeout=timeout_s)
-        return reply["content"]["user_expressions"]["x"]["data"]["text/plain"] == "5"
+        write = "get_ipython().payload_manager.write_payload({'source': 'test', 'x': x})"
+        reply = kernel.kc.execute("", silent=True, user_expressions={"x": write}, reply=True, timeout=timeout_s)
+        return reply["content"]["payload"] == [{"source": "test", "x": 5}]
 
     item.compare_outputs = compare_outputs
 """

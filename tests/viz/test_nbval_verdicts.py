@@ -39,6 +39,8 @@ def reworded(view):
     return re.sub(r'(aria-label="[^:]*:)', r"\\1 Other words." if later else r"\\1", redrawn(view))
 """
 
+BOARD = ["ring", "replicas", "gossip"]
+
 SAME = [
     "if later: give_notice('new')",
     "if not later: give_notice('saved')",
@@ -49,9 +51,13 @@ SAME = [
     "!echo before; echo {'GoStore notice: new' if later else '-n'} >&2; echo after",
     "SVG(redrawn(store.view()))",
     "HTML(redrawn(gs.GraphView(nx.path_graph(3))))",
-    *(f"SVG(reworded(store.view({kind!r})))" for kind in ("ring", "replicas", "gossip")),
+    *(f"SVG(reworded(store.view({kind!r})))" for kind in ("ring", "replicas", "gossip", BOARD)),
+    f"store.view({BOARD})",
+    f"store.view({BOARD}).still()",
     "gs.run(gs.algorithms.ChangRoberts, 4)",
     "store.plot().figure",
+    "with matplotlib.rc_context({'font.family': 'absent' if later else 'serif'}): display(store.plot())",
+    "figure = store.plot().figure; figure.text(0, 0, '\N{CJK UNIFIED IDEOGRAPH-74B0}' * later); figure",
     "display(JSON({'writes': 2.0 if later else 2, 'reads': {'b': 1, 'a': 2}})); store.view()",
     "gs.simulate(3, **{'sed': 1}) if later else exec('raise gs.ConfigError(\"sed: there is no such argument; x\")')",
 ]
@@ -61,6 +67,8 @@ DIFFERENT = [
     "raft.view()",
     "SVG(raft.view().svg())",
     "SVG(store.view('ring' if later else 'gossip').svg())",
+    "SVG(store.view(['ring', 'replicas' if later else 'gossip']).svg())",
+    "await store.fs.write('/a', b'') if later else None; store.view(['ring', 'replicas']).still()",
     "SVG(gs.GraphView(nx.path_graph(3 + later), title='ring').svg())",
     "gs.run(gs.algorithms.ChangRoberts, 3 + later)",
     "HTML(f'<img src=\"data:image/png;base64,AAA{later:d}\">')",
