@@ -36,6 +36,7 @@ def states():
     with gs.simulate(5, seed=1, db={"shards": 2}) as store, gs.simulate(gs.algorithms.Raft, 3, seed=1) as raft:
         raft.ask_sync("n1", "write", "x", 5)
         views = {"store": store.view(dock=True), "graph": store.view("ring", dock=True), "protocol": raft.view()}
+        views["board"] = store.view(["ring", "replicas", "gossip"], dock=True)
         return {kind: view.get_state() for kind, view in views.items()}
 
 
@@ -70,6 +71,16 @@ def test_without_a_dock_the_view_stays_in_its_cell_and_leaves_room_for_the_next(
     assert page.execute_script(SCROLLED_PX) == 0
     offered = {"Dock", "Undock", "Lecture"} & set(page.execute_script(BUTTONS))
     assert offered == ({"Lecture"} if editor == MARIMO else set())
+
+
+@pytest.mark.parametrize(("editor", "folded"), [(VS_CODE, 0), (MARIMO, 1)], ids=["VS Code", "marimo"])
+def test_a_board_stays_whole_in_its_cell_and_folds_the_panes_that_lack_room(tools, show, editor, folded):
+    page = show(editor, "board")
+    count = "return view.querySelectorAll('[data-kind=pane]').length"
+    tools.wait_for("the layout for this width", lambda: page.execute_script(count) == folded)
+    assert page.execute_script(HEIGHT) <= 650
+    assert page.execute_script(SCROLLED_PX) == 0
+    assert {"Dock", "Add a node"} & set(page.execute_script(BUTTONS)) == {"Add a node"}
 
 
 @pytest.mark.parametrize(
