@@ -33,6 +33,7 @@ def change(word):
     film.caption(word)
     names[:] = [word]
     live_graph.refresh()
+    board.refresh()
     graph.graph = nx.path_graph(names)
     game.begin([], word)
     question.outcome = word
@@ -51,10 +52,12 @@ display(film := protocol.film(), live_graph := store.view(lambda _: nx.path_grap
 display(graph := gs.GraphView(nx.path_graph(1)), game := gs.play(Turn, 2, ask={"n1": ["enter"]}))
 display(question := gs.predict("Which?", ["a", "b"]), bars := gs.lab.bars([("Ann", "write", 1, 1, 9)]))
 display(grade := Table(marks), situations := SituationTable(coverage))
+display(board := store.view(["ring", lambda _: nx.path_graph(names)]))
 change("alpha")
 block()
 """
 KINDS = ("store", "box", "protocol", "film", "live graph", "graph", "game", "question", "bars", "grade", "situations")
+KINDS += ("board",)
 TEXT = """
 const cell = jupyterapp.shell.currentWidget.content.widgets[1];
 const output = cell.node.querySelectorAll(".jp-OutputArea-child:not(:has(.gostore-stand-in))")[arguments[0]];
