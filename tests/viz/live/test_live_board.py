@@ -79,6 +79,7 @@ def test_a_crash_is_told_once_and_each_pane_has_its_graph_of_that_moment(cluster
         assert set(graph.edges) == set(cluster.graph(kind).edges)
     assert len({graph.graph["time_s"] for graph in view.graphs.values()}) == 1
     assert view.walkthrough == {}
+    assert {name: Reading(view, name).illegible() for name in LAYOUTS} == {name: [] for name in LAYOUTS}
 
 
 def test_a_board_asks_the_nodes_no_more_than_one_graph_does(cluster, show, monkeypatch):
