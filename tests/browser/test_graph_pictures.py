@@ -162,7 +162,7 @@ def test_a_board_fits_a_laptop_keeps_its_height_and_is_legible(tools, chromium, 
                     page.wait("the pane", lambda title=title: not page.find(f"[data-kind=pane][data-node={title}]"))
                     look("beside", f"{scene}_beside_{title}")
                 page.click(".gs-to-beside")
-    assert {name: found for name, found in faults.items() if found} == {}
+    assert not {fault: name for name, found in faults.items() for fault in found}
     assert [len(found) for found in sizes.values()] == [1, 1, 1], sizes
     assert max(sizes["inline"])[0] <= NOTEBOOK_PX
 
@@ -231,5 +231,9 @@ await cluster.wait_settled()"""
         return any(all(answer in picture for answer in answers) for picture in pictures_in(html))
 
     tools.wait_for("the same picture in the exported notebook", is_exported)
+    page.click(page.find(".gs-to-beside")[0])
+    tools.wait_for("the dock", lambda: len(page.find("[data-layout=beside] [data-kind=pane]")) == 2)
+    save_screenshot(chromium, "board_jupyterlab_dock")
+    assert (page.script(SIZES)[2], page.script(LEGIBILITY, None)) == ([], [])
     assert tools.errors_of(chromium) == []
     lab.end_kernel(lab.kernel_of("board.ipynb"))

@@ -108,7 +108,7 @@ def test_functions_without_a_name_of_their_own_are_numbered(cluster, show):
     def ring(cluster):
         return chain(cluster)
 
-    view = show(cluster, [ring, "ring", chain, chain, lambda cluster: chain(cluster)])
+    view = show(cluster, [ring, "ring", chain, chain, lambda _: nx.Graph()])
     assert list(view.graphs) == ["graph 1", "ring", "chain", "graph 4", "graph 5"]
 
 
