@@ -147,6 +147,7 @@ GLOSSARY: Final = {
     "watch": "A stream of committed changes: `cluster.db.watch(...)`.",
     "write-ahead log": "A file to which each change is appended and synced before it is acknowledged, so that the "
     "change survives a crash.",
+    "zone": "A failure domain: a group of nodes that may fail together, such as a rack.",
 }
 """Maps each term, or comma-separated list of related terms, to its explanation."""
 
