@@ -168,3 +168,10 @@ def test_the_search_finds_a_placement_that_does_not_survive_a_zone():
     again = gs.search_faults(4, keep_writing, placement=FirstNodes, replay=result.token, **options)
     assert again.violation == result.violation
     assert gs.search_faults(4, keep_writing, **options)
+
+
+@pytest.mark.slow
+def test_a_search_gives_the_notice_of_unequal_zones_once(capsys):
+    result = gs.search_faults(4, nothing, schedule=[], zones=["a", "a", "a", "b"], seeds=2, **ONE_SHARD)
+    assert result.checked.seen["runs"] >= 2
+    assert capsys.readouterr().err.count("very unequal") == 1
