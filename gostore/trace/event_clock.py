@@ -55,7 +55,8 @@ class EventClock:
         if not self.is_shared:
             return (event.stamp,)
         # A simulated program may inject a fault at the very instant of the event for which it has waited.
-        return event.time_s, event.kind == "fault", event.seq
+        # A real loop's time may have steps of a millisecond, within which the stamps keep causes before their effects.
+        return event.time_s, event.kind == "fault", event.stamp, event.seq
 
 
 def clock_of(events: object, started_ms: int | None) -> EventClock:

@@ -129,12 +129,12 @@ def moments_of(words, times, decision, decided_s, delays):
         doubts = times.of("suspect", member=member)
         # A node behind a partition may have suspected it before, so a fault lets the count begin anew.
         starts = [-math.inf, *(time_s for time_s, _ in times.of("fault"))]
-        firsts = [
-            next((pair for pair in doubts if pair[0] > start_s and pair[1].data["incarnation"] == life), None)
+        firsts_s = {
+            next((time_s for time_s, one in doubts if time_s > start_s and one.data["incarnation"] == life), None)
             for start_s in starts
             for life in {event.data["incarnation"] for _, event in doubts}
-        ]
-        found = [pair for pair in firsts if pair and pair[1].node == name]
+        }
+        found = [(time_s, event) for time_s, event in doubts if time_s in firsts_s and event.node == name]
     elif rest == "is elected master":
         found = [pair for pair in times.of("raft_leader", group="masters") if pair[0] <= decided_s][-1:]
         assert [event.node for _, event in found] == [name]

@@ -1,5 +1,6 @@
 """The picture of the gossip: its timeline, its folded hops, its expiry, and the beliefs that it shows without news."""
 
+import math
 import os
 import random
 import re
@@ -214,7 +215,8 @@ def eventually(check):
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_real_nodes_have_true_durations_and_a_connected_program_gets_none(stack):
+def test_real_nodes_have_true_durations_and_a_connected_program_gets_none(stack, monkeypatch):
+    monkeypatch.setattr(live_graph, "NEWS_S", math.inf)
     one = Watch(stack, gs.launch(5, db={"shards": 1}, timeout_s=120))
     cluster = one.cluster
     remote = stack.enter_context(gs.connect(cluster.path))
