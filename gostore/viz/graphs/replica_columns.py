@@ -17,6 +17,7 @@ from gostore.viz.graphs.scene import Scene
 from gostore.viz.graphs.sketch import ACCENT, MARGIN, NOTE_PX, Box, Sketch, box_around
 from gostore.viz.graphs.wording import first_fitting, fit, in_order
 from gostore.viz.palette import DROP, GONE, INK, LINE, MUTED
+from gostore.viz.status.node_news import REMOVED
 from gostore.viz.status.partitions import is_cut
 from gostore.viz.svg_text import TROUBLE, text_px
 
@@ -41,8 +42,8 @@ class NodeOrder:
             ranks = {group: rank for rank, group in enumerate(in_order(set(groups.values())))}
             names.sort(key={name: ranks.get(groups.get(name, ""), len(ranks)) for name in names}.__getitem__)
         # The wall shows which nodes are cut off.
-        faults = {name: word for name, word in scene.faults.items() if word != "cut off"}
-        self.states = {name: "removed" if scene.is_removed(name) else faults.get(name, "") for name in names}
+        absent = {name for name in names if scene.is_removed(name) or scene.faults.get(name, "cut off") != "cut off"}
+        self.states = {name: scene.word_of(name) if name in absent else "" for name in names}
         self.name_px = max(map(text_px, names))
 
     def _find_side(self, name: str, cuts: set[tuple[str, str]]) -> str:
@@ -124,9 +125,9 @@ class Columns:
             elif group and not self.is_table:
                 nodes = order.sides[group]
                 width = right - left - 4
-                counted = [f"{group}: {plural(len(nodes), 'node')}", group, f"{nodes[0]} …"]
-                words = first_fitting([" ".join(nodes), *counted], width)
-                sketch.text((left + right) / 2, self.top - 10, fit(words, width), INK, "middle")
+                counted = [f"{group}: {plural(len(nodes), 'node')}", group, f"{nodes[0]}…"]
+                words = first_fitting([" ".join(nodes), *counted * (len(nodes) > 1)], width)
+                sketch.text((left + right) / 2, self.top - 10, fit(words, width + 12), INK, "middle")
         for x in self.walls:
             sketch.label([complex(x, 8)], "partition", TROUBLE, bold=True)
         self._label_states(sketch)
@@ -149,7 +150,7 @@ class Columns:
         scene = self._order.scene
         for name, x in self.xs.items():
             state = self._order.states[name]
-            state_color = GONE if state == "removed" else DROP
+            state_color = GONE if scene.is_removed(name) else DROP
             band = min(self.pitch, text_px(name) + 26)
             if state or name == scene.selected:
                 fill = state_color if state else ACCENT
@@ -166,7 +167,7 @@ class Columns:
             middle = complex((places[0] + places[-1]) / 2, 8)
             if state:
                 shifted = [middle + shift for shift in (0, 10, -10, 20, -20)]
-                sketch.label(shifted, state, MUTED if state == "removed" else TROUBLE, bold=True)
+                sketch.label(shifted, state, MUTED if state == REMOVED else TROUBLE, bold=True)
 
     def write_shares(self, sketch: Sketch, shares: Sequence[tuple[list[str], str]], y: float) -> None:
         """Write under each side the first of its wordings that fits, in its colour."""

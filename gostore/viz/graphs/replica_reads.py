@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 from gostore.core.plural import plural
 from gostore.testbed.index.records import Access
 from gostore.viz.graphs.replica_rows import ReplicaRows, Row
-from gostore.viz.graphs.scene import NOT_ANSWERING
 from gostore.viz.graphs.wording import in_order, name_path
 from gostore.viz.status.headline import names_of
+from gostore.viz.status.node_news import NOT_ANSWERING
 
 NAMED_MAX: Final = 4
 GROUPS_MAX: Final = 2
