@@ -220,7 +220,7 @@ def check_beliefs(reading, now, before):
     assert masters or now.faults or leader is None
     assert all(roles[name].endswith(now.faults[name]) for name in roles.keys() - masters)
     assert len(discs) > 12 or roles.keys() >= now.faults.keys()
-    is_split = "No side of the partition" in reading.story
+    is_split = "no side of the partition" in reading.story.lower()
     claims = {
         rf"({NAME}) is suspected by (\d+) node": lambda name, count: (
             int(count) == sum(b == name and (is_split or a not in now.faults) for a, b in doubts)

@@ -5,14 +5,15 @@ It uses neither the networkx graphs nor the index from which they are built. A d
 
 from __future__ import annotations
 
+import copy
 import hashlib
 import math
 import re
 from collections import Counter
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import gostore as gs
-from gostore.viz.palette import DROP, INK, MUTED, ON_MARKER
 from tests.support.index_oracle import Holdings
 from tests.support.store_oracle import intact_chunks
 
@@ -30,14 +31,44 @@ def is_share(words, share):
     return share < 0.0005 if "<" in words else abs(float(words[:-2]) - 100 * share) < 0.051
 
 
+@dataclass
+class Script:
+    """What a test has done to a cluster.
+
+    ``stopped`` has the word for each node that it has killed or paused, and ``groups`` the sides of its partition.
+    ``directories`` has the shard of each, and ``change`` the path, the verb and the source of a change of a file,
+    unless a fault has followed.
+    """
+
+    files: dict
+    directories: dict = field(default_factory=dict)
+    stopped: dict = field(default_factory=dict)
+    groups: list = field(default_factory=list)
+    erased: set = field(default_factory=set)
+    skews: dict = field(default_factory=dict)
+    loss: float = 0
+    change: tuple = ()
+    read_quorum: int = 2
+
+
 class Truth:
     """One moment of a cluster. ``faults`` has the word for each node that the test has harmed."""
 
-    def __init__(self, cluster, files, faults, loss):
-        self.faults = dict(faults)
-        self.loss = loss
+    def __init__(self, cluster, script):
+        vars(self).update(copy.deepcopy(vars(script)))
+        files = script.files
         self.snapshot = snapshot = cluster.snapshot_sync()
         self.nodes = {node["name"]: node["state"] for node in snapshot["nodes"] if node["state"] != "left"}
+        self.starting = {name for name in self.nodes if cluster.process_state(name) == "starting"}
+        self.running = self.nodes.keys() - self.stopped.keys() - self.starting
+        self.members = {name for name in self.running if snapshot["beliefs"].get(name, {}).get(name) == "online"}
+        self.sides = [side for group in self.groups or [self.running] if (side := self.running.intersection(group))]
+        voters = snapshot["groups"][0]["voters"]
+        minorities = [side for side in self.sides if 2 * len(side.intersection(voters)) <= len(voters)]
+        cut_off = {name: "cut off" for side in minorities for name in side if len(self.sides) > 1}
+        self.faults = cut_off | self.stopped
+        self.is_leaderless = snapshot["replication"] == "quorum"
+        self.logs, self.leaders = logs_of(cluster, self.running, snapshot["shards"])
         self.ring = gs.HashRing(dict.fromkeys({owners[0] for _, _, owners in snapshot["arcs"]}, 1), 3, 32)
         self.shares = Counter()
         for arc in self.ring.arcs():
@@ -57,6 +88,41 @@ class Truth:
     def holders(self, chunk):
         return self.stored_on(chunk) - self.faults.keys()
 
+    def side_of(self, node):
+        return next(side for side in self.sides if node in side)
+
+    def lags(self, shard, nodes):
+        """Return how many of the leader's entries each node has yet to apply, or else of those of the others."""
+        logs = self.logs[shard]
+        best = nodes if self.is_leaderless else self.leaders[shard].intersection(nodes) or nodes
+        newest = Counter()
+        for node in best:
+            newest |= logs[node]
+        return {node: (newest - logs[node]).total() for node in nodes}
+
+    def greatest_lag(self):
+        """Return the greatest lag of a voter. Without a leader, a picture does not count lags."""
+        shards = [] if self.is_leaderless else self.snapshot["health"]["shards"]
+        return max((lag for one in shards for lag in self.lags(one["shard"], one["holders"]).values()), default=0)
+
+
+def logs_of(cluster, running, shards):
+    """Return what each replica of each shard has applied, as a version vector, and the replicas that lead."""
+    logs = {shard: {} for shard in range(shards)}
+    leaders = {shard: set() for shard in range(shards)}
+    for name in running:
+        if hasattr(cluster, "sim"):
+            db = cluster.running()[name].db
+            positions, statuses = db.applied_positions(), db.own_shards()
+        else:
+            positions = cluster.call_sync(name, "admin", "applied_positions")["replicas"]
+            statuses = cluster.call_sync(name, "db", "describe")
+        for shard, vector, _ in positions:
+            logs[shard][name] = Counter(vector)
+        for status in (status for status in statuses if status["role"] == "primary"):
+            leaders[status["shard"]].add(name)
+    return logs, leaders
+
 
 def disks_of(cluster):
     if hasattr(cluster, "sim"):
@@ -73,11 +139,15 @@ def check_words(words, now, before, claims):
         return all(now.faults.get(name) == state for name in names_in(names))
 
     common = {
-        rf"({NAMES}) (?:is|are) (down|paused|cut off)": is_in_state,
+        rf"({NAMES})(?: and \d+ more)? (?:is|are) (down|paused|cut off)": is_in_state,
         rf"({NAMES}) ha(?:s|ve) joined": lambda names: names_in(names) == now.nodes.keys() - before.nodes.keys(),
         rf"({NAMES}) (?:was|were) removed": lambda names: names_in(names) == before.nodes.keys() - now.nodes.keys(),
         rf"({NAMES}) (?:is|are) back": lambda names: names_in(names) <= before.faults.keys() - now.faults.keys(),
         rf"({NAMES}) (?:is|are) joining": lambda names: all(now.nodes[one] != "online" for one in names_in(names)),
+        rf"({NAMES}) (?:was|were) killed, and \w+ disks? erased": lambda names: names_in(names) <= now.erased,
+        rf"The clock of ({NAME}) is (\d+) s (fast|slow)": lambda name, offset, way: (
+            now.skews[name] == (int(offset) if way == "fast" else -int(offset))
+        ),
         r"The network loses (\d+) % of all messages|Some links lose up to (\d+) %": (
             lambda *shares: int(shares[0] or shares[1]) == 100 * now.loss
         ),
@@ -103,90 +173,3 @@ def check_key(reading, located):
     place = float(band.get("x")) + radius * (1 + math.sin(angle)), float(band.get("y")) + radius * (1 - math.cos(angle))
     dots = [(float(one.get("x")) + 5, float(one.get("y")) + 5) for one in reading.elements if one.get("width") == "10"]
     assert min(math.dist(place, dot) for dot in dots) < 0.5
-
-
-def check_replicas(reading, now, before):
-    holders = {label: now.holders(chunk) for label, (_, chunk) in now.rows.items()}
-    new = {label: holders[label] - before.stored_on(chunk) for label, (_, chunk) in now.rows.items()}
-    short = {label for label in holders if len(holders[label]) < now.wanted}
-    (heading,) = reading.take_matching("file")
-    columns = {
-        text.words: text.x for text in reading.take(lambda text: abs(text.y - heading.y) < 2 and names_in(text.words))
-    }
-    assert not columns or columns.keys() == now.nodes.keys() | before.nodes.keys()
-    for title in reading.take_matching("down|paused|cut off|removed"):
-        nearest = min(columns, key=lambda name: abs(columns[name] - title.x))
-        assert title.words == now.faults.get(nearest, "" if nearest in now.nodes else "removed")
-    crosses = [(numbers[0] + 3.5, numbers[1] + 3.5) for numbers in reading.paths(stroke=DROP)]
-    arrows = reading.paths(stroke=MUTED, **{"stroke-width": "1.1"})
-    shown = set()
-    for label in reading.take_matching("/.*"):
-        *cells, count = reading.take_line(label.y)
-        chunk = now.rows[label.words][1]
-        tiles = [text for text in cells if re.fullmatch(NAME, text.words)]
-        by_color = {color: {text.words for text in tiles if text.color == color} for color in (INK, ON_MARKER, MUTED)}
-        assert by_color[INK] | by_color[ON_MARKER] == holders[label.words], label.words
-        assert by_color[ON_MARKER] == new[label.words], label.words
-        assert by_color[MUTED] <= set(now.ring.owners(chunk.encode())) - now.stored_on(chunk), label.words
-        assert all(abs(text.x - columns.get(text.words, text.x)) < 1 for text in tiles)
-        held = len(holders[label.words])
-        assert count.words == (f"{held} of {now.wanted}" if held <= now.wanted else str(held))
-        crossed = {name for name in columns if any(math.dist((columns[name], label.y - 4), at) < 1 for at in crosses)}
-        assert crossed <= now.faults.keys() & (now.stored_on(chunk) | set(now.ring.owners(chunk.encode())))
-        for remark in (text for text in cells if text not in tiles):
-            assert names_in(remark.words) <= before.stored_on(chunk) - holders[label.words], remark.words
-        for start, *_ in (line for line in arrows if abs(line[1] - label.y + 4) < 1):
-            source = min(columns, key=lambda name, start=start: abs(columns[name] - start))
-            assert source in before.stored_on(chunk) - holders[label.words], label.words
-        shown.add(label.words)
-    chunks = {chunk for _, chunk in now.rows.values()}
-    loads = {name: sum(name in now.holders(chunk) for chunk in chunks) for name in now.nodes.keys() - now.faults.keys()}
-    totals = {text.x: int(text.words) for text in reading.take_matching(r"\d+")}
-    assert totals == {columns[name]: load for name, load in loads.items() if columns}
-    folded = holders.keys() - shown
-
-    def count_files(labels):
-        return len({now.rows[label][0] for label in labels})
-
-    def is_worst(count, left):
-        return int(count) == sum(len(holders[label]) == int(left) for label in short)
-
-    made = len({(now.rows[label][1], name) for label in new for name in new[label]})
-    shards = now.snapshot["health"]["shards"]
-    damaged = sum(len(set(shard["holders"]) - now.faults.keys()) < now.wanted for shard in shards)
-    stuck = sum(shard["state"] in ("unreachable", "lost") for shard in shards)
-    claims = {
-        r"All (\d+) files have (\d) cop": lambda count, copies: (
-            not short and (int(count), int(copies)) == (count_files(holders), now.wanted)
-        ),
-        r"(\d+) files? ha(?:s|ve) only (\d) of (\d) copies": lambda count, left, wanted: (
-            (int(count), int(wanted)) == (count_files(short), now.wanted) and is_worst(len(short), left)
-        ),
-        r"(\d+) chunks? ha(?:s|ve) only (\d) of (\d) copies": lambda count, left, wanted: (
-            (int(count), int(wanted)) == (len(short), now.wanted) and is_worst(count, left)
-        ),
-        r"(\d+) chunks? ha(?:s|ve) too few": lambda count: int(count) == len(short),
-        "No data is lost": lambda: all(holders.values()),
-        r"(\d+) files? ha(?:s|ve) too few": lambda count: int(count) == count_files(short),
-        r"(\d+) (?:chunk|file)s? ha(?:s|ve) only (\d) cop\w+ left": is_worst,
-        r"(\d+) files? ha(?:s|ve) got a new copy": lambda count: int(count) == count_files(filter(new.get, new)),
-        r"The repair has made (\d+) cop|(\d+) cop\w+ ha(?:s|ve) (?:moved|been made)": lambda a, b: int(a or b) == made,
-        # Without its shard, no file's header can be read. All of them are in the root directory.
-        r"(\d+) files? cannot be read": lambda count: (
-            int(count) == count_files(holders if stuck else [label for label in holders if not holders[label]])
-            or (stuck and int(count) == count_files([label for label in holders if not holders[label]]))
-        ),
-        r"\+ (\d+) more (?:chunk|file)s?": lambda count: int(count) == len(folded),
-        r"each with (\d) cop": lambda copies: int(copies) == now.wanted and not folded & short,
-        r"(\d+) with too few copies": lambda count: int(count) == len(folded & short),
-        r"(\d+) with a new copy": lambda count: int(count) == sum(bool(new[label]) for label in folded),
-        r"The nodes hold (\d+) to (\d+) chunks": lambda *span: (
-            [*map(int, span)] == [min(loads.values()), max(loads.values())]
-        ),
-        r"Of its (\d+) shards": lambda count: int(count) == len(shards),
-        r"(\d+) ha(?:s|ve) too few copies": lambda count: int(count) == damaged,
-        r"(\d+) (?:is|are) electing": lambda count: int(count) <= stuck,
-        r"(\d+) cannot be used": lambda count: int(count) <= stuck,
-    }
-    assert not folded or f"+ {len(folded)} more" in reading.rest()
-    check_words(reading.rest(), now, before, claims)
