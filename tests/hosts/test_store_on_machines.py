@@ -125,6 +125,9 @@ def read_film(at):
         return os.path.exists(at), len(store.fs.read_sync("/film"))
 
 options = {"at": cluster.fs.at}
+async def has_lost_worker():
+    return len(client.nthreads()) == 2
+await until(has_lost_worker)
 dd.from_pandas(pd.DataFrame({"x": range(30)}), npartitions=3).to_parquet("gostore://table", storage_options=options)
 total = dd.read_parquet("gostore://table", storage_options=options).x.sum().compute()
 tasks = [client.submit(read_film, cluster.fs.at, workers=[worker], pure=False) for worker in client.nthreads()]
@@ -166,8 +169,10 @@ def test_six_nodes_of_an_ssh_cluster_serve_a_load_while_a_machine_is_cut_off_fro
     clocks = notebook.run("[there - time.monotonic() for _, there in sorted(client.run(time.monotonic).items())]")
     assert clocks == pytest.approx([CLOCK_OFFSETS_S[host] for host in WORKERS], abs=20)
     notebook.run(BEGIN)
-    assert notebook.run(TASKS) == (435, [(False, 76_800)] * 3)
-    assert notebook.run("'n2' in cluster.nodes['n2'].logs()")
+    (directory,) = ssh_hosts.files_of_gostore("h3")
+    with open(Path(directory, "n2", "node.log"), "a") as log:
+        log.write("written on h3\n")
+    assert "written on h3" in notebook.run("cluster.nodes['n2'].logs()")
 
     survive(notebook, "10.77.7.2", lambda: ssh_hosts.link("h2", "down"))
     ssh_hosts.link("h2", "up")
@@ -188,7 +193,8 @@ def test_six_nodes_of_an_ssh_cluster_serve_a_load_while_a_machine_is_cut_off_fro
     assert [members[node]["zone"] for node in ("n1", "n4")] == ["10.77.7.3", "10.77.7.4"]
     assert notebook.run("acknowledged.items() <= dict(await cluster.db.scan('ledger')).items()")
     assert notebook.run("bool(gs.check(cluster.history, 'register'))")
-    assert notebook.run("len(await cluster.fs.read('/film'))") == 76_800
+    # The tasks come last, because a client's clock is not aligned, and the timestamps would follow that of h4.
+    assert notebook.run(TASKS) == (435, [(False, 76_800)] * 2)
     notebook.run("await cluster.stop()")
     assert ssh_hosts.files_of_gostore("h1", "h3", "h4") == []
 
