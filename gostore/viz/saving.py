@@ -61,7 +61,8 @@ def figure_of(svg: str, dpi: int = 100) -> Figure:
 
     root = ElementTree.fromstring(svg)  # noqa: S314 - we generated this SVG
     width, height = (float(number) for number in root.attrib["viewBox"].split()[2:])
-    figure = Figure(figsize=(width / PX_PER_INCH, height / PX_PER_INCH), dpi=dpi, facecolor=PAPER, layout="none")
+    figure = Figure(figsize=(width / PX_PER_INCH, height / PX_PER_INCH), dpi=dpi, facecolor=PAPER)
+    figure.set_layout_engine("none")
     ax = figure.add_axes((0, 0, 1, 1), xlim=(0, width), ylim=(height, 0))
     ax.set_axis_off()
     draw(root, ax, ax.transData)
