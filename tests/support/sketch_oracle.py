@@ -68,7 +68,7 @@ class Truth:
         cut_off = {name: "cut off" for side in minorities for name in side if len(self.sides) > 1}
         self.faults = cut_off | self.stopped
         self.is_leaderless = snapshot["replication"] == "quorum"
-        self.logs, self.leaders = logs_of(cluster, self.running, snapshot["shards"])
+        self.logs, self.leaders, self.lengths = logs_of(cluster, self.running, snapshot["shards"])
         self.ring = gs.HashRing(dict.fromkeys({owners[0] for _, _, owners in snapshot["arcs"]}, 1), 3, 32)
         self.shares = Counter()
         for arc in self.ring.arcs():
@@ -101,15 +101,24 @@ class Truth:
         return {node: (newest - logs[node]).total() for node in nodes}
 
     def greatest_lag(self):
-        """Return the greatest lag of a voter. Without a leader, a picture does not count lags."""
-        shards = [] if self.is_leaderless else self.snapshot["health"]["shards"]
-        return max((lag for one in shards for lag in self.lags(one["shard"], one["holders"]).values()), default=0)
+        """Return the greatest lag of a voter that a picture must show, or 0."""
+        shards = self.snapshot["health"]["shards"]
+        lags = {
+            (one["shard"], node): lag for one in shards for node, lag in self.lags(one["shard"], one["holders"]).items()
+        }
+        return max((lag for replica, lag in lags.items() if self.must_show(*replica, lag)), default=0)
+
+    def must_show(self, shard, node, lag):
+        """A picture may omit one entry, and a few that a follower has, but does not yet know to be committed."""
+        has_all = self.lengths[shard, node] >= self.logs[shard][node].total() + lag
+        return not self.is_leaderless and lag >= (10 if has_all else 2)
 
 
 def logs_of(cluster, running, shards):
-    """Return what each replica of each shard has applied, as a version vector, and the replicas that lead."""
+    """Return what each replica has applied, as a version vector, the leaders and the logs' lengths."""
     logs = {shard: {} for shard in range(shards)}
     leaders = {shard: set() for shard in range(shards)}
+    lengths = {}
     for name in running:
         if hasattr(cluster, "sim"):
             db = cluster.running()[name].db
@@ -119,9 +128,11 @@ def logs_of(cluster, running, shards):
             statuses = cluster.call_sync(name, "db", "describe")
         for shard, vector, _ in positions:
             logs[shard][name] = Counter(vector)
-        for status in (status for status in statuses if status["role"] == "primary"):
-            leaders[status["shard"]].add(name)
-    return logs, leaders
+        for status in statuses:
+            lengths[status["shard"], name] = status["last_index"]
+            if status["role"] == "primary":
+                leaders[status["shard"]].add(name)
+    return logs, leaders, lengths
 
 
 def disks_of(cluster):

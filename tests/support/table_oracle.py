@@ -102,7 +102,7 @@ class Table:
         if not self.is_limited:
             self.claims.can |= {(path, node) for path in self.now.files for node in self.now.members}
             worst = self.now.greatest_lag()
-            assert worst < 2 or max(self.lags.values(), default=0) >= worst, f"wrong lag: {worst} is not drawn"
+            assert max(self.lags.values(), default=0) >= worst, f"wrong lag: {worst} is not drawn"
         folded = self.now.rows.keys() - self.shown
         assert not folded or f"+ {len(folded)} more" in reading.rest()
         words = self.copy_words(folded) | self.read_words(folded)
@@ -214,7 +214,7 @@ class Table:
         lags = now.lags(shard, copies)
         for node, words in copies.items():
             if node not in tiles[TROUBLE]:
-                assert now.is_leaderless or lags[node] <= 1, f"wrong lag: {node} is {lags[node]} behind"
+                assert not now.must_show(shard, node, lags[node]), f"wrong lag: {node} is {lags[node]} behind"
                 continue
             assert lags[node] > 0, f"wrong lag: {node} is current"
             assert words in (node, "old", f"−{lags[node]}"), f"wrong lag: {words} instead of {lags[node]}"
@@ -303,6 +303,7 @@ class Table:
             rf"({SUBJECT}) cannot be read": lambda subject: expect(subject, ""),
             rf"({SUBJECT}) can be read only through ({READERS})": expect,
             rf"({SUBJECT}) can be read through ({READERS}), and perhaps": lambda *words: expect(*words, is_open=True),
+            rf"({SUBJECT}) can be read through (any node)": expect,
             r"(\d+) files can be read through some nodes": lambda count: expect(count, "1 node", is_open=True),
             rf"({SUBJECT}) can perhaps be read": lambda _: self.is_limited,
             rf"(?:For ({SUBJECT}), s|S)ome of \w+ data is on no running node": has_no_data,

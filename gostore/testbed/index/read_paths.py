@@ -80,14 +80,14 @@ class ReadPaths(NamedTuple):
             return Access((), barriers[-1].name, is_possible=False, is_universal=False, blockers=tuple(blockers))
         if readers == self.up:
             return Access(tuple(sorted(readers)))
-        waiting, _ = self._narrow(self.certain | {shard: self.possibly[shard] for shard in self.electing}, needs)
+        elected: Clients = {shard: self.possibly[shard] for shard in self.electing}
         return Access(
             readers=tuple(sorted(readers)),
             obstacle="" if readers else doubts[-1].name,
             is_universal=False,
             unsure=tuple(sorted(candidates - readers)),
             blockers=tuple(blockers),
-            is_delayed=waiting == self.up,
+            is_delayed=bool(elected) and self._narrow(self.certain | elected, needs)[0] == self.up,
         )
 
     def _narrow(self, clients: Clients, needs: Iterable[_Need]) -> tuple[frozenset[str], list[_Need]]:
@@ -95,7 +95,7 @@ class ReadPaths(NamedTuple):
         nodes = self.up
         excluding = []
         for need in needs:
-            remaining = nodes & {node for source in need.sources for node in clients.get(source, ())}
+            remaining = nodes & frozenset().union(*[clients.get(source, ()) for source in need.sources])
             if remaining != nodes or not remaining:
                 excluding.append(need)
             nodes = remaining

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from gostore.core.hlc import stamp_wall_ms
 from gostore.core.replica_reports import ReplicaReport, ReportedEntry
@@ -26,7 +26,7 @@ class ShardReplicas(NamedTuple):
 
     The lists have an item for each key. ``behind`` has the nodes with an older value. Most of them only wait for a
     message, but those in ``missed`` have missed a write, until they reach the given progress. ``versions`` has the
-    fields of the key's latest records.
+    fields of the key's latest records. ``seen_s`` has the time of the first poll that showed each newest value.
     """
 
     keys: list[tuple[str, KeyPlace]]
@@ -36,6 +36,7 @@ class ShardReplicas(NamedTuple):
     behind: list[list[str]]
     missed: list[dict[str, int]]
     versions: list[list[Fields]]
+    seen_s: dict[int, float]
 
 
 def read_replicas(
@@ -52,7 +53,7 @@ def read_replicas(
     up = [node["name"] for node in index._snapshot["nodes"] if reachability(node) == "up"]
     replies = index._ask("replicas", dict.fromkeys(up, wanted))
     unknown = [node for node in up if node not in replies]
-    replicas = {shard: ShardReplicas(keys, {}, unknown, {}, [], [], []) for shard, keys in by_shard.items()}
+    replicas = {shard: ShardReplicas(keys, {}, unknown, {}, [], [], [], {}) for shard, keys in by_shard.items()}
     for node in up:
         for shard, fields in zip(by_shard, replies.get(node, ()), strict=False):
             if fields is not None:
@@ -61,7 +62,7 @@ def read_replicas(
         earlier = before[shard] if shard in before and _names(before[shard]) == _names(now) else None
         now.doubtful.update(earlier.doubtful if earlier else {})
         for number in range(len(now.keys)):
-            _compare_values(now, number, shard, index._snapshot, earlier.missed[number] if earlier else {})
+            _compare_values(now, number, shard, index, earlier)
             _show_changing_fields(now, number, earlier.versions[number] if earlier else [])
         _recall_overwritten(now)
     return replicas
@@ -72,9 +73,11 @@ def _names(replicas: ShardReplicas) -> list[tuple[str, str]]:
 
 
 def _compare_values(
-    replicas: ShardReplicas, number: int, shard: int, snapshot: Mapping[str, Any], missed: Mapping[str, int]
+    replicas: ShardReplicas, number: int, shard: int, index: StoreIndex, earlier: ShardReplicas | None
 ) -> None:
     """Add the nodes whose value of a key is behind. Such a node has missed the write if it was out of contact."""
+    snapshot = index._snapshot
+    missed = earlier.missed[number] if earlier else {}
     reports = replicas.reports
     leaderless = [one["shard"] for one in snapshot.get("health", {}).get("shards", ()) if one["leaderless"]]
     values = {node: report.values[number] for node, report in reports.items()}
@@ -92,9 +95,11 @@ def _compare_values(
         away = {node["name"] for node in snapshot["nodes"] if node["state"] != "online" or reachability(node) != "up"}
         cut = [link for link in snapshot.get("links", ()) if link.get("blocked") or link.get("drop") == 1]
         away.update(link["to"] for link in cut if link["from"] == newest)
-        if shard in leaderless:  # Nobody sends a write again at once, and its version tells its age.
+        if shard in leaderless:  # Nobody resends a write at once. Its version tells its age, unless a clock is wrong.
             delay_s = max((link.get("delay_s") or 0.0 for link in snapshot.get("links", ())), default=0.0)
-            age_s = snapshot["time_s"] - (stamp_wall_ms(written) - snapshot["started_ms"]) / 1000
+            seen_s = replicas.seen_s[written] = (earlier.seen_s if earlier else {}).get(written, snapshot["time_s"])
+            stamp_s = (stamp_wall_ms(written) - snapshot["started_ms"]) / 1000
+            age_s = snapshot["time_s"] - (seen_s if index.activity.has_skew else stamp_s)
             away.update(behind if age_s > delay_s + TRANSIT_S else ())
         for node in sorted(away):
             has_entry = node in reports and term is not None and reports[node].term_at(written) == term

@@ -30,20 +30,22 @@ class Blocker(NamedTuple):
 
 
 class ReadReport:
-    """What a client would meet. Reads are *limited* unless every running member can make each, or must wait."""
+    """What a client would meet. Reads are *limited* in a partition, or if a member's read may fail."""
 
     def __init__(self, data: ReplicaRows) -> None:
         self._data = data
         self._scene = scene = data.scene
         accesses = {row.name: self.access(row.name) for row in data.rows}
+        self._names = list(accesses)
         self._troubled = {name: access for name, access in accesses.items() if not access.is_universal}
-        self.is_limited = not all(access.is_delayed for access in self._troubled.values())
+        self.is_limited = bool(scene.cluster.sides) or not all(one.is_delayed for one in self._troubled.values())
+        self.has_trouble = bool(self._troubled)
         self.unreadable = {name for name, access in self._troubled.items() if not access.is_possible}
         self.blockers = self._find_blockers() if self.is_limited and data.files else []
         self._running = [name for name in scene.cluster.states if scene.faults.get(name, "cut off") == "cut off"]
 
     def access(self, name: str) -> Access:
-        return self._scene.access.get(name, Access())
+        return self._scene.access.get(name) or Access()
 
     def _find_blockers(self) -> list[Blocker]:
         """Return the shards that limit reads, the most harmful first."""
@@ -116,7 +118,7 @@ class ReadReport:
         if not self.is_limited:
             waiting = plural(len(self._troubled), self._data.noun)
             return [f"Reads of {waiting} wait for an election."] if self._troubled else []
-        sentences = []
+        sentences = [] if self._troubled else [f"{self._subject(self._names)} can be read through any node."]
         if stuck := sorted(in_order(self.unreadable), key=lambda name: name not in self._data.followed):
             sentences += [f"{self._subject(stuck)} cannot be read.", self._explain(stuck)]
         groups: dict[tuple[tuple[str, ...], bool], list[str]] = {}

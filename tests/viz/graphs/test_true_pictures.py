@@ -199,7 +199,7 @@ class WorkingScene(Scene):
 
     def __init__(self, stack, start, seed, nodes):
         quorums = {"read_quorum": (2, 1, 2, 3)[seed // 4 % 4]} if POLICIES[seed % 4] == "quorum" else {}
-        super().__init__(stack, start, seed, nodes, shards=(2, 3)[seed // 8 % 2], **quorums)
+        super().__init__(stack, start, seed, nodes, shards=(2, 4)[seed // 8 % 2], **quorums)
         self.numbers = count()
 
     def make_files(self):
