@@ -317,7 +317,7 @@ class TimeBar {
     const spots = [];
     const marks = [...this.film.marks].filter(([, mark]) => mark.t >= start).sort(([, a], [, b]) => a.t - b.t);
     for (const [id, { t, timeS, mark, text, tag }] of marks.slice(-MARKS_MAX)) {
-      const place = Number(((t - start) / length).toFixed(3));
+      const place = Number(Math.min((t - start) / length, 1).toFixed(3));
       const last = spots[spots.length - 1];
       const words = `${clockOf(timeS)} ${text}`;
       if (!last || place - last.place > 0.015) spots.push({ id, place, t, tag, mark, all: [words] });
