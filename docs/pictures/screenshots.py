@@ -63,7 +63,7 @@ def pictures() -> dict[str, Callable[[Path], None]]:
         "docs/images/election.gif": film_election,
         "docs/images/protocol-view.png": photograph_protocol_view,
         "docs/images/graph-view.png": photograph_graph_view,
-        "docs/images/live-graphs.png": photograph_live_graphs,
+        "docs/images/live-graphs.png": photograph_board,
         "docs/images/demonstration.png": photograph_demonstration,
         "docs/images/demo-pbft.gif": partial(film_demonstration, gs.algorithms.PBFT),
         "docs/images/demo-raft.gif": partial(film_demonstration, gs.algorithms.Raft),
@@ -452,23 +452,23 @@ def photograph_graph_view(target: Path) -> None:
         page.save(target)
 
 
-def photograph_live_graphs(target: Path) -> None:
-    """Show the store's three graphs side by side after a node has joined."""
-    images = []
-    with gs.simulate(5, seed=1, db={"shards": 4}) as cluster, ExitStack() as stack:
+def photograph_board(target: Path) -> None:
+    """Show the board of five processes, after one has been killed and its copies have been replaced."""
+    with gs.launch(5, db={"shards": 4}) as cluster:
         write_sample_files(cluster)
-        views = [stack.enter_context(closing(cluster.view(kind))) for kind in ("ring", "replicas", "gossip")]
-        cluster.add_node_sync()
-        cluster.wait_settled_sync()
-        for view in views:
-            view.refresh()
-            with open_widget(view, 424, 800, scale=1.4) as page:
-                for _ in view.walkthrough.get("steps", ()):
-                    page.click(".gs-walk-next")
-                page.driver.execute_script("document.getAnimations().forEach((one) => one.finish())")
-                page.advance(1, [])
-                images.append(page.image("body", margin_px=12))
-    save_screenshot(side_by_side(images), target)
+        with closing(cluster.view(["ring", "replicas", "gossip"])) as board:
+            traits = traits_of(board)
+            updates: list[Any] = []
+            board.send = lambda message: updates.append({"message": message})
+            board.observe(lambda change: updates.append({"traits": {"picture": change["new"]}}), "picture")
+            board.follow("n4")
+            cluster.faults.kill_sync("n4")
+            cluster.wait_settled_sync()
+            board.refresh()
+            shown = list(updates)
+    with open_page(script(), style(), traits, 924, 700) as page:
+        page.advance(1, shown)
+        page.save(target)
 
 
 def photograph_demonstration(target: Path) -> None:

@@ -32,7 +32,7 @@ async def run_cell(words, names):
 async def read_notebook():
     names = {}
     await run_cell("gs.launch(5", names)
-    await run_cell("cluster.view(", names)
+    await run_cell("cluster.view(dock", names)
     cluster, view = names["cluster"], names["view"]
     view.step(1)  # The reader watches the idle cluster.
     await run_cell("cluster.fs.write(", names)
@@ -151,7 +151,7 @@ def test_exactly_the_chunks_of_the_dead_node_are_circled(seen):
 
 
 def test_a_dot_moves_to_each_new_owner(seen):
-    claim("The nodes take `n2` off the ring, and copy these chunks to their new owners: dots move from node to node.")
+    claim("The nodes take `n2` off the ring, and copy its chunks to their new owners: dots move from node to node.")
     assert "n2" not in [node for _, node, _ in seen.repaired_ring["tokens"]]
     pairs = zip(seen.chunks, seen.repaired_chunks, strict=True)
     new_owners = [owner for (old,), (new,) in pairs for owner in new["owners"] if owner not in old["owners"]]

@@ -73,6 +73,7 @@ def test_a_crash_is_told_once_and_each_pane_has_its_graph_of_that_moment(cluster
     assert isinstance(view, gs.GraphView)
     assert view.picture["story"]["head"] == "n4 is down."
     assert not any("n4 is down" in text for text in words(view))
+    assert re.search(r'aria-label="[^"]*n4 is down[^"]* ring: [^"]* replicas: [^"]* gossip: ', view.svg())
     assert list(view.graphs) == list(KINDS)
     assert view.graph is view.graphs["ring"]
     for kind, graph in view.graphs.items():
