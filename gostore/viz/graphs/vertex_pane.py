@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from itertools import combinations
 from typing import Any, Final
 
@@ -44,7 +44,8 @@ class VertexPane:
         if not has_discs:
             dot_px = 9 if len(nodes) <= DISCS_MAX else 4
             boxes = {name: box_around(at, dot_px, dot_px) for name, at in places.items()}
-        middles = [_draw_edge(sketch, link, places, boxes[link["b"]]) for link in self._picture["links"]]
+        links = [link for link in self._picture["links"] if not link.get("usual")]  # such as a correct belief
+        middles = [_draw_edge(sketch, link, places, boxes[link["b"]]) for link in links]
         sketch.begin_layer()
         for node in nodes:
             _draw_vertex(sketch, node, boxes[node["id"]], is_disc=has_discs)
@@ -56,12 +57,14 @@ class VertexPane:
         ranked = sorted(nodes, key=lambda node: (node["id"] not in self._members, "change" not in node))
         for node in ranked[:LABELS_MAX]:
             words = node["state"] if has_discs else f"{_name_of(node)} {node['state']}".strip()
-            _write_beside(sketch, words, places[node["id"]], boxes[node["id"]])
-        for link, middle in zip(self._picture["links"][:LABELS_MAX], middles, strict=False):
-            _write_beside(sketch, link["label"], middle, box_around(middle, 0, 0))
+            _write_beside(sketch, words, boxes[node["id"]], None if has_discs else node.get("tag", {}).get("side"))
+        for link, middle in zip(links[:LABELS_MAX], middles, strict=False):
+            _write_beside(sketch, link["label"], box_around(middle, 0, 0))
 
     def _places(self, width: float, height: float) -> dict[str, complex]:
         half_x = width / 2 - NAME_PX_MAX / 2 - 4
+        if any("tag" in node for node in self._picture["nodes"]):  # Their labels stand outside.
+            half_x -= NAME_PX_MAX / 3
         half_y = height / 2 - DISC_PX - 8
         if not self._picture["stretch"]:
             half_x = half_y = min(half_x, half_y)
@@ -121,12 +124,16 @@ def _draw_cross(sketch: Sketch, at: complex) -> None:
     sketch.path(polyline([at - 4 - 4j, at + 4 + 4j]) + polyline([at - 4 + 4j, at + 4 - 4j]), DROP, 2)
 
 
-def _write_beside(sketch: Sketch, words: str, at: complex, box: Box) -> None:
-    if words:
-        words = fit(words, 2 * NAME_PX_MAX)
-        below = 1j * (box.bottom - at.imag + 8)
-        aside = box.right - at.real + text_px(words) / 2 + 3
-        sketch.label([at + below, at - below, at + aside, at - aside], words, MUTED)
+def _write_beside(sketch: Sketch, words: str, box: Box, side: Sequence[float] | None = None) -> None:
+    """Write words next to a box if they have room: in the direction ``side``, or else in any."""
+    if not words:
+        return
+    words = fit(words, 2 * NAME_PX_MAX)
+    centre = complex(box.left + box.right, box.top + box.bottom) / 2
+    reach_x = box.right - centre.real + text_px(words) / 2 + 3
+    reach_y = box.bottom - centre.imag + 8
+    sides = [side] if side else [(0, 1), (0, -1), (1, 0), (-1, 0)]
+    sketch.label([centre + complex(reach_x * x, reach_y * y) for x, y in sides], words, MUTED)
 
 
 def _draw_legend(sketch: Sketch, legend: Collection[list[str]]) -> float:
