@@ -38,7 +38,8 @@ def status(at: str) -> None:
     node`: pass --at HOST:PORT, with the secret in GOSTORE_SECRET.
     """
     snapshot = client(at, _look)
-    wide = shutil.get_terminal_size().columns >= WIDE
+    zone_width = max((len(f" {node['zone']} | ") for node in snapshot["nodes"] if "zone" in node), default=0)
+    wide = shutil.get_terminal_size().columns >= WIDE + zone_width
     rows = [
         {
             "node": node["name"],
