@@ -225,6 +225,9 @@ def check_beliefs(reading, now, before):
         rf"({NAME}) is suspected by (\d+) node": lambda name, count: (
             int(count) == sum(b == name and (is_split or a not in now.faults) for a, b in doubts)
         ),
+        rf"({SOME}) (?:is|are) not declared offline yet": lambda words: is_set(
+            words, {name for name in now.faults if now.nodes.get(name) == "online"}, everybody
+        ),
         rf"({NAME}) is the master": lambda name: {name} == masters,
     }
     check_words(reading.rest(), now, before, claims)
