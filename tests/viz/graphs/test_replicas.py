@@ -202,6 +202,11 @@ def test_files_in_different_folders_are_labelled_by_their_folders(start):
         assert [words[:6] for words in Reading(view, layout).words if "csv" in words] == ["/run-1", "/run-2", "/run-3"]
 
 
+def test_a_label_differs_from_that_of_a_folded_file():
+    shown, folded = (f"/run-{run}/results/latency_measurements.csv" for run in (1, 2))
+    assert distinct_labels([shown], 120, others=[shown, folded])[shown].startswith("/run-1")
+
+
 @given(
     st.lists(
         st.lists(st.sampled_from(["a", "results", "run-1", "run-2", "W" * 20]), min_size=1, max_size=5), max_size=12
