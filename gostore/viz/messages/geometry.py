@@ -46,7 +46,11 @@ class Geometry:
 
 
 def text_width(text: str, size: float = TEXT_SIZE, *, is_bold: bool = False) -> float:
-    """Estimate the width of a text in DejaVu Sans, which is among the widest of the usual fonts."""
+    """Estimate the width of a text in DejaVu Sans, which is among the widest of the usual fonts.
+
+    :func:`gostore.viz.svg_text.text_px` has other widths for some letters. The two stay apart, because each decides the
+    column widths and line breaks of released pictures: this one those of the message diagrams.
+    """
     ems = sum(_ems_of(character) for character in text)
     return ems * size * (1.12 if is_bold else 1.0)
 

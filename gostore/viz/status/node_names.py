@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from gostore.protocol.topology import Topology
 from gostore.viz.svg_colors import printable
 
 ZONE_LETTERS_MAX: Final = 48
+BRIEF_LETTERS_MAX: Final = 6
+"""A narrow column has room for a zone's name of this length."""
 
 _NAME: Final = re.compile(r"\w+(?:[.-]\w+)*")
 
@@ -18,6 +21,15 @@ def zone_label(zone: str) -> str:
     """Shorten a zone's name. Both ends stay, because host names differ at their start, and addresses at their end."""
     half = ZONE_LETTERS_MAX // 2
     return zone if len(zone) <= ZONE_LETTERS_MAX else f"{zone[:half]}…{zone[1 - half :]}"
+
+
+def brief_zones(zones: Collection[str]) -> dict[str, str]:
+    """Return the zones' names for narrow columns. Long ones lose the words with which all begin, such as a subnet."""
+    common = os.path.commonprefix(list(zones))  # noqa: RUF071 - these are no paths
+    start = max(common.rfind(separator) for separator in ".:-/ ") + 1
+    if len(set(zones)) < 2 or not start or max(map(len, zones)) <= BRIEF_LETTERS_MAX:
+        return {zone: zone_label(zone) for zone in zones}
+    return {zone: f"…{zone_label(zone[start:])}" for zone in zones}
 
 
 def shown_names(topology: Topology | None) -> dict[str, str]:
