@@ -122,6 +122,22 @@ def test_a_textbook_ring_and_a_summary_are_legible_with_any_path(tools, chromium
                 tools.wait_for("a large ring", lambda: page.find(".gs-stage")[0].rect["height"] > 330)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "prefix"), [(6, "z"), (9, "127.0.0.1:4012"), (12, "10.77.7.")])
+def test_each_column_names_its_nodes_zone(tools, chromium, tmp_path, nodes, prefix):
+    zones = [f"{prefix}{number}" for number in (1, 2, 3)]
+    with gs.simulate(nodes, seed=1, zones=zones, db={"shards": 2}) as cluster, closing(cluster.view()) as view:
+        page = ServedView(tools, chromium, view, tmp_path)
+        cluster.faults.kill_sync(cluster.nodes_in(zones[0]))
+        view.step(5)
+        page.expect(".gs-story", f"Zone {zones[0]} is down.")
+        shown = {cell.text: cell.get_attribute("data-zone") for cell in page.find(".gs-columns .gs-slot")}
+        assert all(label and cluster.zones[name].endswith(label.lstrip("…")) for name, label in shown.items())
+        for layout in ("beside", "beside"):
+            page.click(f".gs-to-{layout}")
+            tools.wait_for(f"a legible {layout}", lambda: not chromium.execute_script(LEGIBILITY, None))
+
+
 @gs.service("jobs")
 class FailingJobs:
     @gs.remote
