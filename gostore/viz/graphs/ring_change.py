@@ -9,6 +9,7 @@ from typing import NamedTuple
 from gostore.viz.graphs.dial import Token, next_token, tokens_of
 from gostore.viz.graphs.scene import Scene
 from gostore.viz.graphs.wording import in_order
+from gostore.viz.status.node_news import outages
 from gostore.viz.status.state import DisplayState
 
 
@@ -30,8 +31,7 @@ class RingChange:
         members = _shares_of(old, scene.earlier).keys()
         self.joined = in_order(self.shares.keys() - members)
         self.left = in_order(members - self.shares.keys())
-        faulty = [name for name, fault in scene.faults.items() if not (scene.is_split and fault == "cut off")]
-        self.failing = in_order(self.shares.keys() & faulty)
+        self.failing = in_order(self.shares.keys() & outages(scene.cluster).keys())
         """The faulty nodes that are still on the ring."""
         stretches = _overlay(old, tokens) if old != tokens or self.failing else []
         self.reowned = [one for one in stretches if one.old[0] != one.new[0]]

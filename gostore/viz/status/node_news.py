@@ -48,6 +48,12 @@ def node_news(now: DisplayState, earlier: DisplayState | None = None) -> dict[st
     return news | dict.fromkeys(removed, NodeNews(REMOVED, "", REMOVED))
 
 
+def outages(moment: DisplayState) -> dict[str, str]:
+    """Return the word for each node that the cluster has lost. In a partition without a majority, no side is lost."""
+    faults = {name: one.fault for name, one in node_news(moment).items() if one.fault}
+    return {name: fault for name, fault in faults.items() if not (moment.is_split and fault == "cut off")}
+
+
 def _change_of(name: str, word: str, earlier: DisplayState) -> str:
     old = earlier.states.get(name)
     if word in FAULTS:

@@ -45,14 +45,19 @@ def test_a_zone_stands_for_its_nodes_only_if_they_share_their_fate(zones, nodes,
 def test_the_zone_of_a_single_node_and_a_silent_zone_are_named_below_the_headline():
     assert "Zone a consists of n1." in story_of(moment("abcdef", n1=DOWN))["more"]
     silent = moment("abc", n1={"stale": True}, n4={"stale": True})
-    assert story_of(silent)["more"].startswith(
-        "Zone a is not answering."
-    )
+    assert story_of(silent)["more"].startswith("Zone a is not answering.")
 
 
 def test_a_failover_is_not_complete_while_a_paused_node_is_unnoticed():
     assert "Failover is complete" in story_of(moment(n1=DOWN))["more"]
     assert "Failover is complete" not in story_of(moment(n1=DOWN, n3=PAUSED))["more"]
+
+
+def test_voters_are_called_down_only_if_their_deaths_alone_cost_the_quorum():
+    group = {"name": "shard 0", "voters": ["n1", "n2", "n3"], "leader": "n1", "state": "ok"}
+    for second, words in ((DOWN, "voters is down"), (PAUSED, "voters does not answer")):
+        snapshot = {**moment(n1=DOWN, n3=second).snapshot, "groups": [group]}
+        assert words in story_of(moment_of(snapshot))["more"]
 
 
 def test_a_return_is_told_beside_another_fault():
