@@ -74,6 +74,7 @@ class Truth:
         for arc in self.ring.arcs():
             self.shares[arc.owners[0]] += (arc.end - arc.start) / 2**64
         self.events = sorted(cluster.events.select("member", "suspect", "fault"), key=lambda event: event.stamp)
+        self.arrivals = Counter((event.data["chunk"], event.node) for event in cluster.events.select("chunk_copied"))
         self.disks = disks_of(cluster)
         self.wanted = min(3, len(self.nodes))
         self.rows = {}

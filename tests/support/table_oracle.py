@@ -78,7 +78,11 @@ class Table:
         self.claims = claims
         self.holders = {label: now.holders(chunk) for label, (_, chunk) in now.rows.items()}
         self.stored = {label: now.stored_on(chunk) & now.running for label, (_, chunk) in now.rows.items()}
-        self.new = {label: self.stored[label] - before.stored_on(chunk) for label, (_, chunk) in now.rows.items()}
+        arrived = now.arrivals - before.arrivals  # A node that returns may delete a copy, and then get it again.
+        self.new = {
+            label: {name for name in self.stored[label] if name not in before.stored_on(chunk) or arrived[chunk, name]}
+            for label, (_, chunk) in now.rows.items()
+        }
         self.short = {label for label in now.rows if len(self.holders[label]) < now.wanted}
         self.is_limited = "read via" in reading.words
         (self.heading,) = reading.take_matching("file")
@@ -135,6 +139,7 @@ class Table:
             side = self.side_at(title.x)
             assert names_in(title.words) <= side
             assert re.findall(r": (\d+) node", title.words) in ([], [str(len(side))])
+            assert re.findall(r"\+(\d+)", title.words) in ([], [str(len(side) - 1)])
 
     def find(self, words, names):
         """Return the names that a label may stand for."""
@@ -347,6 +352,10 @@ class Table:
             return int(count) == sum(len(holders[label]) == int(left) for label in short)
 
         made = len({(now.rows[label][1], name) for label in new for name in new[label]})
+        surplus = {}
+        for label, (_, chunk) in now.rows.items():
+            deleted = (self.before.stored_on(chunk) & self.before.running) - now.stored_on(chunk) - now.faults.keys()
+            surplus[chunk] = max(len(deleted) - len(new[label]), 0)
         shards = now.snapshot["health"]["shards"]
         damaged = sum(len(set(shard["holders"]) - now.faults.keys()) < now.wanted for shard in shards)
         return {
@@ -367,6 +376,7 @@ class Table:
             r"The repair has made (\d+) cop|(\d+) cop\w+ ha(?:s|ve) (?:moved|been made)": lambda a, b: (
                 int(a or b) == made
             ),
+            r"(\d+) surplus cop": lambda count: int(count) == sum(surplus.values()),
             r"\+ (\d+) more (?:chunk|file)s?": lambda count: int(count) == len(folded),
             r"each with (\d) cop": lambda copies: int(copies) == now.wanted and not folded & short,
             r"(\d+) with too few copies": lambda count: int(count) == len(folded & short),

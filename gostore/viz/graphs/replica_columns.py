@@ -68,6 +68,9 @@ class Columns:
         slots = Counter(self._group_of.get(name, "") for name in order.states)
         if not is_table:
             slots = self._count_slots(rows, list(slots))
+            titled = slots | Counter({side: min(len(nodes), 2) for side, nodes in order.sides.items()})
+            if right - left >= titled.total() * (order.name_px + 4):  # The title of a side needs two places.
+                slots = titled
         self.pitch = (right - left) / slots.total()
         if not is_table and self.pitch < order.name_px + 4:
             self._group_of = {}
@@ -125,7 +128,7 @@ class Columns:
             elif group and not self.is_table:
                 nodes = order.sides[group]
                 width = right - left - 4
-                counted = [f"{group}: {plural(len(nodes), 'node')}", group, f"{nodes[0]}…"]
+                counted = [f"{group}: {plural(len(nodes), 'node')}", group, f"{nodes[0]} +{len(nodes) - 1}"]
                 words = first_fitting([" ".join(nodes), *counted * (len(nodes) > 1)], width)
                 sketch.text((left + right) / 2, self.top - 10, fit(words, width + 12), INK, "middle")
         for x in self.walls:
