@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 import gostore as gs
 from gostore.viz.graphs.wording import distinct_labels
 from gostore.viz.palette import DROP, MUTED, ON_MARKER, PAPER
+from gostore.viz.status.headline import story_of
+from gostore.viz.status.state import moment_of
 from gostore.viz.svg_text import text_px
 from tests.support.sketch_reader import Reading
 
@@ -79,6 +81,15 @@ def test_the_read_quorum_decides_who_can_read(start, read_quorum):
     cluster.faults.isolate_sync("n3")
     words = row_of(read(view), "/a")[-1]
     assert (words, readers_of(cluster, "/a")) == {1: ("any node", "n1 n2 n3"), 3: ("no node", "")}[read_quorum]
+
+
+@pytest.mark.parametrize(("policy", "calls"), [("raft", "Reads and writes"), ("primary_backup", "Writes")])
+def test_the_main_headline_denies_only_the_reads_that_fail(start, policy, calls):
+    cluster, _ = start(3, ["/a"], db={"shards": 1, "replication": policy})
+    for name in set(cluster.nodes) - {cluster.locate_file_sync("/a")["leader"]}:
+        cluster.faults.kill_sync(name)
+    assert f" {calls} of " in story_of(moment_of(cluster.snapshot_sync()))["more"]
+    assert bool(readers_of(cluster, "/a")) == (calls == "Writes")
 
 
 def test_a_node_that_loses_every_message_is_no_reader(start):
