@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import sys
+import time
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import fsspec
 import pytest
@@ -13,8 +17,10 @@ import gostore as gs
 from gostore.client import cluster_file
 from gostore.cluster import SpreadRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.core.events import Event
 from gostore.launch import process_cluster
-from gostore.launch.workers import software, store
+from gostore.launch.machine_clock import ClockEstimator
+from gostore.launch.workers import software, store, store_pool
 from gostore.launch.workers.dask_client import DaskClient, Worker
 from gostore.system.notices import NOTICE_MARK
 from tests.support.dask_clusters import in_process_cluster, local_cluster
@@ -113,12 +119,52 @@ def test_the_workers_need_the_stores_source_and_the_users_imports():
     assert len(set(software.describe([needed[1], of_protocols]).values())) == 2
 
 
+@pytest.mark.parametrize("ahead_s", [0.0, 5000.0, -5000.0])
+def test_a_wall_clock_is_shifted_only_if_it_differs(ahead_s):
+    async def call(_):
+        return time.time() + ahead_s
+
+    offset_s = asyncio.run(store_pool._measure_wall_offset(SimpleNamespace(call=call)))
+    assert offset_s == pytest.approx(-ahead_s, rel=0.01, abs=0)
+
+
+def test_events_of_another_machine_get_the_notebooks_time_and_none_is_in_the_future(plan):
+    cluster = plan(["a:1"], 1)
+
+    async def deliver():
+        now_s = asyncio.get_running_loop().time()
+        link = Mock(clock=ClockEstimator())
+        link.clock.add(now_s - 10, 9000.0, now_s - 10)
+        cluster._pool.node_links["n1"] = link
+        events = [
+            Event("n1", seq, "note", seq, time_s, data={"text": ""}) for seq, time_s in [(1, 9001.0), (2, 9900.0)]
+        ]
+        cluster._event_sink()("main", "n1", 1, 0, 2, 0, [event.to_wire() for event in events])
+        return now_s, asyncio.get_running_loop().time()
+
+    before_s, after_s = asyncio.run(deliver())
+    first, second = cluster.events
+    assert first.time_s == pytest.approx(before_s - 9)
+    assert before_s <= second.time_s <= after_s
+
+
+def test_a_store_outlasts_a_failed_plugin_and_stops_without_its_scheduler(capsys, monkeypatch):
+    with in_process_cluster(1) as workers, distributed.Client(workers, set_as_default=False) as own:
+        monkeypatch.setattr(store_pool, "_record_plugin", lambda *_: "not a plugin")
+        with gs.launch(1, on=own, timeout_s=WAIT_S) as cluster:
+            assert "dask tasks may not reach the store" in capsys.readouterr().err
+            cluster.fs.write_sync("/a", b"1")
+            monkeypatch.setattr(own, "unregister_worker_plugin", Mock(side_effect=AttributeError("no scheduler")))
+        assert not cluster.path.exists()
+
+
 def test_a_task_reaches_the_store_without_its_directory_or_a_visible_secret(client, caplog):
     secret = "a-secret-that-nobody-may-see"
     caplog.set_level(logging.INFO, "distributed")  # the default; with DEBUG, dask prints every message that it relays
     logging.getLogger("distributed").addHandler(caplog.handler)
     try:
         with gs.launch(1, on=client, secret=secret, timeout_s=WAIT_S) as cluster:
+            assert list(cluster._has_own_clock.values()) == [False], "the start has found that the clock is shared"
             cluster.fs.write_sync("/a", b"1")
             # These workers share this process and its disk, so the path must be one that does not exist.
             at = rf"C:\elsewhere\{cluster.path.name}"
@@ -160,6 +206,16 @@ def test_nodes_join_move_and_leave_with_the_zones_of_their_workers(client):
         assert cluster.node_failures() == []
         with pytest.raises(NotSupported, match="on its machine"):
             cluster.faults.corrupt_sync("n1", "wal")
+
+
+@pytest.mark.slow
+def test_nodes_that_are_added_at_once_get_different_workers(client):
+    async def add_two(cluster):
+        await asyncio.gather(cluster.add_node(), cluster.add_node())
+
+    with gs.launch(1, on=client, timeout_s=WAIT_S) as cluster:
+        asyncio.run(add_two(cluster))
+        assert sorted(zones_of_members(cluster, "n1").values()) == ["0", "1", "2"]
 
 
 @pytest.mark.slow

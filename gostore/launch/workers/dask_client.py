@@ -82,17 +82,16 @@ class DaskClient:
         return sorted(Worker(address, str(facts["name"])) for address, facts in identity["workers"].items())
 
     async def add_plugin(self, name: str, plugin: object) -> None:
-        """Give a ``WorkerPlugin`` to all present and future workers."""
+        """Give a ``WorkerPlugin`` to all present and future workers. dask may raise any exception."""
         await self._broadcast(lambda: self._client.register_plugin(plugin, name=name))
 
     async def remove_plugin(self, name: str) -> None:
-        """Take a plugin from all workers."""
-        with suppress(ValueError):  # An interrupt has kept it from being added.
+        """Take a plugin from all workers, if it was added and the scheduler still exists."""
+        with suppress(Exception):  # dask has many errors for a lost scheduler
             await self._broadcast(lambda: self._client.unregister_worker_plugin(name))
 
     async def _broadcast(self, function: Callable[[], Awaitable[object]]) -> None:
         # The scheduler notes the change before it tells the workers, so a frozen or dying worker hinders no other one.
-        # If the scheduler or the client is gone, the links report that.
         with suppress(OSError):  # includes the timeout
             await asyncio.wait_for(self._call(function), BROADCAST_TIMEOUT_S)
 
