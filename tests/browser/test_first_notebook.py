@@ -43,7 +43,7 @@ def code_of(lab, name):
 def watch(tools, page, source):
     """Check that the view shows the effect of a cell that has just run, and return the watched calls in that cell."""
     assert page.errors() == [], source
-    if "as trial:" in source or "write.hops" in source:  # These cells use a cluster without a live view.
+    if "as trial:" in source or "write = view.follow_write" in source:  # These cells use a cluster without a live view.
         return set()
     calls = {call for call in WATCHED if call in source}
     if calls:
