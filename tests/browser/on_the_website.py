@@ -192,7 +192,7 @@ def enter_frame(chromium: Any, query: str) -> None:
 def test_the_front_page_opens_with_the_cluster_and_then_plays_an_algorithm(tools: ModuleType, chromium: Any) -> None:
     chromium.get((SITE / "index.html").as_uri())
     first_picture = chromium.find_element("css selector", "article :is(img, iframe)")
-    assert first_picture.get_dom_attribute("src").endswith("live-view.gif")
+    assert first_picture.get_dom_attribute("src").endswith("live-graphs.png")
     assert chromium.find_element("css selector", "iframe").get_dom_attribute("class") == "film"
     enter_frame(chromium, "iframe.film")
     tools.wait_for("the diagram", lambda: chromium.find_elements("css selector", ".gs-figure svg"))
