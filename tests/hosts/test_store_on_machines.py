@@ -187,7 +187,7 @@ def test_six_nodes_of_an_ssh_cluster_serve_a_load_while_a_machine_is_cut_off_fro
         ("n4", "//10.77.7.2"),
     ]
 
-    notebook.run("for node in nodes: await cluster.replace_node(node)\nawait cluster.wait_settled(180)")
+    notebook.run("await cluster.replace_node(nodes)\nawait cluster.wait_settled(180)")
     notebook.run("await served()\nwriter.cancel()\nawait load.stop()\nboard.close()")
     members = notebook.run("(await cluster.call('n2', 'admin', 'status'))['members']")
     assert [members[node]["zone"] for node in ("n1", "n4")] == ["10.77.7.3", "10.77.7.4"]

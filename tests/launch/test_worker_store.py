@@ -221,7 +221,8 @@ def test_nodes_that_are_added_at_once_get_different_workers(client):
 @pytest.mark.slow
 def test_given_zones_stay_when_a_node_moves(client):
     with gs.launch(3, on=client, zones=["a", "b", "c"], timeout_s=WAIT_S) as cluster:
-        cluster.replace_node_sync("n1", cluster.workers["n2"])
+        cluster.replace_node_sync(["n1"], cluster.workers["n2"])
+        assert cluster.workers["n1"] == cluster.workers["n2"]
         cluster.add_node_sync(zone="d")
         cluster.install_sync("placement", SpreadRing)
         assert zones_of_members(cluster, "n1") == {"n1": "a", "n2": "b", "n3": "c", "n4": "d"}
