@@ -13,11 +13,11 @@ from typing import Any, Final
 import click
 
 from gostore.client.status import health
-from gostore.cluster.zones import parse_zones
 from gostore.core.errors import GoStoreError, NotSupported, Timeout, Unavailable
 from gostore.core.glossary import pointer
 from gostore.core.user_arguments import is_integer
 from gostore.core.verdict import USAGE_STATUS
+from gostore.core.zones import parse_zones
 from gostore.system.extras import missing_extra
 from gostore.system.files.input_limits import LimitExceeded
 

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from gostore.cluster.ring import HashRing
-from gostore.cluster.zones import interleave_zones
+from gostore.core.zones import interleave_zones
 
 ANCHOR: Final = r"n[0-9]+"
 """The pattern of the names of anchors (the instructor's nodes). A launcher names its nodes n1, n2 and so on."""

@@ -17,11 +17,11 @@ from gostore.client.cluster_location import Target
 from gostore.client.io_thread import client_thread
 from gostore.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
 from gostore.cluster.classroom_placement import is_anchor
-from gostore.cluster.zones import choose_zone
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, ConfigError, Timeout, Unauthorized, Unreachable
 from gostore.core.sync_wrappers import sync_twin
 from gostore.core.usage_hints import suggests_keywords
+from gostore.core.zones import choose_zone
 from gostore.launch.classroom import CLUSTER, SETTINGS
 from gostore.launch.classroom_code import LOOPBACK, JoinCode, redeem_short_code
 from gostore.launch.cluster_dir import ClusterDirectory, check_node_name

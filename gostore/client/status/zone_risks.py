@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
-from gostore.cluster.zones import nodes_by_zone, vital_zones
 from gostore.core.plural import plural
+from gostore.core.zones import nodes_by_zone, vital_zones
 
 SIZE_RATIO_MAX: Final = 2
 """Zones are very unequal if the largest has more than this many times the nodes of the smallest."""
