@@ -208,7 +208,7 @@ class WorkingScene(Scene):
     def begin_work(self):
         cluster = self.cluster
         rng = self.rng
-        for name in rng.sample(list(cluster.nodes), 2):
+        for name in rng.sample(list(cluster.nodes), 0 if self.is_real else 2):  # Real processes share one clock.
             self.script.skews[name] = rng.choice([-3600, -20, 5, 40, 3600])
             cluster.faults.skew_sync(name, self.script.skews[name])
         shard = rng.choice(cluster.snapshot_sync()["health"]["shards"])
@@ -236,7 +236,7 @@ class WorkingScene(Scene):
             files[path] = files.pop("/top")
         else:
             files[path] = self.rng.randbytes(20_000)
-            fs.write_sync(path, files[path], via=next(iter(self.script.skews)))
+            fs.write_sync(path, files[path], via=next(iter(self.script.skews), None))
         self.script.change = path, verb, "/top" if verb == "renamed" else ""
         self.cluster.sleep_sync(0.3)
         self.before = self.truth()
