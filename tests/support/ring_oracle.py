@@ -1,7 +1,7 @@
 """Compares the arcs, bars and words of the ring's picture with owners that are found by brute force.
 
-Only the hash function comes from GoStore. A truth needs ``snapshot``, ``nodes``, ``faults`` and ``loss``, as in
-:class:`tests.support.sketch_oracle.Truth`. The ring must have the default settings.
+Only the hash function comes from GoStore. A truth needs ``snapshot``, ``nodes``, ``faults``, ``loss`` and ``rows``, as
+in :class:`tests.support.sketch_oracle.Truth`. The ring must have the default settings.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ TOKENS_PER_NODE = 32
 REPLICAS = 3
 BLUE = OKABE_ITO[0]
 LIGHT_BLUE = OKABE_ITO[4]
-WHO = rf"{NAMES}|\d+ nodes|zone \w+"
+SEVERAL = rf"{NAME} or {NAME}|one of \d+ nodes|zone \w+"
+WHO = rf"{SEVERAL}|{NAME}"
 
 
 class Range(NamedTuple):
@@ -95,6 +96,9 @@ class Expected:
             self.gains.subtract(dict.fromkeys(one.old, one.share))
         left = members_of(before) - members
         failing = {name for name in members & now.faults.keys() if now.faults[name] != "cut off" or not is_split(now)}
+        self.kept = {name for name in now.faults.keys() - members if now.faults[name] == "cut off"}
+        for name in self.kept:  # Its row claims no loss.
+            self.gains[name] = 0
         self.is_at_rest = not (failing or left or self.joined)
         if failing or (left and not self.joined):
             self.subjects = left | failing
@@ -138,7 +142,7 @@ def check_arcs(reading, expected):
 
 
 def tenths(words):
-    return round(10 * float(words.replace("−", "-").removesuffix(" %")))
+    return round(10 * float(words.removeprefix("sum ").replace("−", "-").removesuffix(" %")))
 
 
 def check_rows(reading, expected, now):
@@ -158,6 +162,7 @@ def check_rows(reading, expected, now):
             scales.append((float(bar.get("width")), expected.shares[node]))
         else:
             absence = now.faults.get(node, "" if node in now.nodes else "removed")
+            absence += ", keeps its copies" if node in expected.kept else ""
             assert share.words == absence or (not absence and share.words in ("joining", "starting")), node
         changes[node] = tenths(change[0].words) if change else 0
         assert abs(changes[node] - 1000 * expected.gains[node]) < 1, (node, change)
@@ -175,22 +180,22 @@ def check_ring(reading, now, before):
     """Check a picture of the ring that follows nothing."""
     expected = Expected(now, before)
     check_arcs(reading, expected)
-    (hub,) = reading.take(lambda text: text.size == 14) or [None]
+    (hub,) = reading.take(lambda text: text.size == 14 or re.fullmatch(SEVERAL, text.words)) or [None]
     changes = check_rows(reading, expected, now)
     folded = ({*now.nodes, *expected.subjects}) - changes.keys()
     assert not folded or f"+ {len(folded)} more" in reading.rest()
-    for total in reading.take_matching(r"[+−]?\d+\.\d %"):
+    for total in reading.take_matching(r"sum [+−]?\d+\.\d %"):
         assert abs(tenths(total.words) - 1000 * sum(expected.gains[name] for name in folded)) < max(len(folded), 1)
         changes["folded"] = tenths(total.words)
     marked = sum(one.share for one in expected.marked)
     copies = len(expected.ranges[0].new)
-    if copies == len(expected.ranges[0].old):
+    if copies == len(expected.ranges[0].old) and not expected.kept:
         assert sum(changes.values()) == 0, "the gains and the losses differ"
     zones = zones_of(now)
 
     def are_subjects(who):
         in_zone = {name for name in zones if who == f"zone {zones[name]}"}
-        return expected.subjects in (names_in(who), in_zone) or who == f"{len(expected.subjects)} nodes"
+        return expected.subjects in (names_in(who), in_zone) or who == f"one of {len(expected.subjects)} nodes"
 
     def count_lost(one):
         return len(expected.subjects.intersection(one.old))
@@ -216,22 +221,23 @@ def check_ring(reading, now, before):
         rf"({NAMES}|\d+ nodes) (?:is|are) not on the ring": lambda who: (
             names_in(who) == away or who == f"{len(away)} nodes"
         ),
-        rf"({SHARE}) of the ring (?:has a new owner|passes to ({WHO}))": lambda share, who: (
+        rf"({SHARE}) of (?:the ring has a new first owner|first copies move to ({WHO}))": lambda share, who: (
             is_share(share, expected.share_where(lambda one: one.old[0] != one.new[0]))
             and (not who or are_subjects(who))
         ),
         rf"({SHARE}) of the keys(?: get one on ({WHO}))?": lambda share, who: (
             is_share(share, marked) and (not who or are_subjects(who))
         ),
-        rf"({SHARE}) had more than one": lambda share: is_share(
+        rf"For ({SHARE}), that is more than one": lambda share: is_share(
             share, expected.share_where(lambda one: count_lost(one) > 1)
         ),
-        rf"({SHARE}) had all their copies": lambda share: is_share(
+        rf"For ({SHARE}), that is every copy": lambda share: is_share(
             share, expected.share_where(lambda one: count_lost(one) == len(one.old))
         ),
         rf"({SHARE}) of all copies": lambda share: is_share(
             share, sum(expected.held[name] for name in expected.joined) / copies
         ),
+        "All have got it": lambda: all(len(now.holders(chunk)) >= copies for _, chunk in now.rows.values()),
         "No other key moves": lambda: all(
             set(one.old) == set(one.new) for one in set(expected.ranges) - set(expected.marked)
         ),

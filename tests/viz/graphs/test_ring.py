@@ -35,7 +35,7 @@ class Ring:
     def truth(self):
         snapshot = self.cluster.snapshot_sync()
         nodes = {node["name"]: node["state"] for node in snapshot["nodes"]}
-        return SimpleNamespace(snapshot=snapshot, nodes=nodes, faults=dict(self.faults), loss=0)
+        return SimpleNamespace(snapshot=snapshot, nodes=nodes, faults=dict(self.faults), loss=0, rows={})
 
     def begin_episode(self):
         self.view.refresh()
@@ -94,7 +94,8 @@ def test_a_join_leads_with_its_share_beside_an_even_one_and_then_counts_copies(s
     ring.cluster.add_node_sync()
     name = f"n{nodes + 1}"
     story = ring.check(1)
-    assert re.match(rf"{name} has joined, so \S+ % of the ring has a new owner. An even share is 1/{nodes + 1} ", story)
+    assert re.match(rf"{name} has joined, so \S+ % of the ring has a new first owner. ", story)
+    assert f"An even share is 1/{nodes + 1} = " in story
     assert "Each key has 3 copies, so" in story
     texts = ring.readings()[0].texts
     losses = [tenths(text.words) for text in texts if text.words.startswith("−")]
@@ -106,7 +107,7 @@ def test_two_faults_are_told_before_and_after_the_master_has_noticed(start, word
     ring = start(6)
     ring.harm(["n6"], "down")
     assert "The master has yet to assign" in ring.check()
-    assert "Each gets a new one" in ring.check(4)
+    assert "needed a new copy. All have got it" in ring.check(6)
     ring.harm(["n5"], word)
     for wait_s in (0, 4):
         story = ring.check(wait_s)
@@ -127,13 +128,13 @@ def test_copies_behind_a_partition_are_not_called_lost(start):
     ring = start(5)
     ring.harm(["n4", "n5"], "cut off")
     story = ring.check(5)
-    assert re.match(r"n4 and n5 are cut off, so \S+ % of the keys have a copy behind the partition. \S+ % had m", story)
+    assert re.match(r"n4 and n5 are cut off, so \S+ % of the keys have a copy on the minority's side.", story)
 
 
 def test_the_ring_promises_nothing_without_a_master(start):
     ring = start(5)
     ring.harm(["n1", "n2", "n3"], "down")
-    assert ring.check(4).endswith("had all their copies there. There is no master to assign new ones.")
+    assert ring.check(4).endswith("that is every copy. There is no master to assign new ones.")
 
 
 def test_a_selected_node_does_not_hide_a_crash(start):
@@ -143,7 +144,7 @@ def test_a_selected_node_does_not_hide_a_crash(start):
     ring.cluster.sleep_sync(4)
     wide, _, pane, *_ = ring.readings()
     assert (wide.story.startswith("n2 owns"), "n4 is down, so" in wide.story) == (True, True)
-    assert ("have lost a copy" in pane.story, "the arcs that n2 owns" in pane.words) == (True, True)
+    assert ("% of the keys" in pane.story, "the arcs that n2 owns" in pane.words) == (True, True)
 
 
 @pytest.mark.parametrize("word", ["down", slow("paused"), slow("cut off")])

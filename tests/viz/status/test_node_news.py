@@ -60,6 +60,17 @@ def test_voters_are_called_down_only_if_their_deaths_alone_cost_the_quorum():
         assert words in story_of(moment_of(snapshot))["more"]
 
 
+def test_the_order_of_two_faults_is_told_unless_they_strike_together():
+    with gs.simulate(5, seed=1, db={"shards": 1}) as cluster, closing(cluster.view(["ring"])) as board:
+        cluster.faults.pause_sync(["n4", "n5"])
+        cluster.sleep_sync(2)
+        board.refresh()
+        assert "first" not in board.picture["story"]["more"]
+        cluster.faults.kill_sync("n2")
+        board.refresh()
+        assert "n4 and n5 failed first." in board.picture["story"]["more"]
+
+
 def test_a_return_is_told_beside_another_fault():
     story = story_of(moment(n1=DOWN), moment(n1=DOWN, n3=DOWN))
     assert (story["head"], story["more"].startswith("n3 is back. ")) == ("n1 is down.", True)
