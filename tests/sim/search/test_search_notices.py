@@ -1,7 +1,10 @@
 """A search says what it has not tested, and explains a failure that comes before the end of ``setup``."""
 
 import asyncio
+import importlib
+from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cached_property, partial
 
 import pytest
 
@@ -36,6 +39,7 @@ class Mail:
         outbox.append(PRICES["tea"] * LIMIT)
         printer.pages.append("invoice")
         self.archive.append("invoice")
+        self.outbox = outbox
         note_mail()
 
 
@@ -67,6 +71,16 @@ async def reads_a_class_attribute(cluster):
     assert not Mail.archive
 
 
+async def reads_a_default(cluster, mails=outbox):
+    assert not mails
+
+
+async def reads_the_nodes_attributes(cluster):
+    assert Mail.__name__
+    assert cluster.instances()["n1"].archive
+    assert cluster.instances()["n1"].outbox
+
+
 async def reads_constants(cluster):
     assert PRICES["tea"] > LIMIT
     assert Mail.__name__
@@ -77,6 +91,8 @@ async def reads_constants(cluster):
     [
         (reads_a_list, "outbox"),
         (reads_through_a_helper, "outbox"),
+        (reads_a_default, "outbox"),
+        (partial(lambda mails, cluster: not mails, outbox), "outbox"),
         (reads_a_number, "sent"),
         (reads_an_object, "printer"),
         (reads_a_class_attribute, "Mail.archive"),
@@ -98,22 +114,109 @@ def test_constants_and_the_tests_own_variables_get_no_notice(capsys):
     assert capsys.readouterr().err == ""
 
 
-def test_a_protocols_variable_gets_the_notice_too(capsys):
-    seen = []
+def test_a_check_that_follows_the_advice_gets_no_notice(capsys):
+    assert search(send, reads_the_nodes_attributes, services=[Mail], faults="none")
+    assert capsys.readouterr().err == ""
+
+
+SHOP = """
+import time
+import gostore as gs
+
+STARTED = time.time()
+SETTINGS = {"started": STARTED}
+stock = {"tea": 3}
+opened = []
+first = None
+
+@gs.service("mail")
+class Shop:
+    def on_start(self):
+        global first
+        first = self.node.name
+        opened.append(first)
+
+    @gs.remote
+    async def send(self):
+        stock["tea"] -= 1
+        return STARTED, SETTINGS
+"""
+
+
+def test_a_modules_changes_count_but_not_the_values_that_each_import_computes(tmp_path, monkeypatch, capsys):
+    (tmp_path / "noticed_shop.py").write_text(SHOP, encoding="utf-8")
+    monkeypatch.syspath_prepend(tmp_path)
+    shop = importlib.import_module("noticed_shop")
+
+    async def check(cluster):
+        print(shop.STARTED, shop.SETTINGS, shop.stock, shop.opened, shop.first)
+
+    assert search(send, check, services=[shop.Shop], faults="none")
+    assert "the test uses first, opened, stock, but" in capsys.readouterr().err
+
+
+class ClosedShelf(Mapping):
+    def __len__(self):
+        raise RuntimeError("closed")
+
+    def __iter__(self):
+        raise RuntimeError("closed")
+
+    def __getitem__(self, key):
+        raise RuntimeError("closed")
+
+
+class Tariff:
+    @cached_property
+    def price(self):
+        return 3
+
+
+class UnboundProxy:
+    @property
+    def __class__(self):
+        raise RuntimeError("outside a request")
+
+
+def holder(name, value):
+    @gs.service(name)
+    class Holder:
+        @gs.remote
+        async def send(self):
+            return getattr(value, "price", None)
+
+    return Holder
+
+
+@pytest.mark.parametrize("value", [ClosedShelf(), Tariff(), [float("nan")]], ids=["mapping", "cache", "nan"])
+def test_unusual_values_cause_no_error_and_no_notice(value, capsys):
+    proxy = UnboundProxy()
+
+    async def check(cluster):
+        assert value is not proxy
+
+    assert search(send, check, services=[holder("mail", value), holder("other", [1, 2])], faults="none")
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("argument", ["check", "always"])
+def test_a_protocols_variable_gets_the_notice_too(argument, capsys):
+    outbox = []  # It shadows a global variable.
 
     class Listener:
         def on_request(self, request):
-            seen.append(request.kind)
+            outbox.append(request.kind)
             return True
 
     async def workload(cluster):
         await cluster.ask("n1", "hello")
 
     async def check(cluster):
-        assert not seen
+        assert not outbox
 
-    gs.search_faults(Listener, workload, check, nodes=1, faults="none", seeds=1)
-    assert "the test uses seen, but" in capsys.readouterr().err
+    properties = {"check": check} if argument == "check" else {"always": lambda nodes: not outbox}
+    gs.search_faults(Listener, workload, nodes=1, faults="none", seeds=1, **properties)
+    assert "the test uses outbox, but" in capsys.readouterr().err
 
 
 async def hold(cluster):
