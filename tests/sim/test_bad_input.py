@@ -310,6 +310,7 @@ def test_a_policy_that_never_returns_is_refused_before_anything_starts():
         ({"name": 5}, "cluster = 5: expected str"),
         ({"db": {"replication": dict}}, r"the choices are raft, primary_backup, quorum\. .* policies=\{'replication'"),
         ({"db": {"leaders": dict}}, r"the choices are first_owner, balanced\. .* policies="),
+        ({"db": {"replication": 3}}, "db.replication = 3: expected str$"),
         ({"db": 5}, "db = 5: expected a table of settings"),
     ],
 )
