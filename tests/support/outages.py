@@ -102,6 +102,34 @@ async def copies_after_short_outages(cluster, seed, *, is_rolling):
     return [chunk for chunk in copied if chunk in old_chunks], values_in_logs(cluster) - values
 
 
+async def restart_during_repair(cluster, seed):
+    """Kill a node for good, and restart another one at about the time of its repair.
+
+    Return the seconds from the restart until the store has settled.
+    """
+    rng = random.Random(f"overlap {seed}")
+    await fill(cluster)
+    victim, other = rng.sample(list(cluster.nodes), 2)
+    await cluster.faults.kill(victim)
+    await cluster.wait_state(victim, "offline")
+    await asyncio.sleep(rng.choice([0, 0.02, 0.1, 0.3]))
+    await cluster.db.set("table", "before", seed)
+    await cluster.faults.kill(other)
+    await _restart_after(cluster, other, rng.choice([0.005, 0.3]))
+    returned_s = cluster.time_s
+    await cluster.wait_settled()
+    settled_s = cluster.time_s
+    copies = Counter(chunk for name, chunk in chunks_on_disks(cluster) if name != victim)
+    assert sorted(copies.values()) == [3] * 12
+    assert await cluster.fs.read("/old") == random.Random("old").randbytes(12 * CHUNK_SIZE_BYTES)
+    assert await cluster.db.get("table", "before") == seed
+    for number in range(12):
+        assert await cluster.db.get("table", f"key{number}") == f"old value {number:02}"
+    holders = Counter(value for name, value in values_in_logs(cluster) if name != victim)
+    assert min(holders.values()) >= 3
+    return settled_s - returned_s
+
+
 def repair_times_s(policy, seed):
     """Return how long the store takes to settle once a node is declared offline, and once that node has returned."""
     with simulate(policy, seed) as cluster:
