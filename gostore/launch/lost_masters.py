@@ -10,27 +10,32 @@ import shlex
 from pathlib import Path
 
 from gostore.client.status.wait_conditions import Status, Statuses, successful_statuses
-from gostore.core.errors import ConfigError
+from gostore.core.errors import Timeout
 from gostore.launch.cluster_dir import RECORD
 
 _PUT_BACK = "If you still have the directories, put them back in place of the new, empty ones."
 
 
 def refuse_lost_masters(root: Path, statuses: Statuses) -> None:
-    """Raise :class:`ConfigError` if the nodes' reports prove that an existing cluster cannot elect a master."""
+    """Raise :class:`Timeout` if the nodes' reports prove that an existing cluster cannot elect a master.
+
+    The wait could only end with that class of error, and released programs catch it.
+    """
     replies = {name: status for name, status in successful_statuses(statuses).items() if "voting" in status}
     empty = [name for name, status in replies.items() if _is_empty(status)]
     if len(empty) == len(statuses):
-        raise ConfigError(
+        raise Timeout(
             f"{root}: the data directories of all nodes ({', '.join(empty)}) are missing or empty, so "
             f"`gostore recover` has no survivor to continue from. {_PUT_BACK} To start a new cluster, delete these "
             f"and {RECORD}, or choose another path"
         )
+    if not empty or len(replies) < len(statuses):  # A node that is slow to answer may have what the others lack.
+        return
     survivors = [status for name, status in replies.items() if name not in empty]
-    if len(replies) < len(statuses) or any(_may_find_master(status, empty, statuses) for status in survivors):
+    if any(_may_find_master(status, empty, statuses) for status in survivors):
         return
     lost = " ".join(f"--lost {name}" for name in empty)
-    raise ConfigError(
+    raise Timeout(
         f"{root}: the data directories of {', '.join(empty)} are missing or empty, so the masters' group has lost its "
         f"majority. {_PUT_BACK} Otherwise, see what the others can save: gostore recover --at {shlex.quote(str(root))} "
         f"{lost}"

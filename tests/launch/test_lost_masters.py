@@ -22,7 +22,7 @@ def make_cluster(path, nodes, lost, **settings):
 
 
 def refusal_of_launch(path):
-    with pytest.raises(gs.ConfigError, match="missing or empty") as raised, gs.launch(path=path):
+    with pytest.raises(gs.Timeout, match="missing or empty") as raised, gs.launch(path=path):
         pass
     return raised.value.message
 
