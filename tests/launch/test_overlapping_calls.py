@@ -151,3 +151,11 @@ def test_a_simulated_node_may_be_removed_twice_at_once():
     with gs.simulate(4, seed=1, db={"shards": 1}) as cluster:
         cluster.run(remove_twice(cluster))
         assert list(cluster.nodes) == ["n1", "n2", "n3"]
+
+
+@pytest.mark.parametrize("start", [lambda: gs.launch(Idle, 2), lambda: gs.simulate(2, seed=1, db={"shards": 1})])
+def test_the_handle_of_a_removed_node_can_be_shown(start):
+    with start() as cluster:
+        node = cluster.nodes["n2"]
+        node.remove_sync()
+        assert repr(node) == "<node n2: removed>"
