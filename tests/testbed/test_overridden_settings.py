@@ -1,8 +1,13 @@
 """A setting of ``add_node`` takes effect, or a notice says that it does not."""
 
+import os
+import subprocess
+import sys
+
 import pytest
 
 import gostore as gs
+from gostore.client import read_connection
 from gostore.system.notices import NOTICE_MARK
 
 OVERRIDDEN = {
@@ -55,3 +60,34 @@ def test_real_processes_compare_with_the_tokens_that_the_cluster_was_created_wit
         assert "ring.tokens_per_node = 128 has no effect" in capsys.readouterr().err
         notices = notices_of(cluster, capsys, ring={"tokens_per_node": 128}, tcp_port=1, host="127.0.0.1")
     assert [notice.split()[5] for notice in notices] == ["ring.tokens_per_node", "tcp_port"]
+
+
+def notices_of_command(cluster, name, arguments, **variables):
+    """Run a node from the command line until it is online, and return its notices."""
+    command = [sys.executable, "-m", "gostore", *arguments, "--data-dir", str(cluster.path.parent / name)]
+    with subprocess.Popen(command, env=os.environ | variables, stderr=subprocess.PIPE, text=True) as node:
+        try:
+            cluster.events.wait_for_sync(
+                "member",
+                where=lambda event: (event.data["member"], event.data["state"]) == (name, "online"),
+                timeout_s=300,
+            )
+        finally:
+            node.terminate()
+        return [line.removeprefix(NOTICE_MARK) for line in node.stderr if line.startswith(NOTICE_MARK)]
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_the_command_line_gives_a_notice_about_overridden_tokens(tmp_path):
+    settings = {"db": {"shards": 1}, "ring": {"tokens_per_node": 8, "replicas": 1}, "cls": {"masters_max": 1}}
+    notice = "ring.tokens_per_node = 32 has no effect: this cluster was created with 8\n"
+    with gs.launch(1, path=tmp_path / "store", **settings) as cluster:
+        add = ["add", "--at", str(cluster.path)]
+        assert notices_of_command(cluster, "a", [*add, "a"]) == []
+        assert notices_of_command(cluster, "b", [*add, "b", "--set", "ring.tokens_per_node=32"]) == [notice]
+        target = read_connection(cluster.path)
+        address = cluster._processes["n1"].address
+        node = ["node", "--name", "c", "--join", str(address)]
+        variables = {"GOSTORE_SECRET": target.secret, "GOSTORE_DB__SHARDS": "1", "GOSTORE_RING__TOKENS_PER_NODE": "32"}
+        assert notices_of_command(cluster, "c", node, **variables) == [notice]
