@@ -69,6 +69,11 @@ class Truth:
         self.faults = cut_off | self.stopped
         self.is_leaderless = snapshot["replication"] == "quorum"
         self.logs, self.leaders, self.lengths = logs_of(cluster, self.running, snapshot["shards"])
+        self.is_real = not hasattr(cluster, "sim")
+        for name in self.stopped:
+            if self.stopped[name] == "paused" and not self.is_real:
+                statuses = cluster._machines[name].app.db.own_shards()
+                self.lengths |= {(status["shard"], name): status["last_index"] for status in statuses}
         self.ring = gs.HashRing(dict.fromkeys({owners[0] for _, _, owners in snapshot["arcs"]}, 1), 3, 32)
         self.shares = Counter()
         for arc in self.ring.arcs():
@@ -108,6 +113,13 @@ class Truth:
             (one["shard"], node): lag for one in shards for node, lag in self.lags(one["shard"], one["holders"]).items()
         }
         return max((lag for replica, lag in lags.items() if self.must_show(*replica, lag)), default=0)
+
+    def is_paused_behind(self, shard, node, lag):
+        """Compare a lag with a paused node's log. The acknowledgements of a few entries may not have left the node."""
+        if self.stopped[node] != "paused" or (shard, node) not in self.lengths:  # A real process cannot be asked.
+            return self.stopped[node] == "paused" and self.is_real
+        lacking = max(self.logs[shard][leader].total() for leader in self.leaders[shard]) - self.lengths[shard, node]
+        return lacking <= lag <= lacking + 3
 
     def must_show(self, shard, node, lag):
         """A picture may omit one entry, and a few that a follower has, but does not yet know to be committed."""

@@ -160,7 +160,7 @@ class Table:
             elif not re.fullmatch(NAME, node := text.words):
                 remarks.append(text.words)
                 continue
-            assert not self.walls or node in self.side_at(text.x), f"wrong side: {node}"
+            assert not self.walls or node in {*self.side_at(text.x), *self.now.stopped}, f"wrong side: {node}"
             tiles[text.color][node] = text.words
         return tiles, remarks, end.words
 
@@ -177,12 +177,14 @@ class Table:
         owners = set(now.ring.owners(chunk.encode()))
         assert tiles[INK].keys() | tiles[ON_MARKER].keys() == self.stored[label], label
         assert tiles[ON_MARKER].keys() == self.new[label], label
-        assert not tiles[PAPER] | tiles[TROUBLE], label
+        assert not tiles[PAPER], label
+        assert not (self.columns and tiles[TROUBLE]), label
         assert tiles[MUTED].keys() <= (owners - now.stored_on(chunk)) | now.starting, label
         crosses = [(path[0] + 3.5, path[1] + 3.5) for path in self.reading.paths(stroke=DROP) if len(path) == 8]
         crossed = {
             name for name, x in self.columns.items() if any(math.dist((x, text.y - 4), at) < 1 for at in crosses)
         }
+        crossed |= tiles[TROUBLE].keys()  # A list strikes out the node's name.
         assert crossed <= (now.nodes.keys() - now.running) & (now.stored_on(chunk) | owners | now.erased), label
         former = (self.before.stored_on(chunk) | now.stored_on(chunk) | now.erased | owners) - self.stored[label]
         assert all(names_in(remark) <= former for remark in remarks), remarks
@@ -213,6 +215,10 @@ class Table:
         shard = int(text.words.split()[1])
         logs = now.logs[shard]
         tiles, remarks, end = self.take_tiles(text.y)
+        for node in tiles[TROUBLE].keys() & now.stopped.keys():
+            words = tiles[TROUBLE].pop(node)
+            assert words in (node, "old") or now.is_paused_behind(shard, node, int(words[1:])), f"wrong lag: {words}"
+            self.claims.counts["lags of paused nodes"] += words[0] == "−"
         copies = {node: words for color in (INK, ON_MARKER, PAPER, TROUBLE) for node, words in tiles[color].items()}
         assert copies.keys() <= logs.keys(), text.words
         assert tiles[PAPER].keys() <= now.leaders[shard], "wrong leader"
@@ -226,7 +232,9 @@ class Table:
             self.lags[shard, node] = lags[node]
             self.claims.counts["lags"] += 1
         for remark in remarks:
-            assert set(re.findall(r"−(\d+)", remark)) <= {str(lags[node]) for node in tiles[TROUBLE]}, "wrong lag"
+            for lag in map(int, re.findall(r"−(\d+)", remark)):
+                is_paused = any(now.is_paused_behind(shard, node, lag) for node in now.stopped)
+                assert is_paused or lag in [lags[node] for node in tiles[TROUBLE]], "wrong lag"
         if not self.is_limited:
             assert end in (f"{len(copies) - len(tiles[TROUBLE])} current", f"{len(copies)} of {now.wanted}", "?")
             return
@@ -235,6 +243,8 @@ class Table:
         directories = [path for path, own in now.directories.items() if own == shard]
         assert all(self.find(words, directories) for words in re.findall(PATH, caption.words)), caption.words
         assert all(int(count) <= len(directories) for count in re.findall(r"(\d+) directories", caption.words))
+        others = sum(now.directories[path.rpartition("/")[0] or "/"] != shard for path in now.files)
+        assert all(int(count) <= others for count in re.findall(r"look up (\d+)", caption.words))
         assert re.findall(r"needs (\d) cop", caption.words) in ([], [str(now.read_quorum)])
         for share in self.reading.take(lambda one: 12 < one.y - text.y < 18):
             side = self.side_at(share.x)
@@ -254,6 +264,8 @@ class Table:
 
     def claim(self, name, words):
         """Note what the words under "read via" promise and deny."""
+        if words.endswith("?") and not words.endswith("+?"):
+            words = f"perhaps {' '.join(self.nodes_of(words))}"
         certain, says_perhaps, unsure = words.removesuffix(" +?").partition("perhaps")
         is_open = words.endswith("+?") or (says_perhaps and not unsure)
         self.claims.counts["rows"] += 1
@@ -301,16 +313,24 @@ class Table:
             return self.find(path, now.change[:1]) and (verb, source or "") == now.change[1:]
 
         def is_behind(node, lag, leader, shard):
+            if node in now.stopped:
+                return now.is_paused_behind(int(shard), node, int(lag))
             is_leader = leader is None or leader in now.leaders[int(shard)]
             return is_leader and now.lags(int(shard), now.logs[int(shard)])[node] == int(lag)
 
         return {
             rf"({SUBJECT}) cannot be read": lambda subject: expect(subject, ""),
             rf"({SUBJECT}) can be read only through ({READERS})": expect,
-            rf"({SUBJECT}) can be read through ({READERS}), and perhaps": lambda *words: expect(*words, is_open=True),
+            rf"({SUBJECT}) can be read through ({READERS}), and perhaps through (?:{READERS})": lambda *words: expect(
+                *words, is_open=True
+            ),
+            rf"cached the path ({PATH}) from shard (\d)": lambda path, shard: (
+                "…" in path or now.directories[path.rpartition("/")[0] or "/"] == int(shard)
+            ),
+            "Every (?:running|online) node can read every file": lambda: expect(str(len(now.files)), "any node"),
             rf"({SUBJECT}) can be read through (any node)": expect,
             r"(\d+) files can be read through some nodes": lambda count: expect(count, "1 node", is_open=True),
-            rf"({SUBJECT}) can perhaps be read": lambda _: self.is_limited,
+            rf"({SUBJECT}) can perhaps be read(?: through (?:{READERS}))?": lambda _: self.is_limited,
             rf"(?:For ({SUBJECT}), s|S)ome of \w+ data is on no running node": has_no_data,
             rf"For ({SUBJECT}),": lambda _: self.is_limited,
             r"needs shards ([\d, and]+), whose": lambda _: len(now.sides) > 1,
@@ -373,6 +393,12 @@ class Table:
             r"(\d+) files? ha(?:s|ve) too few": lambda count: int(count) == count_files(short),
             r"(\d+) (?:chunk|file)s? ha(?:s|ve) only (\d) cop\w+ left": is_worst,
             r"(\d+) files? ha(?:s|ve) got a new copy": lambda count: int(count) == count_files(filter(new.get, new)),
+            r"(\d+) files? ha(?:s|ve) got (\d+) new copies": lambda count, copies: (
+                (int(count), int(copies)) == (count_files(filter(new.get, new)), made)
+            ),
+            rf"until ({NAMES}) (?:is|are) declared offline": lambda names: all(
+                name in now.faults and now.nodes[name] == "online" for name in names_in(names)
+            ),
             r"The repair has made (\d+) cop|(\d+) cop\w+ ha(?:s|ve) (?:moved|been made)": lambda a, b: (
                 int(a or b) == made
             ),
@@ -384,6 +410,6 @@ class Table:
             r"The nodes hold (\d+) to (\d+) chunks": lambda *span: (
                 [*map(int, span)] == [min(loads.values()), max(loads.values())]
             ),
-            r"Of its (\d+) shards": lambda count: int(count) == len(shards),
+            r"Of the (\d+) shards": lambda count: int(count) == len(shards),
             r"(\d+) ha(?:s|ve) too few copies": lambda count: int(count) == damaged,
         }

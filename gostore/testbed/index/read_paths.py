@@ -154,12 +154,14 @@ def _possible_servers(
     """Return the replicas that may answer a read, now or after an election."""
     holders = [node["name"] for node in snapshot["nodes"] if shard["shard"] in node.get("shards_held", ())]
     policy = snapshot.get("replication")
-    if policy not in ("raft", "primary_backup"):  # A user's policy may answer from a single, stale replica.
+    group = {one["name"]: one for one in snapshot.get("groups", ())}.get(f"shard {shard['shard']}")
+    if group is None or policy not in ("raft", "primary_backup"):  # A single, stale replica may answer.
         return list(_reaching(holders, possibly, holders, read_quorum or 1))
-    servers = list(_reaching(holders, possibly, holders, shard["needed"]))
+    # A former member may still hold a replica, but has no vote.
+    voters = [name for name in holders if name in (*shard["voters"], *group["voters"], *group["outgoing"])]
+    servers = list(_reaching(voters, possibly, voters, shard["needed"]))
     if policy == "primary_backup":  # A primary answers until it notices that it has lost its majority.
-        groups = (group for group in snapshot["groups"] if group["name"] == f"shard {shard['shard']}")
-        servers += [name for group in groups for name, one in group["replicas"].items() if one.get("role") == "leader"]
+        servers += [name for name, replica in group["replicas"].items() if replica.get("role") == "leader"]
     return servers
 
 

@@ -92,7 +92,7 @@ class Columns:
         return slots
 
     def _listed(self, row: Row) -> list[str]:
-        """Return the nodes that get a place in a list. Under a zone's title, a cross shows where a copy is lacking."""
+        """Return the nodes that get a place in a list. Under a title, they include those whose copy is unavailable."""
         crossed = row.nodes_with("down") if self._group_of else []
         nodes = in_order([*row.nodes_with(*TILE_MARKS), *crossed])
         return sorted(nodes, key=lambda node: row.marks[node] != "held")

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from gostore.core.plural import plural
 from gostore.testbed.index.records import Access
 from gostore.viz.graphs.replica_rows import ReplicaRows, Row
-from gostore.viz.graphs.wording import in_order, name_path
+from gostore.viz.graphs.wording import NAME_PX, fit, in_order, name_path
 from gostore.viz.status.headline import names_of
 from gostore.viz.status.node_news import NOT_ANSWERING
 
@@ -27,6 +27,8 @@ class Blocker(NamedTuple):
 
     row: Row
     directories: list[str]
+    lookups: int
+    """The number of files in other directories whose path cannot be looked up without this shard."""
 
 
 class ReadReport:
@@ -51,20 +53,25 @@ class ReadReport:
         """Return the shards that limit reads, the most harmful first."""
         directories: dict[int, set[str]] = {}
         paths: dict[int, set[str]] = {}
+        lookups: dict[int, set[str]] = {}
         for path, access in self._troubled.items():
             for shard, level in access.blockers:
                 held = directories.setdefault(shard, set())
                 if level is not None:
                     held.add(path.rsplit("/", level + 1)[0] or "/")
                 paths.setdefault(shard, set()).add(path)
+                if (shard, 0) not in access.blockers:
+                    lookups.setdefault(shard, set()).add(path)
 
         def rank(shard: int) -> tuple[int, ...]:
             is_possible = self.access(f"shard {shard}").is_possible
             own = paths[shard]
             return is_possible, own.isdisjoint(self._data.followed), -len(own & self.unreadable), -len(own)
 
-        order = sorted(paths, key=rank)
-        return [Blocker(self._data.shards[shard], in_order(directories[shard])) for shard in order]
+        return [
+            Blocker(self._data.shards[shard], in_order(directories[shard]), len(lookups.get(shard, ())))
+            for shard in sorted(paths, key=rank)
+        ]
 
     def read_via(self, name: str) -> list[str]:
         """Return the words for a row's readers, from the most explicit to the shortest."""
@@ -73,7 +80,8 @@ class ReadReport:
             return ["any node" if access.is_universal else "no node"]
         unsure = [f"perhaps {' '.join(in_order(access.unsure))}"] if 0 < len(access.unsure) <= NAMED_MAX else []
         if not access.readers:
-            return [*unsure, "perhaps"]
+            side = [f"{side_name(access.unsure)}?"] if self._is_side(access.unsure) else []
+            return [*unsure, *(f"{' '.join(in_order(access.unsure))}?" for _ in unsure), *side, "perhaps"]
         certain = list(self._names_for(access))
         if not access.unsure:
             return certain
@@ -121,19 +129,21 @@ class ReadReport:
         sentences = [] if self._troubled else [f"{self._subject(self._names)} can be read through any node."]
         if stuck := sorted(in_order(self.unreadable), key=lambda name: name not in self._data.followed):
             sentences += [f"{self._subject(stuck)} cannot be read.", self._explain(stuck)]
-        groups: dict[tuple[tuple[str, ...], bool], list[str]] = {}
+        groups: dict[tuple[tuple[str, ...], tuple[str, ...]], list[str]] = {}
         for name, access in self._troubled.items():
             if access.readers:
-                groups.setdefault((access.readers, bool(access.unsure)), []).append(name)
+                groups.setdefault((access.readers, access.unsure), []).append(name)
         if len(groups) > GROUPS_MAX:
             sentences.append(f"{self._subject(list(chain(*groups.values())))} can be read through some nodes.")
             groups = {}
-        for (readers, is_unsure), names in groups.items():
+        for (readers, others), names in groups.items():
             nodes = self._list(readers)
-            how = f"through {nodes}, and perhaps others" if is_unsure else f"only through {nodes}"
+            how = f"through {nodes}, and perhaps through {self._list(others)}" if others else f"only through {nodes}"
             sentences.append(f"{self._subject(names)} can be read {how}.")
         if unsure := [name for name, access in self._troubled.items() if access.is_possible and not access.readers]:
-            sentences += [f"{self._subject(unsure)} can perhaps be read.", self._explain_doubt(unsure[0])]
+            hopes = {self.access(name).unsure for name in unsure}
+            where = f" through {self._list(*hopes)}" if len(hopes) == 1 and all(hopes) else ""
+            sentences += [f"{self._subject(unsure)} can perhaps be read{where}.", self._explain_doubt(unsure[0])]
         return sentences
 
     def _explain(self, stuck: Sequence[str]) -> str:
@@ -157,7 +167,7 @@ class ReadReport:
         shards = [self.access(name) for name in in_order({f"shard {shard}" for shard, _ in blockers})]
         if shards and not set.intersection(*({*one.readers, *one.unsure} for one in shards)):
             numbers = names_of(in_order({str(shard) for shard, _ in blockers}))
-            return f"{{its}} path needs shards {numbers}, whose majorities are on different sides"
+            return f"{{its}} lookup needs shards {numbers}, whose majorities are on different sides"
         if any(level != 0 for _, level in blockers):
             return "no side has both {its} data and the shards that {its} path needs"
         if blockers:
@@ -171,9 +181,23 @@ class ReadReport:
             return "A node has not answered."
         if any(access.is_possible and not access.readers for access, _ in shards):
             return "A shard has enough copies, but has yet to serve requests."
-        if any(level != 0 for _, level in shards) or name.startswith("<"):
+        for shard, level in reversed(blockers):
+            if level:
+                entry = fit(name.rsplit("/", level)[0], NAME_PX / 2)
+                return f"A node can read only if it has cached the path {entry} from shard {shard}."
+        if any(level is None for _, level in shards) or name.startswith("<"):
             return "A node can read only if it has cached the path."
         return "That depends on replicas that may be out of date."
+
+    def assurance(self) -> str:
+        """Say that the list may be incomplete, or else that the faults in force keep nobody from reading."""
+        cluster = self._scene.cluster
+        if not self._scene.graph.graph["complete"]:
+            return "Some files may be missing from this list."
+        if self.has_trouble or self.is_limited or not self._scene.faults:
+            return ""
+        nodes = "online" if cluster.named("starting", "joining") else "running"
+        return f"Every {nodes} node can read every {self._data.noun}."
 
     def tell_shards(self) -> str:
         """Return a sentence on the shards that nobody can read, if that harms no file."""
