@@ -14,7 +14,7 @@ from gostore.testbed.index.records import Access
 from gostore.viz.graphs.replica_rows import ReplicaRows, Row
 from gostore.viz.graphs.wording import NAME_PX, fit, in_order, name_path
 from gostore.viz.status.headline import names_of
-from gostore.viz.status.node_news import NOT_ANSWERING
+from gostore.viz.status.state import NOT_ANSWERING
 
 NAMED_MAX: Final = 4
 GROUPS_MAX: Final = 2

@@ -7,15 +7,16 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from gostore.viz.status.state import DisplayState
+from gostore.trace.rumour import is_decision
+from gostore.viz.status.state import NOT_ANSWERING, DisplayState
 
-FAULTS: Final = ("down", "stopped", "paused", "cut off", "failed")
+FAULTS: Final = ("down", "stopped", "paused", "cut off", "failed", NOT_ANSWERING)
 """The states in which a node is out of service."""
-NOT_ANSWERING: Final = "not answering"
-"""The word for a node that should answer this program, but has not."""
 REMOVED: Final = "removed"
 JOINED: Final = "joined"
 BACK: Final = "back"
+TOGETHER_S: Final = 0.5
+"""Faults within this time count as simultaneous."""
 
 
 class NodeNews(NamedTuple):
@@ -38,12 +39,9 @@ def node_news(now: DisplayState, earlier: DisplayState | None = None) -> dict[st
     for name, state in now.states.items():
         node = now.node(name)
         fault = state if state in FAULTS and node["state"] != "left" else ""
-        # A running process that was declared offline counts as joining, but a frozen one does not try to.
-        is_frozen = state == "joining" and node["state"] == "offline"
-        if node.get("stale") and (state in ("online", "suspected") or is_frozen):
+        if node.get("stale") and state in ("online", "suspected"):
             fault = NOT_ANSWERING
-        shown = fault if is_frozen and fault else state
-        news[name] = NodeNews(shown, fault, _change_of(name, fault or state, earlier))
+        news[name] = NodeNews(state, fault, _change_of(name, fault or state, earlier))
     removed = (name for name in earlier.states if name not in now.states)
     return news | dict.fromkeys(removed, NodeNews(REMOVED, "", REMOVED))
 
@@ -52,6 +50,25 @@ def outages(moment: DisplayState) -> dict[str, str]:
     """Return the word for each node that the cluster has lost. In a partition without a majority, no side is lost."""
     faults = {name: one.fault for name, one in node_news(moment).items() if one.fault}
     return {name: fault for name, fault in faults.items() if not (moment.is_split and fault == "cut off")}
+
+
+def fault_times_s(moment: DisplayState) -> dict[str, float]:
+    """Return when each lost node has failed, as far as the injected faults tell."""
+    faults = {name: moment.past.blow(name) for name in outages(moment)}
+    return {name: moment.past.seconds(fault) for name, fault in faults.items() if fault is not None}
+
+
+def latest_losses(moment: DisplayState) -> list[str]:
+    """Return the nodes that the latest faults have taken off the ring, unless another has joined or left since."""
+    times_s = fault_times_s(moment)
+    earlier = {name for name, time_s in times_s.items() if time_s <= max(times_s.values()) - TOGETHER_S}
+    lost = [name for name in outages(moment) if moment.node(name)["state"] == "offline" and name not in earlier]
+    for decision in filter(is_decision, reversed(moment.past.events)):
+        if decision.data["member"] in lost:
+            break
+        if decision.data["state"] in ("joining", "left"):
+            return []
+    return lost
 
 
 def _change_of(name: str, word: str, earlier: DisplayState) -> str:

@@ -114,10 +114,28 @@ def test_two_faults_are_told_before_and_after_the_master_has_noticed(start, word
         assert (story.startswith(f"n5 is {word}, so"), story.endswith("n6 is down.")) == (True, True)
 
 
-def test_a_ring_that_is_opened_after_a_crash_names_it(start):
+@pytest.mark.parametrize("crashes", [["n5"], slow(["n6", "n5"])])
+def test_a_ring_that_is_opened_after_a_crash_marks_the_copies_of_the_latest_one(start, crashes):
+    ring = start(6)
+    for name in crashes:
+        ring.harm([name], "down")
+        ring.cluster.sleep_sync(4)
+    before = ring.before
+    ring.open()
+    ring.before = before
+    assert ring.check().startswith("n5 is down, so ")
+    with closing(ring.cluster.view(["ring"])) as board:
+        assert board.picture["pane_answers"] == [f"ring: {RingPicture(ring.view._scene()).answer[0]}"]
+    ring.begin_episode()
+    ring.cluster.add_node_sync()
+    assert ring.check(1).startswith("n7 has joined, so ")
+
+
+def test_a_ring_that_is_opened_after_a_crash_and_a_join_only_names_the_crash(start):
     ring = start(4)
     ring.harm(["n4"], "down")
     ring.cluster.sleep_sync(4)
+    ring.cluster.add_node_sync()
     ring.open()
     story = ring.check()
     assert (story.startswith("n4 is down. "), "n4 is not on the ring." in story) == (True, True)

@@ -5,6 +5,8 @@ from contextlib import ExitStack, closing
 import pytest
 
 import gostore as gs
+from gostore.viz.cluster.networkx_graph import ClusterGraph
+from gostore.viz.cluster.view_model import cluster_picture
 from gostore.viz.status.headline import story_of
 from gostore.viz.status.node_names import brief_zones
 from gostore.viz.status.state import moment_of
@@ -46,6 +48,14 @@ def test_the_zone_of_a_single_node_and_a_silent_zone_are_named_below_the_headlin
     assert "Zone a consists of n1." in story_of(moment("abcdef", n1=DOWN))["more"]
     silent = moment("abc", n1={"stale": True}, n4={"stale": True})
     assert story_of(silent)["more"].startswith("Zone a is not answering.")
+
+
+def test_a_frozen_node_is_not_called_joining_anywhere():
+    picture = cluster_picture(ClusterGraph(moment(n1=FROZEN).snapshot))
+    assert picture["nodes"][0]["state"] == "not answering"
+    assert "joining" not in repr(picture)
+    assert story_of(moment(), moment(n1=FROZEN))["head"] == "n1 is back."
+    assert moment(n1=FROZEN | {"stale": False}).states["n1"] == "joining"
 
 
 def test_a_failover_is_not_complete_while_a_paused_node_is_unnoticed():

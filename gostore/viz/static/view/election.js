@@ -66,7 +66,7 @@ class Election {
 
   drawRow(one, cell, row, shown) {
     const state = this.states.get(cell.id);
-    const silent = ["down", "stopped", "paused", "cut off"].includes(state);
+    const silent = ["down", "stopped", "paused", "cut off", "not answering"].includes(state);
     put(one.element, { "data-look": silent ? "gone" : cell.look, title: cell.title });
     one.element.style.setProperty("--c", this.colorOf(cell.id));
     say(one.role, silent ? state : ROLES[cell.look] ?? "follower");

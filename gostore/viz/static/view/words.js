@@ -16,6 +16,7 @@ const WORDS = {
   stopped: ["stopped", "The node has shut down gracefully, after handing over its data."],
   starting: ["starting", "The node has started and is reading its disk, before it joins the cluster."],
   paused: ["paused", "The node's process is suspended: it runs no code and sends no replies until it is resumed."],
+  silent: ["not answering", "The node's process exists, but sends no replies, and the members have declared it offline."],
   arriving: ["joining", "The node is joining or rejoining the cluster, and receives its share of the data."],
   departing: ["leaving", "The node is leaving the cluster, and hands over its data first."],
   master: ["master", glossary("master", "A dotted circle marks the master.")],
@@ -61,7 +62,7 @@ const WORDS = {
 };
 
 // Maps each displayed node state to the key of its explanation in WORDS.
-const STATE_WORDS = { online: "online", starting: "starting", joining: "arriving", "cut off": "cut", suspected: "suspect", paused: "paused", leaving: "departing", down: "gone", stopped: "stopped" };
+const STATE_WORDS = { online: "online", starting: "starting", joining: "arriving", "cut off": "cut", suspected: "suspect", "not answering": "silent", paused: "paused", leaving: "departing", down: "gone", stopped: "stopped" };
 
 // Make a click or Enter on the element explain `term`. `about` names the topic of an additional "why?" explanation.
 function learn(element, term, about = "") {
