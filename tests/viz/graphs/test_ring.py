@@ -98,7 +98,7 @@ def test_a_join_leads_with_its_share_beside_an_even_one_and_then_counts_copies(s
     assert f"An even share is 1/{nodes + 1} = " in story
     assert "Each key has 3 copies, so" in story
     texts = ring.readings()[0].texts
-    losses = [tenths(text.words) for text in texts if text.words.startswith("−")]
+    losses = [tenths(text.words) for text in texts if text.words.startswith(("−", "sum −"))]
     assert -sum(losses) == tenths(re.search(r"(\S+ %) of the keys", story)[1]) * (nodes >= 3)
 
 
