@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import math
 import re
-from itertools import combinations, pairwise
+from itertools import combinations
 
 import pytest
 
 from gostore.viz.graphs.sketch import ACCENT
-from gostore.viz.palette import DROP, GONE
+from gostore.viz.palette import DROP, GONE, LINE
 from tests.support.sketch_oracle import NAME, NAMES, check_words, names_in
 
 TIME = r"[\d.]+ m?s\b"
@@ -27,6 +27,15 @@ FAULT_KINDS = {
     "is cut off": {"partition", "isolate"},
     "resumes": {"resume"},
 }
+SINGULARS = {
+    "crash": "crashes",
+    "lose power": "loses power",
+    "lose their disks": "loses its disk",
+    "are paused": "is paused",
+    "are cut off": "is cut off",
+}
+FAILURE = rf"(?:master )?({NAMES}|zone \S+|\d+ nodes) ({'|'.join([*SINGULARS, *SINGULARS.values()])})"
+TOGETHER_S = 0.1
 
 
 class LoopTimes:
@@ -95,13 +104,17 @@ def check_durations(reading, times):
     true_s = next((found for found in explanations if None not in found), None)
     assert true_s, f"wrong duration: {[[text.words for text in row[:2]] for row in rows]} against {moments}"
     assert true_s == sorted(true_s), "wrong order"
-    check_bars(reading, rows, true_s)
+    check_bars(reading, rows, true_s, member, times)
 
     last_s = delays[rows[-1][1].words.split()[0]]
     count = len(rows)
     for text in reading.take_matching(rf"\+?{TIME}"):  # Without a sign, it is the end of the curve's axis.
         delay_s = delays[nearest(discs, (text.x, text.y - 18))] if text.words[0] == "+" else last_s
         assert is_time(text.words, delay_s), f"wrong duration: {text.words} instead of {delay_s}"
+        count += 1
+    for text in reading.take_matching(f"≤ {TIME}"):
+        delay_s = max(delays[name] for name, (x, _) in discs.items() if abs(x - text.x) < 1 and name in delays)
+        assert is_time(text.words[2:], delay_s), f"wrong duration: {text.words} instead of {delay_s}"
         count += 1
     for name, words in re.findall(rf"({NAME}) heard it [^,.]*, after ({TIME})", reading.story):
         assert is_time(words, delays[name]), f"wrong duration: {words} instead of {delays[name]}"
@@ -119,6 +132,8 @@ def check_age(words, age_s, slack_s):
 def moments_of(words, times, decision, decided_s, delays):
     """Return the times at which a row of the timeline was true."""
     member = decision.data["member"]
+    if re.fullmatch(FAILURE, words):
+        return sorted((time_s for time_s in failures_of(words, times) if time_s <= decided_s), reverse=True)
     name, rest = re.fullmatch(rf"(?:master )?({NAME}|the network) (.*)", words).groups()
     if rest.startswith("declares"):
         assert (name, rest) == (decision.node, f"declares {member} {decision.data['state'].replace('left', 'gone')}")
@@ -148,17 +163,45 @@ def moments_of(words, times, decision, decided_s, delays):
     return sorted({time_s for time_s, _ in found if time_s <= decided_s}, reverse=True)
 
 
-def check_bars(reading, rows, true_s):
-    """Check that each labelled bar spans the wait before its row, on the scale of the line beneath it."""
+def failures_of(words, times):
+    """Return the nodes that a row such as "zone z2 crashes" may stand for, by the time at which the first failed."""
+    subject, verb = re.fullmatch(FAILURE, words).groups()
+    faults = [pair for pair in times.of("fault") if pair[1].data["fault"] in FAULT_KINDS[SINGULARS.get(verb, verb)]]
+    named = set(times.cluster.nodes_in(subject[5:])) if subject.startswith("zone ") else names_in(subject)
+    found = {}
+    for start_s, first in faults:
+        hit = [names_in(str(one.data["arguments"])) for time_s, one in faults if 0 <= time_s - start_s <= TOGETHER_S]
+        together = set().union(*hit)
+        if named <= together and named & names_in(str(first.data["arguments"])):
+            found[start_s] = named
+        elif not named and len(together) >= int(subject.split()[0]):
+            found[start_s] = together
+    return found
+
+
+def check_bars(reading, rows, true_s, member, times):
+    """Check that each labelled bar spans the wait for its row, on the scale of the line beneath it.
+
+    The failure of a node that is neither the news nor a master begins no wait.
+    """
     rects = [one for one in reading.elements if one.tag == "rect" and one.get("fill") in (GONE, ACCENT)]
-    for row, span in zip(rows[1:], pairwise(true_s), strict=True):
-        bars = [one for one in rects if 0 < row[0].y - float(one.get("y")) < 12]
+    starts_s = []
+    for row, time_s in zip(rows, true_s, strict=True):
+        bars = [one for one in rects if 0 < float(one.get("y")) + float(one.get("height")) - row[0].y < 6]
         assert len(bars) == len(row[2:]), "a bar lacks its label"
         for bar in bars:
-            ((left, _, right, _),) = (line for line in reading.paths() if len(line) == 4 and 0 < line[1] - row[0].y < 4)
-            start, end = (left + (right - left - 2) * (one - true_s[0]) / (true_s[-1] - true_s[0] or 1) for one in span)
+            ((left, _, right, _),) = (line for line in reading.paths() if len(line) == 4 and 0 < line[1] - row[0].y < 6)
+            scale = (right - left - 2) / (true_s[-1] - true_s[0] or 1)
+            spans = [(left + scale * (one - true_s[0]), max(scale * (time_s - one), 2)) for one in starts_s]
             drawn = float(bar.get("x")), float(bar.get("width"))
-            assert drawn == pytest.approx((start, max(end - start, 2)), abs=0.3), "wrong bar"
+            assert any(drawn == pytest.approx(span, abs=0.3) for span in spans), "wrong bar"
+        words = row[1].words
+        victims = failures_of(words, times)[time_s] if re.fullmatch(FAILURE, words) else {member}
+        masters = {one.node for at_s, one in times.of("raft_leader", group="masters") if at_s <= time_s}
+        if words.startswith("master ") or (member in victims and not re.match(r"\d", words)):
+            starts_s = [time_s]
+        elif len(victims) > 1 and victims & {member, *masters}:  # The row does not say whether it has the master.
+            starts_s.append(time_s)
 
 
 def nearest(discs, point):
@@ -166,8 +209,8 @@ def nearest(discs, point):
 
 
 def is_set(words, names, everybody):
-    """Return whether words such as "all but n4" or "n1, n2 and 3 more" describe a set of nodes."""
-    if words.startswith("all but"):
+    """Return whether words such as "all nodes except n4" or "n1, n2 and 3 more" describe a set of nodes."""
+    if words.startswith("all nodes except"):
         return names == everybody - names_in(words)
     if match := re.fullmatch(r"(all )?(\d+) nodes?", words):
         return len(names) == int(match[2]) and (not match[1] or names == everybody)
@@ -182,6 +225,15 @@ def check_gossip(reading, now, before):
         check_beliefs(reading, now, before)
 
 
+def is_belief(sentence, believers, alive, everybody):
+    who, whom, others = re.fullmatch(r"(.*) believes? (.*) to be alive(?:, but not (.*))?", sentence).groups()
+    if not is_set(who, believers, everybody):
+        return False
+    if whom == "each other":
+        return believers == alive and is_set(others or "", everybody - alive, everybody)
+    return believers == alive if whom == "only itself" else is_set(whom, alive, everybody)
+
+
 def check_beliefs(reading, now, before):
     beliefs = now.snapshot["beliefs"]
     everybody = set(now.nodes)
@@ -190,14 +242,13 @@ def check_beliefs(reading, now, before):
         for a in beliefs
     }
     groups = [({a for a in alive if alive[a] == alive[one]}, alive[one]) for one in alive]
-    for heading in reading.take_matching("who"):
-        cells = sorted(reading.take(lambda text, y=heading.y: text.y > y), key=lambda text: (text.y, text.x))
-        rows = [(who.words, whom.words) for who, whom in zip(cells[::2], cells[1::2], strict=True)]
-        for who, whom in rows:
-            is_true = any(is_set(who, a, everybody) and is_set(whom, b, everybody) for a, b in groups)
-            assert is_true or whom == "other sets of nodes", f"wrong beliefs: {who}, {whom}"
-        assert len(rows) == min(len({frozenset(names) for names in alive.values()}), 4)
-    assert ("who" in reading.words) == bool(beliefs)
+    rule_y = max((line[1] for line in reading.paths(stroke=LINE) if len(line) == 4), default=math.inf)
+    lines = sorted(reading.take(lambda text: text.y > rule_y), key=lambda text: text.y)
+    sentences = re.findall(r"\w[^.]*", " ".join(text.words for text in lines).replace("All ", "all "))
+    assert len(sentences) == min(len({frozenset(names) for names in alive.values()}), 4)
+    for sentence in sentences:
+        if not re.fullmatch(r"\d+ more nodes have other beliefs", sentence):
+            assert any(is_belief(sentence, *group, everybody) for group in groups), f"wrong beliefs: {sentence}"
 
     discs = {name: (x + w / 2, y + h / 2) for _, name, x, y, w, h in reading.layout["targets"]}
     assert discs.keys() == everybody
@@ -244,13 +295,14 @@ def check_rumour(reading, now, before):
         if (event.data["member"], event.data["state"]) == (member, state) and event.data["epoch"] >= epoch:
             reports.setdefault(event.node, event)
     parents = {name: event.data["path"][-2] for name, event in reports.items() if event is not decision}
-    running = {name for name in now.nodes if now.faults.get(name) != "down"}
+    running = {name for name in now.nodes if now.faults.get(name) not in ("down", "paused")}
     missed = running - reports.keys()
     total = len(reports) + len(missed)
 
     _, rows = take_timeline(reading)
     assert reports[rows[-1][1].words.split()[0]].time_s == max(event.time_s for event in reports.values())
-    victims = {name for row in rows for name in names_in(row[1].words) if row[1].words.endswith(tuple(FAULT_KINDS))}
+    subjects = [match[1] for row in rows if (match := re.fullmatch(FAILURE, row[1].words))]
+    victims = {subject for subject in subjects if re.fullmatch(NAME, subject)}
     hollow = [one for one in reading.elements if one.get("stroke-dasharray") and one.tag == "rect"]
     boxed = [
         [float(one.get(a)) + float(one.get(b)) / 2 for a, b in (("x", "width"), ("y", "height"))] for one in hollow
@@ -262,7 +314,7 @@ def check_rumour(reading, now, before):
     unlisted = sum(int(text.words.split()[1]) for text in reading.take_matching(r"\+ \d+ more"))
     assert (listed <= absent, len(listed) + unlisted) == (True, len(absent)), (listed, absent)
     check_tree(reading, parents, reports.keys())
-    reading.take_matching(rf"\+?{TIME}|0")
+    reading.take_matching(rf"(\+|≤ )?{TIME}|0")
     has_curve = "nodes that have heard" in reading.words
     assert total >= 8 or not has_curve
     assert [text.words for text in reading.take_matching(r"\d+")] == [str(total)] * has_curve
@@ -284,19 +336,14 @@ def check_rumour(reading, now, before):
         rf"({NAME}) has replaced ({NAME}) as the master": lambda new, old: (
             new == decision.node != old and (old in deciders or now.faults)
         ),
-        rf"declared ({SOME}) offline. This is the latest of (\d+) decisions": lambda words, count: is_set(
-            words, set(latest_offline(decisions)[: int(count)]), running
+        rf"Other news: ({SOME}) (?:is|are) offline": lambda words: all(
+            now.nodes[name] == "offline" and name != member for name in names_in(words)
         ),
         rf"({NAMES})(?: and \d+ more)? still (?:suspects? {member}|believes? {member} to be (\w+))": (
             lambda names, belief: all(beliefs[name][member] == (belief or "suspect") for name in names_in(names))
         ),
     }
     check_words(reading.rest(), now, before, claims)
-
-
-def latest_offline(decisions):
-    """Return the members that have been declared offline, the latest first."""
-    return list(dict.fromkeys(one.data["member"] for one in reversed(decisions) if one.data["state"] == "offline"))
 
 
 def check_tree(reading, parents, informed):

@@ -1,6 +1,7 @@
 """The timeline of a rumour: its cause, the first suspicion, any election, the decision, and the last node to hear it.
 
-Each row is an event. Its bar is the wait since the row before, to scale, and is labelled with what was awaited.
+Each row is an event. Its bar is the wait that the event has ended, to scale, and is labelled with what was awaited.
+The other failures of the episode have rows too, which neither begin nor end a wait.
 """
 
 from __future__ import annotations
@@ -9,8 +10,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gostore.trace.followed_write import format_duration
 from gostore.viz.graphs.sketch import ACCENT, Box, Sketch
-from gostore.viz.graphs.wording import fit
+from gostore.viz.graphs.wording import first_fitting, fit, in_order
 from gostore.viz.palette import GONE, INK, LINE, MUTED
+from gostore.viz.status.headline import named_zones, names_of
+from gostore.viz.status.node_names import zone_label
 from gostore.viz.status.recent_events import affected_nodes, is_healed
 from gostore.viz.status.state import ARRIVING
 from gostore.viz.svg_text import TROUBLE, text_px
@@ -23,15 +26,20 @@ if TYPE_CHECKING:
 ROW_PX: Final = 18
 TIME_PX: Final = 42
 BAR_PX_MIN: Final = 120
-"""With less room beside the labels, each bar is drawn behind its label."""
+"""With less room beside the labels, each bar is drawn beneath its label."""
+TOGETHER_S: Final = 0.1
+"""Failures of one kind share a row if they follow the first of them within this time."""
+OTHER_ROWS_MAX: Final = 2
+VICTIMS_NAMED_MAX: Final = 2
 
+# The predicate for one node, and for several.
 _FAILURES: Final = {
-    "kill": "crashes",
-    "power_cut": "loses power",
-    "lose_disk": "loses its disk",
-    "pause": "is paused",
-    "isolate": "is cut off",
-    "partition": "is cut off",
+    "kill": ("crashes", "crash"),
+    "power_cut": ("loses power", "lose power"),
+    "lose_disk": ("loses its disk", "lose their disks"),
+    "pause": ("is paused", "are paused"),
+    "isolate": ("is cut off", "are cut off"),
+    "partition": ("is cut off", "are cut off"),
 }
 # What a bar waits for, in the longest wording that fits.
 _PROBE: Final = ("a probe to go unanswered", "a failed probe", "a probe")
@@ -42,12 +50,12 @@ _GOSSIP: Final = ("the gossip to spread", "the gossip")
 
 
 class Step(NamedTuple):
-    """One row. ``victim`` is the node that fails in it."""
+    """One row. ``victims`` are the nodes that fail in it."""
 
     event: Event
     words: str
     awaited: tuple[str, ...] = ()
-    victim: str = ""
+    victims: tuple[str, ...] = ()
 
 
 class Timeline:
@@ -65,10 +73,11 @@ class Timeline:
         elif rumour.state in (*ARRIVING, "online"):
             steps = self._find_return(rumour.member)
         steps += self._find_election(steps)
+        steps += self._find_other_failures(steps)
         awaited = _TIMEOUT if rumour.state == "offline" else _JOIN
         words = f"{decision.node} declares {rumour.member} {'gone' if rumour.state == 'left' else rumour.state}"
         steps.sort(key=lambda step: self._past.clock.order(step.event))
-        self.steps = [*map(self._name_master, steps), Step(decision, words, awaited)]
+        self.steps = [*self._merge_failures(steps), Step(decision, words, awaited)]
         for last in rumour.arrivals[1:][-1:]:
             words = f"{last.node} is the {'last' if is_complete else 'latest'} to hear"
             self.steps.append(Step(last.event, words, _GOSSIP))
@@ -89,7 +98,7 @@ class Timeline:
         silencing = [fault for fault in faults if _silences(fault, member, self._decision.node)]
         lasting = [fault for fault in silencing if not any(_ends(one, fault) for one in faults[faults.index(fault) :])]
         chosen = lasting[:1] or silencing[-1:]
-        return [Step(fault, f"{member} {_FAILURES[fault.data['fault']]}", victim=member) for fault in chosen]
+        return [Step(fault, "", victims=(member,)) for fault in chosen]
 
     def _find_detection(self, member: str) -> list[Step]:
         """Return a member's failure and its first suspicion, as far as they are known."""
@@ -134,10 +143,49 @@ class Timeline:
         failure = self._find_failure(former) if former not in ("", self._rumour.member) else []
         return [*failure, Step(won, f"{won.node} is elected master", _VOTES)]
 
-    def _name_master(self, step: Step) -> Step:
-        return (
-            step._replace(words=f"master {step.words}") if step.victim and step.victim == self.former_master else step
-        )
+    def _find_other_failures(self, causes: list[Step]) -> list[Step]:
+        """Return the failures of further nodes that belong to the episode, or were undecided when it began."""
+        scene = self._scene
+        if self._rumour.state != "offline" or scene.is_old_news:
+            return []
+        start = causes[0].event if causes else self._decision
+        earlier = [one for one in scene.decisions if self._past.precedes(one, start)]
+        states = {one.data["member"]: one.data["state"] for one in sorted(earlier, key=self._past.clock.order)}
+        others = in_order(scene.faults.keys() - {self._rumour.member, self.former_master})
+        recent = [name for name in others if name in scene.changed or states.get(name) != "offline"]
+        return [step for name in recent for step in self._find_failure(name)]
+
+    def _merge_failures(self, steps: list[Step]) -> list[Step]:
+        """Join simultaneous failures, give each failure its words, and keep only the latest of the unrelated ones."""
+        merged: list[Step] = []
+        for step in steps:
+            if merged and self._fail_together(merged[-1], step):
+                merged[-1] = merged[-1]._replace(victims=merged[-1].victims + step.victims)
+            else:
+                merged.append(step)
+        omitted = [step for step in merged if self._is_unrelated(step)][:-OTHER_ROWS_MAX]
+        kept = [step for step in merged if step not in omitted]
+        return [step._replace(words=self._tell_failure(step)) if step.victims else step for step in kept]
+
+    def _fail_together(self, first: Step, second: Step) -> bool:
+        if not (first.victims and second.victims) or first.event.data["fault"] != second.event.data["fault"]:
+            return False
+        return self._past.clock.between(first.event, second.event) <= TOGETHER_S
+
+    def _is_unrelated(self, step: Step) -> bool:
+        """Return whether a step is a failure, but neither that of the rumour's subject nor of the former master."""
+        return bool(step.victims) and {self._rumour.member, self.former_master}.isdisjoint(step.victims)
+
+    def _tell_failure(self, step: Step) -> str:
+        singular, several = _FAILURES[step.event.data["fault"]]
+        names = in_order(step.victims)
+        if len(names) == 1:
+            return f"master {names[0]} {singular}" if names[0] == self.former_master else f"{names[0]} {singular}"
+        cluster = self._scene.cluster
+        zones = list(named_zones(cluster, dict.fromkeys(names, singular)))
+        if len(zones) == 1 and all(cluster.zones.get(name) == zones[0] for name in names):
+            return f"zone {zone_label(zones[0])} {singular}"
+        return f"{names_of(names)} {several}" if len(names) <= VICTIMS_NAMED_MAX else f"{len(names)} nodes {several}"
 
     def _tell_age(self) -> str:
         """Return the age of the decision, so coarsely that an idle picture seldom changes."""
@@ -156,30 +204,38 @@ class Timeline:
         has_waits = len(self.steps) > 1 and box.right - wait_x >= text_px("waiting for")
         if has_waits:
             sketch.text(wait_x + 2, box.top + ROW_PX / 2, "waiting for", MUTED)
+        before = None
         for number, step in enumerate(self.steps):
             y = box.top + ROW_PX * (number + 1.5)
             time = _format_time(times_s[number], times_s[-1]) if clock.has_durations else f"{number + 1}."
             sketch.text(words_x - 6, y, time, MUTED, "end")
-            sketch.text(words_x, y, fit(step.words, box.right - words_x), TROUBLE if step.victim else INK)
-            if step.victim:
-                sketch.target("node", step.victim, Box(words_x, y - 8, words_x + text_px(step.words), y + 8))
-            if has_waits and number and step.awaited:
-                shares = [time_s / (times_s[-1] or 1) for time_s in times_s[number - 1 : number + 1]]
-                _draw_wait(sketch, Box(wait_x, y - 5, box.right, y + 5), step, shares if clock.has_durations else [])
+            sketch.text(words_x, y, fit(step.words, box.right - words_x), TROUBLE if step.victims else INK)
+            if len(step.victims) == 1:
+                sketch.target("node", step.victims[0], Box(words_x, y - 8, words_x + text_px(step.words), y + 8))
+            if has_waits and before and step.awaited:
+                self._draw_wait(sketch, Box(wait_x, y - 5, box.right, y + 5), before, step)
+            if not self._is_unrelated(step):
+                before = step
 
-
-def _draw_wait(sketch: Sketch, row: Box, step: Step, shares: list[float]) -> None:
-    """Write what a step has waited for, and draw its bar between two shares of the whole time, if there are any."""
-    label = next((words for words in step.awaited if text_px(words) <= row.right - row.left - 2), step.awaited[-1])
-    track = row._replace(left=row.left + text_px(_TIMEOUT[0]) + 12)
-    is_beside = track.right - track.left >= BAR_PX_MIN
-    track = track if is_beside else Box(row.left, row.top - 2, row.right, row.bottom + 2)
-    sketch.text(row.left + 2, (row.top + row.bottom) / 2, label, MUTED if is_beside else INK)
-    if shares:
-        start, end = (track.left + share * (track.right - track.left - 2) for share in shares)
+    def _draw_wait(self, sketch: Sketch, row: Box, before: Step, step: Step) -> None:
+        """Write what a step has waited for since an earlier one, and draw its bar if the nodes share a clock."""
+        clock = self._past.clock
+        labels = step.awaited
+        if not clock.has_durations and before.event.node == step.event.node:  # One node's own clock is reliable.
+            wait = format_duration(clock.between(before.event, step.event))
+            labels = (*(f"{words} ({wait})" for words in labels), wait)
+        sketch.text(row.left + 2, (row.top + row.bottom) / 2, first_fitting(labels, row.right - row.left - 2), MUTED)
+        if not clock.has_durations:
+            return
+        track = row._replace(left=row.left + text_px(_TIMEOUT[0]) + 12)
+        if track.right - track.left < BAR_PX_MIN:
+            track = Box(row.left, row.bottom + 1, row.right, row.bottom + 4)
+        first = self.steps[0].event
+        px_per_s = (track.right - track.left - 2) / (clock.between(first, self.steps[-1].event) or 1)
+        start = track.left + px_per_s * clock.between(first, before.event)
+        end = track.left + px_per_s * clock.between(first, step.event)
         sketch.line(complex(track.left, track.bottom), complex(track.right, track.bottom), LINE, 0.6)
-        bar = track._replace(left=start, right=max(end, start + 2))
-        sketch.rect(bar, ACCENT if step.awaited == _GOSSIP else GONE, fill_opacity=None if is_beside else 0.45)
+        sketch.rect(track._replace(left=start, right=max(end, start + 2)), ACCENT if step.awaited == _GOSSIP else GONE)
 
 
 def _format_time(time_s: float, total_s: float) -> str:

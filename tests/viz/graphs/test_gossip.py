@@ -77,7 +77,9 @@ def stack():
 
 @pytest.fixture
 def watch(stack):
-    return lambda nodes, seed=1: Watch(stack, gs.simulate(nodes, seed=seed, latency=0.004, db={"shards": 1}))
+    return lambda nodes, seed=1, **more: Watch(
+        stack, gs.simulate(nodes, seed=seed, latency=0.004, db={"shards": 1}, **more)
+    )
 
 
 def test_the_timeline_leads_from_the_masters_crash_to_the_last_node_and_back(watch):
@@ -117,6 +119,27 @@ def test_the_timeline_begins_with_the_fault_that_has_silenced_the_node(watch):
     assert one.events()[0] == "n3 is cut off"
 
 
+def test_overlapping_faults_have_a_row_each_and_a_paused_node_does_not_run(watch):
+    one = watch(5)
+    one.cluster.faults.kill_sync("n4")
+    one.cluster.sleep_sync(0.5)
+    one.cluster.faults.pause_sync("n5")
+    one.cluster.sleep_sync(5)
+    assert one.events()[:2] == ["n4 crashes", "n5 is paused"]
+    reading = one.check({"n4": "down", "n5": "paused"})
+    assert "All 3 running nodes" in reading.story
+    assert "Other news: n4 is offline." in one.readings()[-1].story
+
+
+def test_a_lost_zone_is_one_cause(watch):
+    one = watch(6, zones=3)
+    victims = one.cluster.nodes_in("z2")
+    one.cluster.faults.kill_sync(victims)
+    one.cluster.sleep_sync(5)
+    assert one.events()[0] == "zone z2 crashes"
+    assert {"down", *victims} <= set(one.check().words)
+
+
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 24))])
 def test_all_durations_are_the_simulations_under_skews_and_overlapping_faults(watch, seed):
     rng = random.Random(seed)
@@ -133,7 +156,7 @@ def test_all_durations_are_the_simulations_under_skews_and_overlapping_faults(wa
         cluster.sleep_sync(rng.choice([0.001, 0.4, 1.5]))
         one.check()
     cluster.sleep_sync(6)
-    assert re.search("crashes|is paused|is cut off", one.events()[0])
+    assert re.search("crash|paused|cut off", one.events()[0])
     for recover, subject in recoveries:
         recover(subject)
         cluster.sleep_sync(4)
@@ -163,10 +186,11 @@ def test_news_ages_and_gives_way_to_the_beliefs_of_both_sides(watch, monkeypatch
     cut = dict.fromkeys(["n4", "n5"], "cut off")
     one.cluster.sleep_sync(14)
     assert "timeline (10 s ago)" in one.check(cut).words
+    assert one.events()[0] == "n4 and n5 are cut off"
     one.cluster.sleep_sync(6)
     reading = one.check(cut)
     assert f"No news is spreading. {master} is the master." in reading.story
-    assert [reading.words.count(side) for side in ("n1, n2 and n3", "n4 and n5")] == [2, 2]
+    assert "n4 and n5 believe each other to be alive, but not n1, n2 and n3." in reading.words
     one.view.follow_rumour()
     assert one.check().story.startswith("In the past: ")
 
@@ -175,7 +199,7 @@ def test_news_ages_and_gives_way_to_the_beliefs_of_both_sides(watch, monkeypatch
 def test_each_size_is_true_and_legible_and_lets_the_user_select_every_node(watch, nodes):
     one = watch(nodes)
     one.cluster.faults.heal_sync()
-    assert f"all {nodes} nodes" in one.check({}).words
+    assert f"All {nodes} nodes believe each other to be alive." in one.check({}).words
     victims = list(one.cluster.nodes)[-2 if nodes > 3 else -1 :]
     for name in victims:
         one.cluster.faults.kill_sync(name)
