@@ -82,6 +82,8 @@ def hops_of(
         if count := counts.pop(hop.caption, 0):
             # Concurrent events may be slightly out of order.
             time_s = max(hop.time_s, merged[-1].time_s if merged else 0.0)
+            if not shared_clock:  # Another node's timestamp may be skewed, but the client's own duration is not.
+                time_s = min(time_s, duration_s)
             merged.append(replace(hop, caption=hop.caption + (f" ({count} times)" if count > 1 else ""), time_s=time_s))
     last = narrator.ending(error)
     return (*merged, replace(last, time_s=max(duration_s, merged[-1].time_s if merged else 0.0)))

@@ -62,3 +62,12 @@ def test_the_film_of_a_saved_journal_lasts_as_long_as_the_run(offset_s, tmp_path
     assert last.position.time_s == pytest.approx(ended_s - first_s, abs=0.1)
     (kill,) = (line for line in last.picture["ticker"] if line["mark"] == f"kill {victim}")
     assert kill["t"] == pytest.approx(killed_s - first_s, abs=0.002)
+
+
+def test_a_film_without_a_skew_follows_the_stamps_as_in_earlier_releases():
+    with gs.simulate(4, seed=2, latency=0.0001, db={"shards": 1}) as cluster:
+        cluster.faults.kill_sync("n1")
+        cluster.wait_state_sync("n1", "offline")
+    films = [film_of_journal(events) for events in (cluster.events, list(cluster.events))]  # A list knows no clock.
+    with_clock, with_stamps = ([frame.picture["story"] for frame in film.frames] for film in films)
+    assert with_clock == with_stamps

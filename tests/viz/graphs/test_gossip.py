@@ -6,13 +6,15 @@ import random
 import re
 import signal
 import time
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 import gostore as gs
 from gostore.core.hlc import stamp_wall_ms
+from gostore.system.platforms import machine_time_s
+from gostore.testbed import event_subscriptions
 from gostore.trace.event_clock import EventClock
 from gostore.viz.graphs.layouts import drawing_of
 from gostore.viz.graphs.sketch import Sketch
@@ -239,11 +241,16 @@ def eventually(check):
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_real_nodes_have_true_durations_and_a_connected_program_gets_none(stack, monkeypatch):
+def test_real_nodes_have_true_durations_unless_a_program_has_another_clock(stack, monkeypatch):
     monkeypatch.setattr(live_graph, "NEWS_S", math.inf)
     one = Watch(stack, gs.launch(5, db={"shards": 1}, timeout_s=120))
     cluster = one.cluster
-    remote = stack.enter_context(gs.connect(cluster.path))
+    local = Watch(stack, nullcontext(stack.enter_context(gs.connect(cluster.path)).cluster))
+    assert local.cluster.shares_clock
+    with monkeypatch.context() as patch:  # This program's machine has been up for an hour longer.
+        patch.setattr(event_subscriptions, "machine_time_s", lambda: machine_time_s() + 3600)
+        remote = stack.enter_context(gs.connect(cluster.path))
+        assert not remote.cluster.shares_clock
     untimed, main = (stack.enter_context(closing(view)) for view in (remote.view("gossip"), remote.view()))
     old = one.master()
     cluster.faults.kill_sync(old)
@@ -255,11 +262,16 @@ def test_real_nodes_have_true_durations_and_a_connected_program_gets_none(stack,
         untimed.refresh()
         reading = Reading(untimed)
         assert {"order of events", f"{old} is offline", "hop 1"} <= set(reading.words)
-        assert not re.search(TIME, reading.rest())
+        assert not re.search(TIME, re.sub(rf"\({TIME}\)", "", reading.rest()))  # A node's own wait is in brackets.
+        assert local.events()[-1] == "N is the last to hear"
 
     eventually(check_crash)
     main.follow_rumour()
     assert not re.search(TIME, str(main.walkthrough))
+    main.follow_write("/followed.txt", b"text")
+    *others, last = (step["time"] for step in main.walkthrough["steps"])
+    assert not any(others)
+    assert f"after {last}" in main.walkthrough["note"]
 
     victim = next(name for name in cluster.nodes if name not in (old, one.master()))
     os.kill(cluster.nodes[victim].pid, signal.SIGKILL)  # No event announces this crash.

@@ -155,7 +155,7 @@ def test_a_replay_reveals_one_node_at_each_step_and_an_old_rumour_is_labelled(st
     cluster.sleep_sync(6)
     reading = read(gossip)
     assert reading.story.startswith("A network partition stops the news from reaching n4 and n5. 3 of 5 running")
-    assert "latest of 2 decisions" in reading.rest()
+    assert "Other news: n5 is offline." in reading.rest()
     steps = gossip.walkthrough["steps"]
     assert [step["head"][:6] for step in steps] == ["1 of 5", "2 of 5", "3 of 5"]
     told = [row for tag, style, rows in reading.layout["shapes"] if style["fill"] == "#1f2933" for row in rows]
