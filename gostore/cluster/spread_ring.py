@@ -41,9 +41,5 @@ class ZonedSpreadRing(SpreadRing):
         self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int, *, zones: Mapping[str, str] | None = None
     ) -> None:
         super().__init__(nodes, replicas, tokens_per_node)
-        self._place_tokens(dict(self.tokens), zones)
-
-
-def adapt_to_zones(policies: Mapping[str, type]) -> dict[str, type]:
-    """Return the policy classes, by slot, for a cluster with zones."""
-    return {slot: ZonedSpreadRing if cls is SpreadRing else cls for slot, cls in policies.items()}
+        holders = [holder for _, holder in self.tokens]
+        self._owners = _preference_lists(holders, min(replicas, len(nodes)), zones)

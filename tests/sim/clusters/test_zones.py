@@ -243,7 +243,21 @@ def test_a_placement_that_confines_chunks_to_one_zone_gets_a_notice(capsys):
         assert "FirstNodes keeps all copies of some chunks in one zone (a)" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("placement", [SpreadRing, gs.HashRing])
+class ReversedKeys(gs.HashRing):
+    def owners(self, key):
+        return super().owners(key[::-1])
+
+
+def test_several_nodes_in_the_wrong_form_are_refused_with_a_remedy():
+    with gs.simulate(2, seed=1, **ONE_SHARD) as cluster:
+        for nodes in (("n1", "n2"), {"n1", "n2"}):
+            with pytest.raises(BadRequest, match="pass a list"):
+                cluster.faults.kill_sync(nodes)
+        with pytest.raises(BadRequest, match="use partition"):
+            cluster.faults.isolate_sync(["n1", "n2"])
+
+
+@pytest.mark.parametrize("placement", [SpreadRing, gs.HashRing, ReversedKeys])
 def test_the_built_in_placement_classes_use_the_zones(placement):
     with gs.simulate(6, seed=1, hashed=False, zones=3, placement=placement, **ONE_SHARD) as cluster:
         oracle = Oracle(cluster, files=12)
