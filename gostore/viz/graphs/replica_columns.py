@@ -129,6 +129,7 @@ class Columns:
                 nodes = order.sides[group]
                 width = right - left - 4
                 counted = [f"{group}: {plural(len(nodes), 'node')}", group, f"{nodes[0]} +{len(nodes) - 1}"]
+                counted.append(f"{nodes[0]}+")
                 words = first_fitting([" ".join(nodes), *counted * (len(nodes) > 1)], width)
                 sketch.text((left + right) / 2, self.top - 10, fit(words, width + 12), INK, "middle")
         for x in self.walls:
