@@ -10,6 +10,7 @@ from gostore.viz.cluster.view_model import cluster_picture
 from gostore.viz.status.headline import story_of
 from gostore.viz.status.node_names import brief_zones
 from gostore.viz.status.state import moment_of
+from gostore.viz.stills.svg import svg_of
 
 KINDS = ("ring", "replicas", "gossip")
 
@@ -54,6 +55,7 @@ def test_a_frozen_node_is_not_called_joining_anywhere():
     picture = cluster_picture(ClusterGraph(moment(n1=FROZEN).snapshot))
     assert picture["nodes"][0]["state"] == "not answering"
     assert "joining" not in repr(picture)
+    assert ">not answering</text>" in svg_of(picture)
     assert story_of(moment(), moment(n1=FROZEN))["head"] == "n1 is back."
     assert moment(n1=FROZEN | {"stale": False}).states["n1"] == "joining"
 
