@@ -31,7 +31,7 @@ from gostore.bench.processes import read_line, run_module
 from gostore.bench.replica_restart import recovery_s
 from gostore.bench.result_format import Case, case, check_peers
 from gostore.bench.store_adapters import OPERATIONS, PEERS, BenchStore, Etcd, GoStore
-from gostore.core.errors import NotSupported
+from gostore.core.errors import BadRequest, NotSupported
 
 CLIENTS: Final = (64, 1)
 SECONDS: Final = 4.0
@@ -50,6 +50,8 @@ def bench_db(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
     GoStore's nodes get the ``settings``. Raises ``BadRequest`` for an unknown store in ``peers``.
     """
     check_peers(peers, PEERS)
+    if "secret" in settings:
+        raise BadRequest("secret: the benchmark chooses its own; leave the setting out")
     rates: dict[tuple[str, int, str], list[float]] = {}
     with tempfile.TemporaryDirectory(prefix="gostore-bench-") as directory, ExitStack() as stack:
         stores: list[BenchStore] = [GoStore(Path(directory), stack, **settings)]

@@ -22,6 +22,11 @@ def test_only_the_benchmark_of_the_database_takes_settings(monkeypatch):
     assert "only `bench db` takes this option" in refused.output
 
 
+def test_a_secret_is_refused():
+    refused = CliRunner().invoke(main, ["bench", "db", "--set", "secret=0123456789abcdef"])
+    assert "leave the setting out" in refused.output
+
+
 @pytest.mark.processes
 def test_the_measured_nodes_have_the_settings(tmp_path):
     with ExitStack() as stack:
