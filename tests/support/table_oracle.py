@@ -324,7 +324,7 @@ class Table:
             rf"({SUBJECT}) can be read through ({READERS}), and perhaps through (?:{READERS})": lambda *words: expect(
                 *words, is_open=True
             ),
-            rf"cached the path ({PATH}) from shard (\d)": lambda path, shard: (
+            rf"cached the path ({PATH}) from shard (\d+)": lambda path, shard: (
                 "…" in path or now.directories[path.rpartition("/")[0] or "/"] == int(shard)
             ),
             "Every (?:running|online) node can read every file": lambda: expect(str(len(now.files)), "any node"),
@@ -346,8 +346,8 @@ class Table:
             r"\+ (\d+) more shards? that": lambda count: int(count) < len(now.logs),
             rf"({PATH}) was just (\w+)(?: from ({PATH}))?": is_change,
             rf"It is on ({NAMES})": lambda names: names_in(names) == self.holders[now.change[0]],
-            rf"({NAME}) is (\d+) log entr\w+ behind (?:({NAME}), the leader|the newest copy) of shard (\d)": is_behind,
-            rf"({NAME}) lacks a write to shard (\d)": lambda node, shard: (
+            rf"({NAME}) is (\d+) log entr\w+ behind (?:({NAME}), the leader|the newest copy) of shard (\d+)": is_behind,
+            rf"({NAME}) lacks a write to shard (\d+)": lambda node, shard: (
                 now.lags(int(shard), now.logs[int(shard)])[node] > 0
             ),
         }

@@ -114,7 +114,8 @@ class ReadPaths(NamedTuple):
 def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str], read_quorum: int | None = None) -> ReadPaths:
     """Derive the paths from a snapshot, and from whether each node is ``up``, ``down`` or ``unknown``.
 
-    ``read_quorum`` is the R of a leaderless policy, if the nodes have told it.
+    ``read_quorum`` is the R of a leaderless policy, if the nodes have told it. Otherwise a read is certain only with
+    all replicas, and possible with one.
     """
     links = [link for link in snapshot.get("links", ()) if link.get("blocked") or link.get("drop") == 1]
     cut = {frozenset((link["from"], link["to"])) for link in links}
@@ -135,7 +136,7 @@ def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str], read_quor
         number = shard["shard"]
         if shard["leaderless"]:
             served = up if shard["state"] in AVAILABLE else ()
-            certain[number] = _reaching(served, certain, shard["holders"], read_quorum or shard["needed"])
+            certain[number] = _reaching(served, certain, shard["holders"], read_quorum or len(shard["voters"]))
         else:
             certain[number] = _reaching(up, certain, [shard["leader"]], 1)
             has_majority = _reaching(shard["holders"], certain, shard["holders"], shard["needed"])

@@ -143,7 +143,7 @@ class ReadReport:
         if unsure := [name for name, access in self._troubled.items() if access.is_possible and not access.readers]:
             hopes = {self.access(name).unsure for name in unsure}
             where = f" through {self._list(*hopes)}" if len(hopes) == 1 and all(hopes) else ""
-            sentences += [f"{self._subject(unsure)} can perhaps be read{where}.", self._explain_doubt(unsure[0])]
+            sentences += [f"{self._subject(unsure)} can perhaps be read{where}.", self._explain_doubt(unsure)]
         return sentences
 
     def _explain(self, stuck: Sequence[str]) -> str:
@@ -174,7 +174,9 @@ class ReadReport:
             return "no side has both {its} data and enough copies of {its} directory"
         return "no node reaches all of {its} data"
 
-    def _explain_doubt(self, name: str) -> str:
+    def _explain_doubt(self, unsure: Sequence[str]) -> str:
+        """Return what a read of the first of these rows depends on."""
+        name = unsure[0]
         blockers = self.access(name).blockers
         shards = [(self.access(f"shard {shard}"), level) for shard, level in blockers]
         if NOT_ANSWERING in self._scene.faults.values() or self._scene.cluster.named("starting"):
@@ -183,8 +185,10 @@ class ReadReport:
             return "A shard has enough copies, but has yet to serve requests."
         for shard, level in reversed(blockers):
             if level:
-                entry = fit(name.rsplit("/", level)[0], NAME_PX / 2)
-                return f"A node can read only if it has cached the path {entry} from shard {shard}."
+                entry = name.rsplit("/", level)[0]
+                below = [other for other in unsure if other.startswith(f"{entry}/")]
+                node = "A node" if below == unsure else f"For {self._subject(below)}, a node"
+                return f"{node} can read only if it has cached the path {fit(entry, NAME_PX / 2)} from shard {shard}."
         if any(level is None for _, level in shards) or name.startswith("<"):
             return "A node can read only if it has cached the path."
         return "That depends on replicas that may be out of date."

@@ -9,7 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import gostore as gs
-from gostore.viz.graphs.wording import distinct_labels
+from gostore.services.admin.inventory import Inventory
+from gostore.viz.graphs.wording import distinct_labels, fit
 from gostore.viz.palette import DROP, MUTED, ON_MARKER, PAPER
 from gostore.viz.status.headline import story_of
 from gostore.viz.status.state import moment_of
@@ -83,6 +84,23 @@ def test_the_read_quorum_decides_who_can_read(start, read_quorum):
     assert (words, readers_of(cluster, "/a")) == {1: ("any node", "n1 n2 n3"), 3: ("no node", "")}[read_quorum]
 
 
+@pytest.mark.parametrize(("earlier", "words"), [("n1 n2", "no node"), ("n1 n2 n3", "perhaps n1 n2 n3")])
+def test_no_read_is_promised_if_only_earlier_releases_know_the_read_quorum(start, monkeypatch, earlier, words):
+    answer = Inventory.answer
+    settings = {"shards": 1, "replication": "quorum", "read_quorum": 3}
+
+    def answer_as_released(self, question, argument):
+        is_unknown = question == "read_quorum" and self._process.startswith(tuple(earlier.split()))
+        return answer(self, "unknown" if is_unknown else question, argument)
+
+    monkeypatch.setattr(Inventory, "answer", answer_as_released)
+    cluster, view = start(3, ["/a"], db=settings)
+    cluster.faults.isolate_sync("n3")
+    reading = read(view)
+    assert (row_of(reading, "/a")[-1], readers_of(cluster, "/a")) == (words, "")
+    assert "needs 2 copies" not in reading.rest()
+
+
 @pytest.mark.parametrize(("policy", "calls"), [("raft", "Reads and writes"), ("primary_backup", "Writes")])
 def test_the_main_headline_denies_only_the_reads_that_fail(start, policy, calls):
     cluster, _ = start(3, ["/a"], db={"shards": 1, "replication": policy})
@@ -121,6 +139,13 @@ def test_a_directory_that_only_a_cache_can_supply_gives_perhaps(start):
     assert unsure
     assert "only if it has cached the path" in reading.story
     assert any(readers_of(cluster, path) for path in unsure)
+
+
+def test_a_cached_directory_is_a_condition_only_for_the_files_below_it(start):
+    cluster, view = start(5, ["/docs/cv.pdf", "/pics/cat.jpg", "/top", "/a/b/c/x", "/notes/2027/jan.txt"], db={})
+    cluster.faults.partition_sync(["n1", "n2"], ["n3", "n4", "n5"])
+    cluster.sleep_sync(5)
+    assert "For /a/b/c/x, a node can read only if it has cached the path /a/b " in read(view).story
 
 
 @pytest.mark.parametrize("skew_s", [0, 3600, -3600])
@@ -211,6 +236,13 @@ def test_files_in_different_folders_are_labelled_by_their_folders(start):
     _, view = start(5, [f"/run-{run}/results/latency_measurements.csv" for run in (1, 2, 3)])
     for layout in ("wide", "narrow"):
         assert [words[:6] for words in Reading(view, layout).words if "csv" in words] == ["/run-1", "/run-2", "/run-3"]
+
+
+@pytest.mark.parametrize("width", range(30, 120, 3))
+def test_no_label_begins_within_the_name_of_a_directory(width):
+    paths = ["/docs/cv.pdf", "/pics/cat.jpg", "/docs/report_1_final.txt", "/docs/report_2_final.txt"]
+    labels = [*distinct_labels(paths, width).values(), *(fit(path, width) for path in paths)]
+    assert not [label for label in labels if re.match(r"…\w+/", label)]
 
 
 def test_a_label_differs_from_that_of_a_folded_file():

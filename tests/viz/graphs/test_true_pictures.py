@@ -67,7 +67,9 @@ class Scene:
         """Store a key in each shard, by which a read of that shard is tried. Every node learns of their container."""
         cluster = self.cluster
         cluster.db.create_container_sync("probes")
-        keys = {f"shard {shard_of(f'key{number}', None, shards)}": f"key{number}" for number in range(50)}
+        keys = {
+            f"shard {shard_of(f'key{number}', None, shards)}": f"key{number}" for number in range(max(50, 12 * shards))
+        }
         for key in keys.values():
             cluster.db.set_sync("probes", key, key)
         cluster.wait_settled_sync(120)
@@ -197,9 +199,9 @@ class Scene:
 class WorkingScene(Scene):
     """Nested directories, skewed clocks, a slow link and a load, and then two or three faults that overlap."""
 
-    def __init__(self, stack, start, seed, nodes):
+    def __init__(self, stack, start, seed, nodes, shards=None):
         quorums = {"read_quorum": (2, 1, 2, 3)[seed // 4 % 4]} if POLICIES[seed % 4] == "quorum" else {}
-        super().__init__(stack, start, seed, nodes, shards=(2, 4)[seed // 8 % 2], **quorums)
+        super().__init__(stack, start, seed, nodes, shards=shards or (2, 4)[seed // 8 % 2], **quorums)
         self.numbers = count()
 
     def make_files(self):
@@ -280,6 +282,14 @@ def test_a_cluster_at_work_with_overlapping_faults_is_drawn_truly(stack, seed):
     scene.play()
     print(dict(scene.counts))
     assert scene.counts["promised reads"] + scene.counts["denied reads"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(8))
+def test_a_cluster_at_work_with_the_default_number_of_shards_is_drawn_truly(stack, seed):
+    scene = WorkingScene(stack, gs.simulate, seed, 5, shards=16)
+    scene.play()
+    print(dict(scene.counts))
 
 
 @pytest.mark.slow
