@@ -26,9 +26,9 @@ Part = Mapping[str, Any]
 
 
 class VertexPane:
-    """The drawing of a marked ``picture``. A click selects the vertices that are ``members`` of the cluster."""
+    """The drawing of a marked ``picture``. ``members`` has the cluster's node that a click on a vertex selects."""
 
-    def __init__(self, picture: Picture, members: Collection[str]) -> None:
+    def __init__(self, picture: Picture, members: Mapping[str, str]) -> None:
         self._picture = picture
         self._members = members
         count = sum(node.get("change") != "gone" for node in picture["nodes"])
@@ -50,7 +50,7 @@ class VertexPane:
         for node in nodes:
             _draw_vertex(sketch, node, boxes[node["id"]], is_disc=has_discs)
             if node["id"] in self._members:
-                sketch.target("node", node["id"], boxes[node["id"]])
+                sketch.target("node", self._members[node["id"]], boxes[node["id"]])
         if len(nodes) <= LABELS_MAX:
             for box in boxes.values():
                 sketch.reserve(box)

@@ -181,6 +181,24 @@ def test_only_the_buttons_that_apply_are_offered_and_each_has_its_effect(cluster
     assert view.picture["story"]["head"] == "n6 has joined."
 
 
+@pytest.mark.parametrize(("labels", "shown"), [([0, 1, 2], "n2"), (["Bonn", "Le Mans", "San José"], "San José")])
+def test_the_buttons_work_for_a_protocol_on_a_graph(labels, shown, show):
+    with gs.simulate(Echo, nx.path_graph(labels), seed=1) as cluster:
+        view = show(cluster, [lambda cluster: cluster.graph()])
+        targets = [name for _, name, *_ in view.picture["sketches"]["row"]["targets"]]
+        assert targets == list(cluster.nodes)
+        pick(view, targets[2])
+        press(view, "cut")
+        assert (view.picture["chosen"]["label"], view.picture["chosen"]["state"]) == (shown, "cut off")
+        assert view.picture["story"]["head"].endswith(f"| {shown}.")
+        press(view, "heal")
+        cluster.fail_link_sync(*labels[:2])
+        view.refresh()
+        press(view, "heal")
+        assert cluster.graph().has_edge(*labels[:2])
+        assert view.picture["can"] == ["kill", "pause", "cut"]
+
+
 def test_several_selected_nodes_are_isolated_as_one_side(cluster, show):
     view = show(cluster)
     pick(view, "n2")
@@ -316,7 +334,19 @@ def test_a_still_is_saved_and_a_printed_page_has_the_latest_board(cluster, show,
     bundle = view._drawn_output(_Output([earlier], later=[later]))
     texts = re.findall(r">([^<]+)</text>", bundle["image/svg+xml"])
     assert texts.count("replicas") == 1
-    assert texts.index("Five nodes, all healthy.") < texts.index(LATER) < texts.index("n4 is down.")
+    assert texts[:2] == [LATER, "n4 is down."]
+    assert "Five nodes, all healthy." not in bundle["image/svg+xml"]
+    assert "Five nodes, all healthy." in bundle["text/html"]
+
+
+def test_an_update_that_changes_no_pane_reuses_the_layouts(cluster, show):
+    view = show(cluster)
+    before = view._marked[0]["sketches"]
+    view.refresh()
+    assert all(view._marked[0]["sketches"][name] is before[name] for name in LAYOUTS)
+    cluster.fs.write_sync("/new", "text")
+    view.refresh()
+    assert all("/new" in " ".join(words(view, name)) for name in LAYOUTS)
 
 
 def test_a_board_keeps_its_last_picture_when_the_cluster_stops(show):
