@@ -131,7 +131,8 @@ def test_the_first_notebook_runs_in_simulation(tools: ModuleType, chromium: Any,
 
 def test_the_first_notebook_tours_the_three_services(tools: ModuleType, chromium: Any, course: str) -> None:
     page = Notebook(tools, chromium, course, "01_first_cluster.ipynb")
-    for words in ("gs.simulate(5,", "cluster.view(", "cluster.fs.write(", "db.transaction(", '["n2"].kill()'):
+    start = ("gs.simulate(5,", "cluster.view(dock", "cluster.fs.write(", "db.transaction(")
+    for words in (*start, "board = cluster.view(", '["n2"].kill()'):
         page.run(page.code(words))
     assert "'n2': 'offline'" in text(page.run(page.code("cls.members(")))
     assert "('n1', 'n2', 'offline')" in text(page.run(page.code("cluster.graph(")))

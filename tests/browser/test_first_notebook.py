@@ -17,10 +17,6 @@ pytestmark = [pytest.mark.processes, pytest.mark.timeout(600)]
 NOTEBOOK = "01_first_cluster.ipynb"
 
 
-def look(page: Any, node: str) -> str:
-    return str(page.find(f".gs-node[data-node={node}]")[0].get_attribute("data-look"))
-
-
 IN_SIGHT = """
 const stage = document.querySelector(".gs-view[data-mode=cluster][data-layout=beside] .gs-stage");
 const box = stage.getBoundingClientRect();
@@ -30,14 +26,21 @@ return isInside && isUncovered && box.height >= 240;
 """
 SET_SOURCE = "\ncells[arguments[0]].model.sharedModel.setSource(arguments[1]);"
 KILL = 'cluster.nodes["n2"].kill()'
-RESTART = 'view.show_nothing()\nawait cluster.nodes["n2"].restart()\nawait cluster.wait_settled()'
+RESTART = 'await cluster.nodes["n2"].restart()\nawait cluster.wait_settled()'
 DOCK_STORY = "[data-layout=beside] .gs-story b"
-WATCHED = (".kill()", ".restart()", "faults.partition", "faults.heal", "view.follow_write", "view.follow_rumour")
-"""The calls whose effect the reader must see without scrolling."""
+WATCHED = (".kill()", "faults.partition", "view.follow_write", "view.follow_rumour")
+"""The calls whose effect the reader must see in the dock, unless the board shows it."""
+BOARD = "[data-board=true]"
 
 
 def code_of(lab, name):
     return [cell.source for cell in nbformat.read(lab.root / name, as_version=4).cells if cell.cell_type == "code"]
+
+
+def wait_for_board(tools, page, words):
+    """Wait until the board has these words, and no pane is folded."""
+    tools.wait_for(f"a board with {words!r}", lambda: page.find(BOARD) and words in tools.text(page, BOARD))
+    tools.wait_for("three open panes", lambda: not page.find(f"{BOARD} [data-kind=pane], [data-layout=beside]"))
 
 
 def watch(tools, page, source):
@@ -66,7 +69,9 @@ def test_the_notebook_on_files_shows_a_write_and_a_partition(tools, lab, chromiu
     for index, source in enumerate(code_of(lab, name)):
         page.run_to_end(index, 300)
         watched |= watch(tools, page, source)
-    assert watched == {"faults.partition", "faults.heal", "view.follow_write"}
+        if source.endswith("\nboard"):
+            wait_for_board(tools, page, "read via")
+    assert watched == {"faults.partition", "view.follow_write"}
     lab.end_kernel(lab.kernel_of(name))
 
 
@@ -77,34 +82,35 @@ def test_the_first_notebook_from_top_to_bottom(tools: ModuleType, lab: Any, chro
     tools.errors_of(chromium)
     processes: list[psutil.Process] = []
     for index, source in enumerate(code_of(lab, NOTEBOOK)):
-        if KILL in source:
+        shows_board = source.endswith("\nboard")
+        if shows_board:
             tools.wait_for("twenty dots", lambda: len(page.find(".gs-stage .gs-chunk")) == 20)
             tools.wait_for("a ring of five", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
             processes = lab.processes_of(lab.kernel_of(NOTEBOOK))[1:]
             assert len(processes) >= 6, "a zygote and five nodes"
+        page.run_to_end(index, 300)
+        if shows_board:
+            wait_for_board(tools, page, "Five nodes, all healthy.")
+        if KILL in source:
+            assert page.errors() == []
+            page.script(f"document.querySelector('{BOARD}').scrollIntoView()")
+            wait_for_board(tools, page, "n2 is down.")
+            page.script(tools.CODE_CELLS + SET_SOURCE, index, RESTART)  # The reader reuses this cell.
             page.run_to_end(index, 300)
-            tools.wait_for("a ring of four", lambda: tools.owners(page) == ["n1", "n3", "n4", "n5"])
-            tools.wait_for("a node that is gone", lambda: look(page, "n2") == "gone")
-            tools.wait_for(
-                "its event", lambda: "n2 is killed" in tools.text(page, "[data-mode=cluster] .gs-events-list")
-            )
+            page.script(f"document.querySelector('{BOARD}').scrollIntoView()")
+            wait_for_board(tools, page, "n2 is back.")
         else:
-            page.run_to_end(index, 300)
-        watched |= watch(tools, page, source)
-        if KILL in source:  # the reader reuses this cell to bring the node back
-            page.script(tools.CODE_CELLS + SET_SOURCE, index, RESTART)
-            page.run_to_end(index, 300)
-            tools.wait_for("a ring of five again", lambda: tools.owners(page) == ["n1", "n2", "n3", "n4", "n5"])
-            watched |= watch(tools, page, RESTART)
+            watched |= watch(tools, page, source)
         if "view.follow_rumour" in source:  # the checks below are about the ring
             page.script(tools.CODE_CELLS + SET_SOURCE, index, "view.show_nothing()")
             page.run_to_end(index, 300)
             tools.wait_for("the end of the replay", lambda: not page.find(".gs-walk:not([hidden])"))
-    assert watched == {".kill()", ".restart()", "view.follow_rumour"}
+    assert watched == {".kill()", "view.follow_rumour"}
     assert page.script(tools.OVERLAPS) == []
     assert page.script(tools.SMALLEST) >= 11
     assert page.script(tools.OUTSIDE) == []
-    page.script("jupyterapp.shell.currentWidget.content.scrollToItem(5, 'start')")
+    page.click(page.find("[data-layout=beside] .gs-to-beside")[0])
+    page.script("document.querySelector('[data-mode=cluster][data-layout=page]').scrollIntoView()")
     tools.wait_for("the view in its cell", lambda: page.find("[data-mode=cluster][data-layout=page]"))
     page.script("document.querySelector('[data-mode=cluster][data-layout=page] .gs-more').click()")
     count, cut = page.script(tools.EVENTS_CUT)

@@ -53,7 +53,7 @@ async def read_notebook():
     seen.repaired, seen.repaired_ring = view.picture, view.ring
     seen.pulses = [pulse for frame in view._film.frames for pulse in frame.pulses]
     seen.repaired_chunks = [(await cluster.locate_file(path))["chunks"] for path in FILES]
-    await run_cell("cls.members(", names)
+    await run_cell("cls.members(", names | {"camera": view})
     seen.members = view.picture["table"]
     await run_cell("cluster.stop()", names)
     view.close()
@@ -151,7 +151,7 @@ def test_exactly_the_chunks_of_the_dead_node_are_circled(seen):
 
 
 def test_a_dot_moves_to_each_new_owner(seen):
-    claim("The nodes take `n2` off the ring, and copy its chunks to their new owners: dots move from node to node.")
+    claim("The nodes take `n2` off the ring, and copy its chunks to their new owners.")
     assert "n2" not in [node for _, node, _ in seen.repaired_ring["tokens"]]
     pairs = zip(seen.chunks, seen.repaired_chunks, strict=True)
     new_owners = [owner for (old,), (new,) in pairs for owner in new["owners"] if owner not in old["owners"]]
