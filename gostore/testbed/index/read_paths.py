@@ -136,7 +136,8 @@ def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str], read_quor
         number = shard["shard"]
         if shard["leaderless"]:
             served = up if shard["state"] in AVAILABLE else ()
-            certain[number] = _reaching(served, certain, shard["holders"], read_quorum or len(shard["voters"]))
+            needed = read_quorum or snapshot["health"]["wanted"]  # R stays, although offline nodes are no voters.
+            certain[number] = _reaching(served, certain, shard["holders"], needed)
         else:
             certain[number] = _reaching(up, certain, [shard["leader"]], 1)
             has_majority = _reaching(shard["holders"], certain, shard["holders"], shard["needed"])

@@ -181,6 +181,8 @@ class ReadReport:
         shards = [(self.access(f"shard {shard}"), level) for shard, level in blockers]
         if NOT_ANSWERING in self._scene.faults.values() or self._scene.cluster.named("starting"):
             return "A node has not answered."
+        if self._scene.read_quorum is None and self._scene.cluster.snapshot["replication"] == "quorum":
+            return "The size of the read quorum is unknown."
         if any(access.is_possible and not access.readers for access, _ in shards):
             return "A shard has enough copies, but has yet to serve requests."
         for shard, level in reversed(blockers):

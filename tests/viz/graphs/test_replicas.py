@@ -99,6 +99,11 @@ def test_no_read_is_promised_if_only_earlier_releases_know_the_read_quorum(start
     reading = read(view)
     assert (row_of(reading, "/a")[-1], readers_of(cluster, "/a")) == (words, "")
     assert "needs 2 copies" not in reading.rest()
+    assert ("read quorum is unknown" in reading.story) == words.startswith("perhaps")
+    cluster.faults.kill_sync("n3")
+    cluster.faults.heal_sync()
+    cluster.sleep_sync(5)
+    assert (row_of(read(view), "/a")[-1], readers_of(cluster, "/a")) == (words.removesuffix(" n3"), "")
 
 
 @pytest.mark.parametrize(("policy", "calls"), [("raft", "Reads and writes"), ("primary_backup", "Writes")])
