@@ -14,7 +14,7 @@ import fsspec
 import pytest
 
 import gostore as gs
-from gostore.client import cluster_file
+from gostore.client import cluster_file, connection
 from gostore.cluster import SpreadRing
 from gostore.core.errors import BadRequest, ConfigError, NotSupported
 from gostore.core.events import Event
@@ -22,6 +22,8 @@ from gostore.launch import process_cluster
 from gostore.launch.machine_clock import ClockEstimator
 from gostore.launch.workers import software, store, store_pool
 from gostore.launch.workers.dask_client import DaskClient, Worker
+from gostore.launch.workers.store_node import ShiftedClock
+from gostore.recovery.removed_marker import mark_left
 from gostore.system.notices import NOTICE_MARK
 from tests.support.dask_clusters import in_process_cluster, local_cluster
 
@@ -158,6 +160,13 @@ def test_a_store_outlasts_a_failed_plugin_and_stops_without_its_scheduler(capsys
         assert not cluster.path.exists()
 
 
+@pytest.mark.parametrize("level", [logging.INFO, logging.DEBUG])
+def test_a_log_level_that_shows_the_secret_gets_a_notice(plan, caplog, capsys, level):
+    caplog.set_level(level, "distributed")
+    plan(["a:1", "b:1", "c:1"], 3)
+    assert ("will contain the cluster's secret" in capsys.readouterr().err) == (level == logging.DEBUG)
+
+
 def test_a_task_reaches_the_store_without_its_directory_or_a_visible_secret(client, caplog):
     secret = "a-secret-that-nobody-may-see"
     caplog.set_level(logging.INFO, "distributed")  # the default; with DEBUG, dask prints every message that it relays
@@ -178,6 +187,8 @@ def test_a_task_reaches_the_store_without_its_directory_or_a_visible_secret(clie
         logging.getLogger("distributed").removeHandler(caplog.handler)
     assert cluster.path.name in caplog.text
     assert secret not in caplog.text
+    # Only the first call is logged. A line for each poll would fill the stderr of an SSHCluster's worker.
+    assert len({record for record in caplog.records if "out-of-band" in record.getMessage()}) <= 1
     assert cluster_file.SHARED_RECORDS == {}
     with pytest.raises(ConfigError, match=r"no cluster\.json|secret is missing"):
         fsspec.filesystem("gostore", at=at).cat("/a")
@@ -245,6 +256,33 @@ def test_remove_node_keeps_the_last_copy_on_a_workers_disk(client):
         cluster.faults.restart_sync(holder)
         cluster.wait_settled_sync(WAIT_S)
         assert cluster.fs.read_sync("/a") == content
+
+
+@pytest.mark.slow
+def test_a_node_that_has_left_but_not_yet_exited_does_not_restart(client):
+    async def restart_during_removal(cluster):
+        async with cluster._removals["n1"]:
+            await cluster.faults.restart("n1")
+
+    with gs.launch(1, on=client, timeout_s=WAIT_S) as cluster:
+        mark_left(directory_of(client, "n1"))
+        with pytest.raises(BadRequest, match="n1 was removed"):
+            asyncio.run(restart_during_removal(cluster))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ahead_s", [50.0, 5000.0, -5000.0])
+def test_a_client_with_a_skewed_clock_changes_no_order_of_writes(client, monkeypatch, ahead_s):
+    with gs.launch(1, on=client, timeout_s=WAIT_S) as cluster:
+        cluster.db.create_container_sync("c")
+        monkeypatch.setattr(connection, "RealClock", lambda: ShiftedClock(ahead_s))
+        with gs.connect(cluster) as skewed:
+            for number, writer in enumerate([cluster, skewed, cluster, skewed]):
+                writer.db.set_sync("c", "key", number)
+                writer.fs.write_sync("/a", bytes([number]))
+                for reader in (cluster, skewed):
+                    assert reader.db.get_sync("c", "key") == number
+                    assert reader.fs.read_sync("/a") == bytes([number])
 
 
 @pytest.mark.slow
