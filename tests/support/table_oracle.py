@@ -32,6 +32,8 @@ class Claims:
     can: set = field(default_factory=set)
     cannot: set = field(default_factory=set)
     tests: dict = field(default_factory=dict)
+    counted: set = field(default_factory=set)
+    """The shards whose readers are only counted, so that each node must try them."""
     counts: Counter = field(default_factory=Counter)
 
 
@@ -57,7 +59,8 @@ def check_reads(cluster, now, claims, contents, short_s):
     async def try_all():
         return await asyncio.gather(*(try_read(*pair) for pair in pairs))
 
-    pairs = sorted({(path, node) for path in now.files for node in now.members} | claims.can | claims.cannot)
+    everywhere = {(name, node) for name in (*now.files, *claims.counted) for node in now.members}
+    pairs = sorted(everywhere | claims.can | claims.cannot)
     done = {pair for pair, has_read in zip(pairs, cluster.run(try_all()), strict=True) if has_read}
     assert not claims.can - done, f"wrong side: promised, but failed: {sorted(claims.can - done)}"
     assert not claims.cannot & done, f"wrong side: denied, but succeeded: {sorted(claims.cannot & done)}"
@@ -273,9 +276,9 @@ class Table:
         readers = self.nodes_of(certain)
         if readers is None:
             count = int(certain.split()[0])
-            self.claims.tests[f"{name}: {words}"] = lambda found: (
-                len(found[name]) >= count if is_open else len(found[name]) == count
-            )
+            doubtful = len(self.now.members) if is_open else len(names_in(unsure))
+            self.claims.counted.add(name)
+            self.claims.tests[f"{name}: {words}"] = lambda found: count <= len(found[name]) <= count + doubtful
             return
         self.claims.can |= {(name, node) for node in readers}
         if not is_open:
@@ -291,6 +294,8 @@ class Table:
             paths = paths if subject[0].isdigit() else self.find(subject, paths)
             nodes = self.nodes_of(readers)
             size = len(names_in(readers)) + sum(map(int, re.findall(r"(\d+) (?:nodes?|more)", readers)))
+            if nodes is not None and count == len(paths):  # Each of these reads is promised, and gets its time.
+                self.claims.can |= {(path, node) for path in paths for node in nodes}
 
             def fits(found):
                 if nodes is None:
@@ -306,6 +311,7 @@ class Table:
 
         def cannot_use(count):
             shards = [f"shard {shard}" for shard in now.logs]
+            self.claims.counted.update(shards)
             self.claims.tests["shards"] = lambda found: sum(not found[name] for name in shards) >= int(count)
             return True
 
