@@ -9,8 +9,6 @@ from collections.abc import Callable
 from types import CellType, FrameType, FunctionType, MethodType
 from typing import Any
 
-from traitlets import EventHandler
-
 from gostore.core.notebook_markup import running_shell
 
 
@@ -23,6 +21,8 @@ def is_in_variable(widget: object) -> bool:
 
 def is_observed(widget: Any) -> bool:
     """Return whether the program has registered an observer of a widget's traits, or a link to one."""
+    from traitlets import EventHandler  # The page of `gostore up` runs without the notebook's packages.
+
     handlers = [one for by_type in widget._trait_notifiers.values() for some in by_type.values() for one in some]
     return not all(isinstance(handler, EventHandler) for handler in handlers)  # These belong to the widget's class.
 
