@@ -21,7 +21,9 @@ def is_in_variable(widget: object) -> bool:
 
 def is_observed(widget: Any) -> bool:
     """Return whether the program has registered an observer of a widget's traits, or a link to one."""
-    from traitlets import EventHandler  # The page of `gostore up` runs without the notebook's packages.
+    if not hasattr(widget, "observe"):  # The controller of a plain web page has no traits.
+        return False
+    from traitlets import EventHandler  # Such a page also runs without the notebook's packages.
 
     handlers = [one for by_type in widget._trait_notifiers.values() for some in by_type.values() for one in some]
     return not all(isinstance(handler, EventHandler) for handler in handlers)  # These belong to the widget's class.
