@@ -84,10 +84,13 @@ class WidgetPage:
 
     def click(self, selector: str) -> None:
         """Click an element as soon as it exists."""
+        self.driver.execute_script("arguments[0].click()", self.find(selector))
+
+    def find(self, selector: str) -> Any:
+        """Return an element as soon as it exists."""
         from tests.browser.driver import wait_for
 
-        element = wait_for(selector, lambda: self.driver.find_elements("css selector", selector), 60)[0]
-        self.driver.execute_script("arguments[0].click()", element)
+        return wait_for(selector, lambda: self.driver.find_elements("css selector", selector), 60)[0]
 
     def image(self, last: str = "", margin_px: int = 0) -> Image.Image:
         """Return a screenshot. With the selector ``last``, it ends ``margin_px`` below that element."""
@@ -468,6 +471,7 @@ def photograph_board(target: Path) -> None:
             shown = list(updates)
     with open_page(script(), style(), traits, 924, 700) as page:
         page.advance(1, shown)
+        page.find(".gs-dot")  # The time bar is drawn after the picture.
         page.save(target)
 
 
