@@ -105,21 +105,17 @@ class Dial(NamedTuple):
 
     def inner_edge(self, disc: Box) -> complex:
         """Return the place for a badge on the side of a disc that faces the centre."""
-        way = cmath.rect(1, cmath.phase(self.centre - _middle(disc)))
-        return _middle(disc) + complex(way.real * ((disc.right - disc.left) / 2 + 6), way.imag * (DISC_PX / 2 + 6))
+        way = cmath.rect(1, cmath.phase(self.centre - disc.middle))
+        return disc.middle + complex(way.real * ((disc.right - disc.left) / 2 + 6), way.imag * (DISC_PX / 2 + 6))
 
     def places_beside(self, disc: Box, discs: Collection[Box], width: float) -> Iterator[complex]:
         """Yield the places inside the ring where a label touches this disc, and is nearer to it than to others."""
-        middle = _middle(disc)
+        middle = disc.middle
         inwards = cmath.phase(self.centre - middle)
         half = complex(width + disc.right - disc.left, DISC_PX + LABEL_PX) / 2 + complex(2, 0.5)
         for degrees in sorted(range(-90, 91, 10), key=abs):
             way = cmath.rect(1, inwards + math.radians(degrees))
             at = middle + way / max(abs(way.real) / half.real, abs(way.imag) / half.imag)
             is_inside = all(abs(at + side - self.centre) < self.radius - BAND_PX for side in (-width / 2, width / 2))
-            if is_inside and min(discs, key=lambda other: abs(_middle(other) - at)) == disc:
+            if is_inside and min(discs, key=lambda other: abs(other.middle - at)) == disc:
                 yield at
-
-
-def _middle(box: Box) -> complex:
-    return complex(box.left + box.right, box.top + box.bottom) / 2

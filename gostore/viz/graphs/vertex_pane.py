@@ -129,7 +129,7 @@ def _write_beside(sketch: Sketch, words: str, box: Box, side: Sequence[float] | 
     if not words:
         return
     words = fit(words, 2 * NAME_PX_MAX)
-    centre = complex(box.left + box.right, box.top + box.bottom) / 2
+    centre = box.middle
     reach_x = box.right - centre.real + text_px(words) / 2 + 3
     reach_y = box.bottom - centre.imag + 8
     sides = [side] if side else [(0, 1), (0, -1), (1, 0), (-1, 0)]
