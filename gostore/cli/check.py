@@ -5,22 +5,20 @@ from __future__ import annotations
 import sys
 import time
 import warnings
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from gostore.cli.common import INPUT_FILE, command, escape_control_characters, json_or_text, print_json
+from gostore.cli.common import INPUT_FILE, checking_command, escape_control_characters, json_or_text, print_json
 from gostore.core.errors import BadRequest
-from gostore.core.verdict import EXIT_STATUS, INCONCLUSIVE, USAGE_STATUS, VIOLATED
+from gostore.core.verdict import EXIT_STATUS, INCONCLUSIVE, VIOLATED
 
 if TYPE_CHECKING:
     from gostore.check import CheckResult, History
 
 NOT_FINE: Final = EXIT_STATUS[VIOLATED]
-UNREADABLE: Final = USAGE_STATUS
 UNKNOWN: Final = EXIT_STATUS[INCONCLUSIVE]
 """The exit status for an inconclusive check. 1 is a violation; 2 is unreadable input, as for click's usage errors."""
 
@@ -33,21 +31,6 @@ _MODELLED_WORKLOADS: Final = {
     "txn-rw-register": ("transactions", "strict-serializable"),
 }
 """The Maelstrom workloads that are a data model with a default consistency model."""
-
-
-class UnreadableInput(click.ClickException):
-    """The error for a history or an option that cannot be read. It exits with 2, so that 1 always means a violation."""
-
-    exit_code = UNREADABLE
-
-
-@contextmanager
-def unreadable() -> Iterator[None]:
-    """Convert every click error in the block into :class:`UnreadableInput`."""
-    try:
-        yield
-    except click.ClickException as error:
-        raise UnreadableInput(error.message) from None
 
 
 @click.command()
@@ -90,8 +73,7 @@ def unreadable() -> Iterator[None]:
 )  # fmt: skip
 @click.option("--workload", metavar="NAME", help="Check the requirements of a Maelstrom workload, such as g-counter.")
 @click.option("--order", type=click.Choice(["lines", "time"]), help="The order of events, if lines and times disagree.")
-@unreadable()
-@command
+@checking_command
 def check(
     file: Path,
     form: str,
