@@ -10,11 +10,10 @@ from __future__ import annotations
 
 import base64
 import os
-import sys
 from html import escape
 from typing import Any, Final
 
-from gostore.core.notebook_markup import without_formulas
+from gostore.core.notebook_markup import running_shell, without_formulas
 
 COLAB: Final = "COLAB_RELEASE_TAG"
 WIDGETS_ONLY: Final = ("VSCODE_", COLAB)
@@ -53,15 +52,12 @@ def supports_placeholders() -> bool:
 
 def can_be_replaced() -> bool:
     """Return whether this process is a kernel whose widgets can replace the static images in its outputs."""
-    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-    return hasattr(shell, "kernel") and supports_placeholders()
+    return hasattr(running_shell(), "kernel") and supports_placeholders()
 
 
 def show(data: dict[str, Any], place: str | None, *, update: bool = False) -> None:
     """Display a MIME bundle in the cell's output with the id ``place``, or update the output that has this id."""
-    from IPython.core.interactiveshell import InteractiveShell
-
-    if InteractiveShell.initialized():
+    if running_shell() is not None:
         from IPython import display
 
         show_it: Any = display.display

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from typing import Any
 
-from gostore.core.notebook_markup import is_cell_running
+from gostore.core.notebook_markup import is_cell_running, running_shell
 
 
 class CellTracker:
@@ -23,13 +22,10 @@ class CellTracker:
         self._has_new_output = False
         self._changed = changed
         self._events: Any = None
-        if "IPython" in sys.modules:
-            from IPython.core.interactiveshell import InteractiveShell
-
-            if InteractiveShell.initialized():
-                self._events = InteractiveShell.instance().events
-                self._events.register("pre_run_cell", self._begin)
-                self._events.register("post_run_cell", self._end)
+        if (shell := running_shell()) is not None:
+            self._events = shell.events
+            self._events.register("pre_run_cell", self._begin)
+            self._events.register("post_run_cell", self._end)
 
     @property
     def executing(self) -> bool:
