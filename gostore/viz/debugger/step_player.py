@@ -12,13 +12,12 @@ from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.system.gc_tuning import collection_paused
 from gostore.testbed.attribute_history import AttributeChange
-from gostore.testbed.state_history import StateHistory
 from gostore.trace import Causality, Journal
 from gostore.trace.export import TESTBED
 from gostore.viz.debugger.widget import Debugger
 from gostore.viz.spacetime.labels import describe_diagram_event, label_of, state_after
 from gostore.viz.spacetime.model import natural_sort_key, space_time
-from gostore.viz.spacetime.timeline import Row, build_timeline
+from gostore.viz.spacetime.timeline import Row
 
 STEPS_MAX: Final = 3_000
 """Maximum number of steps in :attr:`Steps.frames`, which holds the latest. The debugger itself shows all steps."""
@@ -68,7 +67,7 @@ class Steps(Debugger):
 
 
 def frames_of(
-    causality: Causality, changes: Sequence[AttributeChange], rows: Sequence[Row] | None = None
+    causality: Causality, changes: Sequence[AttributeChange], rows: Sequence[Row]
 ) -> Iterator[dict[str, Any]]:
     """Yield a dictionary for each callback or injected fault of a run, in order of time.
 
@@ -78,8 +77,6 @@ def frames_of(
     the client's request. ``nodes`` maps node names to their changed ``attributes`` and status label (``state``).
     """
     changed = {(change.node, change.time_s): change.values for change in changes}
-    if rows is None:
-        rows = build_timeline(causality.events, StateHistory())
     for row in rows:
         first = row.events[0] if row.events else None
         parts = [describe_diagram_event(event, causality.cause(event)) for event in row.events]
