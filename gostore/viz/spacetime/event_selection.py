@@ -233,7 +233,7 @@ def _message_key(causality: Causality, event: Event) -> object:
 
 
 def find_nearest_causes(
-    causality: Causality, events: Sequence[Event], most: int, news: NovelSteps, known: dict[int, Event] | None = None
+    causality: Causality, events: Sequence[Event], most: int, news: NovelSteps, known: dict[int, Event]
 ) -> list[Event]:
     """Return ``events`` and their nearest causes, in an order consistent with happened-before.
 
@@ -241,7 +241,6 @@ def find_nearest_causes(
     skip repeated callbacks, such as heartbeats.
     """
     selected: dict[int, Event] = {}
-    known = known or {}
     heap: list[tuple[int, int]] = []
 
     def offer(event: Event, far: int) -> None:
