@@ -219,6 +219,32 @@ def test_a_protocols_variable_gets_the_notice_too(argument, capsys):
     assert "the test uses outbox, but" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("argument", ["nodes", "others", "specification"])
+def test_the_notice_covers_every_argument_that_gives_a_class(argument, capsys):
+    outbox = []
+
+    class Idle:
+        def on_request(self, request):
+            return True
+
+    class Listener(Idle):
+        def on_request(self, request):
+            outbox.append(request.kind)
+            return True
+
+    async def workload(cluster):
+        await cluster.ask(list(cluster.nodes)[-1], "hello")
+        assert not outbox
+
+    system, options = {
+        "nodes": ({"idle": Idle, "listener": Listener}, {}),
+        "others": (Idle, {"nodes": 2, "others": {"n2": Listener}}),
+        "specification": (gs.Specification(Idle, nodes=2, others={"n2": Listener}), {}),
+    }[argument]
+    gs.search_faults(system, workload, faults="none", seeds=1, **options)
+    assert "the test uses outbox, but" in capsys.readouterr().err
+
+
 async def hold(cluster):
     async with cluster.db.lease(1):
         pass
