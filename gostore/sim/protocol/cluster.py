@@ -52,7 +52,7 @@ from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.protocol.topology import Topology, topology_in
 from gostore.protocol.value_classes import ClassTable, table_of
 from gostore.protocol.values import pack, unpack
-from gostore.sim.clusters.base import SimOptions, weak_method_callback
+from gostore.sim.clusters.base import SimOptions
 from gostore.sim.clusters.faults import ProtocolFaults
 from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.fifo_channels import ReliableChannels
@@ -75,6 +75,7 @@ from gostore.sim.protocol.running_instances import RunningInstances
 from gostore.sim.protocol.service_time import ServiceTimes, ServingWire
 from gostore.sim.protocol.traffic import full_buffer_warning
 from gostore.sim.protocol.unready_nodes import UnreadyNodes
+from gostore.testbed.cluster_state import weak_callback
 from gostore.testbed.network.latency import NetworkModel
 from gostore.testbed.protocol_cluster import unwrap_reply
 from gostore.testbed.run_records import ClientRequest
@@ -125,9 +126,7 @@ class SimProtocolCluster(SimMembership):
         names = names_of(program, given) if roles is None else roles.names
         role_names = tuple(roles.roles if roles else ())
         role_programs: Sequence[Runnable] = roles.programs if roles else ()
-        world = options.world(
-            partial(ProtocolWorld, weak_method_callback(self._start_node)), topology or names, role_names
-        )
+        world = options.world(partial(ProtocolWorld, weak_callback(self._start_node)), topology or names, role_names)
         if world.net.client in (*names, *role_names):
             world.net.client = OUTSIDE_CLIENT
         classes = table_of((program, *others.values(), *role_programs))
@@ -234,7 +233,7 @@ class SimProtocolCluster(SimMembership):
     async def _boot(self) -> None:
         scheduler = self.sim.scheduler
         self._record_faults(self.sim.client().env, lambda: scheduler.now)
-        self.sim.net.on_drop = weak_method_callback(self._on_drop)
+        self.sim.net.on_drop = weak_callback(self._on_drop)
         for record in self._places.values():
             self._power_on(record)
         await self._wait_started(list(self._places.values()))

@@ -18,12 +18,12 @@ from gostore.protocol.topology import NetworkxGraph, Topology
 from gostore.protocol.values import pack
 from gostore.recordings.recorder import RecordingProtocol
 from gostore.recordings.recording import Recording
-from gostore.sim.clusters.base import weak_method_callback
 from gostore.sim.protocol.input_logs import InputLogs, is_too_large_to_log
 from gostore.sim.protocol.inspection import SimInspection
 from gostore.sim.protocol.intervention_log import InterventionLog
 from gostore.sim.protocol.large_messages import LargeMessageBudget
 from gostore.sim.protocol.process import ProtocolNodeRecord
+from gostore.testbed.cluster_state import weak_callback
 from gostore.testbed.graph_cluster import SET_GRAPH
 from gostore.testbed.recording_builder import recording_of
 from gostore.testbed.run_records import ClientRequest
@@ -48,7 +48,7 @@ class SimRecording(SimInspection):
         self.misses_notes = False
         """Whether a recording was requested even though :meth:`disable_recording` had disabled it."""
         self._input_logs = InputLogs(self.sim, self.events, nodes)
-        self.sim.scheduler.on_collect = weak_method_callback(self._limit_memory)
+        self.sim.scheduler.on_collect = weak_callback(self._limit_memory)
 
     def _is_recorded(self) -> bool:
         return self._input_logs.is_active
