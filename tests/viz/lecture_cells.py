@@ -107,6 +107,7 @@ await node.statistics()
 node.logs()
 node
 await cluster.attributes()
+cluster.nodes_in("z1")  # refused
 await cluster.call("n1", "greeter", "greet", "Ada")
 await cluster.call_owner("key", "greeter", "greet", "Ada")
 await cluster.eventually(lambda cluster: True)
