@@ -113,3 +113,9 @@ def test_a_table_without_events_has_the_columns_of_its_categories() -> None:
     assert empty["bytes"].sum() == 0
     assert {"chunk", "source", "missing"} < set(empty.columns)
     assert "member" not in empty.columns
+
+
+def test_a_table_without_events_leaves_the_numbers_of_another_numeric() -> None:
+    events = journal(SYNC)
+    both = pd.concat([events.table("wal_sync", since_s=100), events.table("wal_sync")])
+    assert {"records", "bytes", "duration_s"} <= set(both.select_dtypes("number"))
