@@ -142,11 +142,10 @@ def test_nothing_moves_during_a_repair_or_at_rest(start):
         cluster.sleep_sync(0.1)
     assert (len(rows), len(stories) > 2) == (1, True)
     cluster.wait_settled_sync()
-    pictures = [read(view).layout for view in (ring, replicas)]
-    texts = set(read(gossip).texts)
+    before = repr([read(view).layout for view in (ring, replicas, gossip)])
     cluster.sleep_sync(30)
-    assert [read(view).layout for view in (ring, replicas)] == pictures
-    assert [text.words for text in set(read(gossip).texts) - texts] == ["timeline (30 s ago)"]
+    after = repr([read(view).layout for view in (ring, replicas, gossip)])
+    assert after == before.replace("timeline (just now)", "timeline (30 s ago)") != before
 
 
 def test_a_replay_reveals_one_node_at_each_step_and_an_old_rumour_is_labelled(start):
