@@ -9,6 +9,7 @@ from collections import Counter
 from types import SimpleNamespace
 
 import gostore as gs
+from gostore.core.adaptive_timeouts import BACKLOG_S
 from gostore.core.errors import NotFound
 from tests.support.index_oracle import WORDS, Holdings, check_table
 from tests.support.replica_oracle import check_replicas
@@ -74,8 +75,8 @@ class PictureOracle:
 
     async def _read(self, trial, node):
         faults = self.cluster.events.recent(5, kinds=["fault"])
-        if any(event.data["fault"] == "resume" and event.time_s > self.cluster.sim.now - 0.2 for event in faults):
-            await self.cluster.sleep(0.2)  # A node that was just resumed takes new requests for expired ones.
+        if any(event.data["fault"] == "resume" and event.time_s > self.cluster.sim.now - BACKLOG_S for event in faults):
+            await self.cluster.sleep(BACKLOG_S)  # For this long, a resumed node takes new requests for expired ones.
         try:
             await self.cluster.call(node, "fs", "read", trial.path, timeout_s=READ_S)
             trial.reads[node] = self.cluster.sim.now, None
