@@ -13,8 +13,8 @@ from tests.browser.controls import set_window
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-OPENS_VIEW = re.compile(r"(?s)\.view\((?!.*\.still\()|dock=True")
-"""A view that a cell opens only for a still is never displayed."""
+OPENS_VIEW = re.compile(r"(?s)\.view\((?!.*\.still\()|dock=True|\nboard$")
+"""A view that a cell opens only for a still is never displayed. A board may have been opened in an earlier cell."""
 ROOT = Path(__file__).parents[2]
 PATHS = {path.name: path for path in (*ROOT.glob("notebooks/*.ipynb"), *ROOT.glob("labs/*/*.ipynb"))}
 NOTEBOOKS = {name: nbformat.read(path, 4).cells for name, path in PATHS.items()}
@@ -23,8 +23,8 @@ NOTEBOOKS = {name: nbformat.read(path, 4).cells for name, path in PATHS.items()}
 def shows_view(cell):
     if cell.cell_type != "code" or not OPENS_VIEW.search(cell.source):
         return False
-    only_prints = {output.output_type for output in cell.outputs} == {"stream"}  # It keeps a view for a later still.
-    return "dock=True" in cell.source or not only_prints
+    formats = {name for output in cell.outputs for name in output.get("data", ["text/plain"])}
+    return "dock=True" in cell.source or formats != {"text/plain"}  # With only text, it keeps a view for a later cell.
 
 
 VIEW_CELLS = {
@@ -32,7 +32,8 @@ VIEW_CELLS = {
 }
 
 NEW_STAGE_IN_SIGHT = """
-const live = ".gs-view:is([data-mode=cluster], :not([data-layout=page]))";  // A graph in the page is only a figure.
+// A single graph in the page is only a figure.
+const live = ".gs-view:is([data-mode=cluster], [data-board=true], :not([data-layout=page]))";
 const fresh = `${live}:not([data-checked])`;
 const stage = document.querySelector(`${fresh}[data-sketched=true] .gs-sketch:has(text)`)
   ?? document.querySelector(`${fresh} .gs-stage:has(.gs-node)`);
