@@ -192,11 +192,12 @@ extend(
         let far = Math.hypot(place.x, place.y) - node.r - 8 * k - (Math.abs(ux) * width + Math.abs(uy) * height) / 2;
         if (node.data.look === "cut" && this.walls.length) far = this.data ? Math.max(far - 3 * k, 1) : this.behind; // beside or on the partition's boundary
         const box = () => [this.cx + ux * far, this.cy + uy * far];
-        const meets = ([x, y]) => taken.some(([a, b, w]) => Math.abs(x - a) < (width + w) / 2 && Math.abs(y - b) < height);
+        const widest = (6.6 * node.data.state.length + 4) * k; // with wide letters, as in "down"
+        const meets = ([x, y]) => taken.some(([a, b, w]) => Math.abs(x - a) < (widest + w) / 2 && Math.abs(y - b) < height);
         while (far > 0 && meets(box())) far -= height / 2;
         const [x, y] = box();
         if (far <= 0) continue;
-        taken.push([x, y, width]);
+        taken.push([x, y, widest]);
         put(node.parts.state, { x: px(x - node.x), y: px(y - node.y + 4 * k), "text-anchor": "middle", visibility: "inherit" });
         node.parts.state.classList.add("gs-outside");
       }
