@@ -3,14 +3,18 @@
 import json
 import zlib
 from pathlib import Path
+from random import Random
 
 import pytest
 
 import gostore as gs
+from gostore.lab.exam.catalog import EXAM_FORMS
 from gostore.lab.exam.sheets import read_exam
 from tests.lab.exam.exams import create, mark, parts_of, run
 
 EXAM = Path(__file__).with_name("exam_v1")
+EDITION_2 = json.loads(Path(__file__).with_name("exam_edition_2.json").read_bytes())
+"""The checksums of what release 0ea3ea4d has drawn."""
 
 
 def test_the_right_answers_to_a_stored_exam_get_all_points():
@@ -50,3 +54,22 @@ def test_a_lecturer_who_names_no_edition_is_told_of_the_earlier_one(tmp_path):
     words += ["--secret", tmp_path / "secret"]
     assert "--edition 1" in run(*words, "--to", tmp_path / "default").stderr
     assert "--edition 1" not in run(*words, "--to", tmp_path / "chosen", "--edition", "2").stderr
+
+
+def test_edition_2_has_the_sheet_and_the_keys_that_release_0ea3ea4d_drew_from_the_secret(tmp_path):
+    (sheet,) = read_exam(create(tmp_path, "--edition", "2", roster="id\nada\n")).sheets
+    keys = "|".join(part.key for part in parts_of(sheet).values())
+    assert [sheet.code, zlib.crc32(keys.encode())] == EDITION_2["sheet"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("form", EXAM_FORMS, ids=lambda form: form.name)
+def test_each_form_of_edition_2_keeps_its_questions_and_keys(form):
+    """A correction of an entry must not change the questions that run it, or lost keys could not be recovered."""
+    questions = [form.draw(Random(seed)) for seed in range(3)]
+    drawn = [[question.content, [part.key for part in question.parts]] for question in questions]
+    assert zlib.crc32(json.dumps(drawn).encode()) == EDITION_2["forms"][form.name]
+
+
+def test_edition_2_keeps_its_forms_and_their_order():
+    assert [form.name for form in EXAM_FORMS] == list(EDITION_2["forms"])
