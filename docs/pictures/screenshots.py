@@ -31,7 +31,7 @@ from gostore.core.policy_slots import PolicySource
 from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.ui.grade_table import Table
 from gostore.sim.protocol.control import ProtocolControl
-from gostore.testbed import SEEN
+from gostore.testbed import SEEN, SEEN_MESSAGES_A_S
 from gostore.viz.assets import script, style
 from gostore.viz.live.controller import TRAITS
 from gostore.viz.live.page_controller import PageController
@@ -198,7 +198,7 @@ class ViewRecording:
     """Collects all that the live view of a cluster sends to its page, with the times."""
 
     def __init__(self, cluster: Any) -> None:
-        cluster.watch_sync(*SEEN)
+        cluster.watch_sync(*SEEN, messages_per_s=SEEN_MESSAGES_A_S)
         self.cluster, self.updates, self._start_s = cluster, [], time.monotonic()
         self.view = PageController(cluster, self._add, show_values=True)
         self.traits = json.loads(json.dumps(traits_of(self.view)))

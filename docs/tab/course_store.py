@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 import gostore as gs
-from gostore.testbed import SEEN
+from gostore.testbed import SEEN, SEEN_MESSAGES_A_S
 from gostore.viz.live.page_controller import PageController
 
 NODES = 7
@@ -26,7 +26,7 @@ def start_store() -> Any:
 def serve(post: Callable[[str], None]) -> Callable[[str], None]:
     """Run the store's live view. It sends JSON with ``post``, and receives JSON through the returned function."""
     cluster = start_store()
-    cluster.watch_sync(*SEEN)
+    cluster.watch_sync(*SEEN, messages_per_s=SEEN_MESSAGES_A_S)
     view = PageController(cluster, lambda update: post(json.dumps(update)), show_values=True)
     view.play()
     return lambda message: view.receive(json.loads(message))

@@ -50,7 +50,7 @@ def bench_journal(*, rounds: int, full: bool, progress: Callable[[str], None]) -
 def write_journal(path: Path, size: int) -> None:
     """Write a journal of ``size`` events: a short run of a store with its messages, repeated with new numbers."""
     with gs.simulate(3, seed=1) as cluster:
-        cluster.watch_sync("message", messages_per_s=-1)
+        cluster.watch_sync("message")
         cluster.db.create_container_sync("bench")
         for number in range(100):
             cluster.db.set_sync("bench", f"key{number}", number)

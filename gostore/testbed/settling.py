@@ -12,6 +12,7 @@ Users time the wait after a crash to measure the recovery, so that wait ends as 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import warnings
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
@@ -19,7 +20,15 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.client.status import wait_conditions
 from gostore.client.status.wait_conditions import Condition, Missing, Statuses, successful_statuses
 from gostore.core.adaptive_timeouts import BACKLOG_S
-from gostore.core.errors import Forgotten, GoStoreError, MeasurementWarning, Timeout, Unavailable, UnknownFunction
+from gostore.core.errors import (
+    Forgotten,
+    GoStoreError,
+    MeasurementWarning,
+    NotSupported,
+    Timeout,
+    Unavailable,
+    UnknownFunction,
+)
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX, poll_until
 
 if TYPE_CHECKING:
@@ -57,10 +66,11 @@ class Settling:
             self._ended.add(kind)
             self._known_down.discard(arguments.get("node"))
 
-    async def wait(self, cluster: Testbed, timeout_s: float, *, applied: bool) -> None:
+    async def wait(self, cluster: Testbed, timeout_s: float, *, applied: bool | None) -> None:
         """Wait until the cluster is stable, has forgotten the faults that have ended, and is warm.
 
-        With ``applied``, a stable cluster must also apply the acknowledged writes at all running replicas.
+        Unless ``applied`` is False, all running replicas must also apply the acknowledged writes. With None, that is
+        required only if the replication class can tell.
         """
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + timeout_s
@@ -71,9 +81,10 @@ class Settling:
         finally:
             if early is not None:
                 early.cancel()
-        if applied:
+        if applied is not False:
             left_s = max(deadline_s - loop.time(), 0.0)
-            await poll_until(cluster, wait_conditions.not_applied(), UNSETTLED, left_s, "applied_positions")
+            with contextlib.nullcontext() if applied else contextlib.suppress(NotSupported):
+                await poll_until(cluster, wait_conditions.not_applied(), UNSETTLED, left_s, "applied_positions")
         self._known_down = _down(cluster)
         if is_recovering:
             return

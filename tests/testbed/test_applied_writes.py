@@ -1,4 +1,4 @@
-"""After ``wait_settled(applied=True)``, a stale read at any running replica returns the last acknowledged write."""
+"""After ``wait_settled()``, a stale read at any running replica returns the last acknowledged write."""
 
 import pytest
 
@@ -61,14 +61,14 @@ def write_all(cluster, value):
 def test_every_running_replica_has_the_last_write(policy):
     with gs.simulate(3, seed=1, **POLICIES[policy]) as cluster:
         cluster.db.create_container_sync("c")
-        cluster.wait_settled_sync(applied=True)
+        cluster.wait_settled_sync()
         for value in range(3):
             write_all(cluster, value)
-            cluster.wait_settled_sync(applied=True)
+            cluster.wait_settled_sync()
             assert stale_values(cluster, cluster.nodes) == {value}
         cluster.faults.kill_sync("n3")
         write_all(cluster, "last")
-        cluster.wait_settled_sync(applied=True)
+        cluster.wait_settled_sync()
         assert stale_values(cluster, ["n1", "n2"]) == {"last"}
 
 
@@ -77,12 +77,12 @@ def test_every_running_replica_has_the_last_write(policy):
 def test_the_wait_includes_a_slow_replica(policy):
     with gs.simulate(3, seed=1, **POLICIES[policy]) as cluster:
         cluster.db.create_container_sync("c")
-        cluster.wait_settled_sync(applied=True)
+        cluster.wait_settled_sync()
         for source in ("n1", "n2"):
             cluster.faults.delay_sync(0.2, source=source, target="n3")
         for key in KEYS:
             cluster.db.set_sync("c", key, 1, via="n1")
-        cluster.wait_settled_sync(applied=True)
+        cluster.wait_settled_sync()
         assert stale_values(cluster, ["n3"]) == {1}
 
 
@@ -92,7 +92,7 @@ def test_the_wait_ends_under_a_load():
         load = cluster.start_load_sync(None, "ycsb-a", clients=1, rate=200, seconds=60, keys=4)
         cluster.sleep_sync(0.2)
         try:
-            cluster.wait_settled_sync(2, applied=True)
+            cluster.wait_settled_sync(2)
         except Timeout as error:
             pytest.fail(f"later writes have kept the wait from ending: {error}")
         load.stop_sync()
@@ -106,6 +106,7 @@ def test_a_prepared_transaction_must_end_but_a_later_one_need_not():
 
 def test_what_cannot_be_observed_is_refused():
     with gs.simulate(1, db={"shards": 1}, policies={"replication": Wrapper}) as cluster:
+        cluster.wait_settled_sync()
         with pytest.raises(NotSupported, match="Wrapper"):
             cluster.wait_settled_sync(applied=True)
         with pytest.raises(BadRequest, match="applied = 'yes'"):

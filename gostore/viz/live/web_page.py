@@ -15,6 +15,7 @@ from typing import Any, Final, Self
 from aiohttp import web
 
 from gostore.testbed import SEEN, Testbed
+from gostore.testbed.event_subscriptions import add_subscription
 from gostore.viz.assets import script, style
 from gostore.viz.live.controller import TRAITS
 from gostore.viz.live.page_controller import PageController
@@ -90,7 +91,7 @@ class LiveViewServer:
 
     async def __aenter__(self) -> Self:
         self._loop = asyncio.get_running_loop()
-        await self._source.watch(*SEEN)
+        await add_subscription(self._source, SEEN)
         self._view = await asyncio.to_thread(
             PageController, self._source, self._publish, show_values=self._shows_values
         )

@@ -27,19 +27,19 @@ def longest_s(cluster, call):
     return max(durations)
 
 
-@pytest.mark.parametrize("routing", [None, "launch", "connect"])
-def test_a_load_asks_the_leader_and_other_calls_do_so_on_request(routing):
+@pytest.mark.parametrize("routing", [None, "launch", "connect", "any"])
+def test_loads_and_other_calls_ask_the_leader_unless_forwarding_is_tested(routing):
     async def read_and_write():
         await cluster.db.set("c", "k", await cluster.db.get("c", "k"))
 
     with start(routing=routing) as cluster:
         slow_down_a_node_without_data(cluster)
         table = cluster.load_sync(None, read_and_write, clients=1, think_s=0.02, seconds=1, warmup_s=0.5)
-        assert table.latency_ms.max() < 1000 * DELAY_S
-        assert (longest_s(cluster, lambda: cluster.db.get_sync("c", "k")) < DELAY_S) == (routing is not None)
+        assert (table.latency_ms.max() < 1000 * DELAY_S) == (routing != "any")
+        assert (longest_s(cluster, lambda: cluster.db.get_sync("c", "k")) < DELAY_S) == (routing != "any")
 
 
-@pytest.mark.parametrize("routing", [None, "launch", "connect"])
+@pytest.mark.parametrize("routing", [None, "launch", "connect", "any"])
 def test_only_the_client_of_connect_has_to_detect_a_paused_node(routing):
     with start(routing=routing) as cluster:
         cluster.faults.pause_sync(slow_down_a_node_without_data(cluster))

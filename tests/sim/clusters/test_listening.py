@@ -98,3 +98,24 @@ def test_the_stamps_of_one_life_never_go_back(all_of_it: tuple[list[str], Journa
         for before, after in itertools.pairwise(own):
             assert after.stamp >= before.stamp
             assert after.seq == before.seq + 1 or after.seq == 1
+
+
+@pytest.mark.parametrize("has_view", [False, True])
+def test_a_watch_records_every_message_until_a_rate_is_set(has_view: bool) -> None:
+    def share_recorded() -> float:
+        sent = cluster.totals_sync()["sent"]
+        recorded = len(cluster.events.of_kind("send"))
+        for key in range(30):
+            cluster.db.set_sync("c", str(key), key)
+        return (len(cluster.events.of_kind("send")) - recorded) / (cluster.totals_sync()["sent"] - sent)
+
+    with simulate(3, seed=1, db={"shards": 1}) as cluster:
+        cluster.db.create_container_sync("c")
+        if has_view:
+            cluster._prepare_for_view()
+            assert share_recorded() < 0.2
+        cluster.watch_sync("message")
+        assert share_recorded() >= 1
+        cluster.watch_sync(messages_per_s=20)
+        cluster.watch_sync("message")
+        assert share_recorded() < 0.2
