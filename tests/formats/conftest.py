@@ -7,5 +7,5 @@ from pathlib import Path
 
 from tests.support.modules import load
 
-for _name in ("write_v1", "write_v1_1", "write_v1_3", "write_v1_4", "write_tokens_v1", "write_liveness_tokens"):
-    sys.modules[_name] = load(Path(__file__).with_name(f"{_name}.py"))
+for _name in ("v1", "v1_1", "v1_3", "v1_4", "tokens_v1", "liveness_tokens", "classes_v1", "hashes_v1"):
+    sys.modules[f"write_{_name}"] = load(Path(__file__).with_name(f"write_{_name}.py"))

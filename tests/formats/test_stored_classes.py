@@ -1,0 +1,67 @@
+"""Stores whose directories hold the source text of classes open whole. ``write_classes_v1.py`` wrote them."""
+
+import json
+import shutil
+import warnings
+
+import pytest
+from write_classes_v1 import NODES, TARGET, ZONES, owners
+from write_hashes_v1 import HASHES, always_fails, digests, protocols
+
+import gostore as gs
+from gostore.cluster.view import RingCache, RingSpec
+from gostore.core.policy_slots import PolicySource
+from gostore.core.ring_tokens import token_of
+from gostore.explore.counterexample_token import Token
+
+SAMPLES = sorted(f"{record.parent.parent.name}/{record.parent.name}" for record in TARGET.glob("*/*/cluster.json"))
+PINNED = json.loads(HASHES.read_text("utf-8"))
+
+
+def stored(sample, slot):
+    record = json.loads((TARGET / sample / "cluster.json").read_text("utf-8"))
+    return PolicySource.from_wire(record["settings"]["policies"][slot])
+
+
+@pytest.fixture
+def copy_of(tmp_path):
+    return lambda sample: shutil.copytree(TARGET / sample, tmp_path / "cluster")
+
+
+def assert_serves(cluster):
+    assert cluster.fs.read_sync("/large") == b"large" * 2000
+    assert cluster.db.get_sync("t", "k") == 1
+    cluster.fs.write_sync("/new", b"new" * 4000)
+    assert cluster.fs.read_sync("/new") == b"new" * 4000
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("sample", SAMPLES)
+def test_a_store_opens_without_its_classes_being_passed_again(sample, copy_of):
+    with gs.launch(path=copy_of(sample)) as cluster:
+        assert_serves(cluster)
+        if sample.endswith("/hash_ring"):
+            assert cluster.call_sync("n1", "library", "describe") == ["read_history", token_of(b"key"), ["a"]]
+
+
+@pytest.mark.parametrize("sample", [sample for sample in SAMPLES if sample.endswith("_ring")])
+def test_a_stored_placement_keeps_the_owners_of_its_keys(sample):
+    release, name = sample.split("/")
+    zones = ZONES if name.startswith("zoned") else None
+    ring = RingCache().ring(stored(sample, "placement"), RingSpec(3, 2), NODES, own=False, zones=zones)
+    assert owners(ring) == json.loads((TARGET / release / "owners.json").read_text("utf-8"))[name]
+
+
+@pytest.mark.parametrize("name", PINNED["tokens"])
+def test_a_class_keeps_the_hash_that_its_tokens_hold(name):
+    def hashes(token):  # A correction of the library changes only the revision after the "@".
+        return [hashed.partition("@")[0] for hashed in Token.parse(token).classes.values()]
+
+    protocol = protocols()[name]
+    assert hashes(gs.explore(protocol, 2, always=always_fails).token) == hashes(PINNED["tokens"][name])
+    with warnings.catch_warnings(action="error"):
+        assert gs.replay(PINNED["tokens"][name], protocol, always=always_fails).reproduced
+
+
+def test_gostores_objects_keep_the_digests_that_sweeps_hold():
+    assert digests() == PINNED["digests"]
