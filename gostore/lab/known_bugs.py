@@ -100,15 +100,6 @@ def _code(submission: Submission, class_name: str) -> tuple[object, ...]:
     return structure_of(tree)
 
 
-def reference_for_mistakes(lab: Lab) -> str:
-    """Return the source that the bugs of ``wrong.py`` edit, which is the reference in the same folder if there is one.
-
-    A student's folder may hold the reference of an earlier release, which the installed bugs do not fit.
-    """
-    beside = lab.of_teacher("wrong.py").with_name("reference.py")
-    return read_submission(beside if beside.exists() else lab.reference)[0].text
-
-
 def mistakes_of(lab: Lab) -> list[Mistake]:
     """Return the bugs listed in the lab's ``wrong.py``.
 

@@ -11,7 +11,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.verdict import VIOLATED
 from gostore.lab.grading.break_it import find_unexposed_bugs
 from gostore.lab.grading.grader import SETS, grade
-from gostore.lab.known_bugs import AT_LIMITS, Mistake, mistakes_of, reference_for_mistakes, solutions_of
+from gostore.lab.known_bugs import AT_LIMITS, Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import Lab
 from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.search_bounds import describe_sufficient_limits, find_wider_bounds, searches_of
@@ -132,10 +132,7 @@ def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
 
 
 def _wrong(result: Grade) -> bool:
-    """Return whether a grade shows a defect in the graded class: a failed check, or dependence on set iteration order.
-
-    The grade's other remarks are ignored, because they concern only the grading machine.
-    """
+    """Return whether a grade shows a defect in the graded class: a failed check, or dependence on set order."""
     return SETS in result.remarks or any(check.message for check in result.checks)
 
 
@@ -149,7 +146,7 @@ def _try(
         raise BadRequest(
             f"mistake {mistake.name!r}: the lab has no check {mistake.check!r}; it has {', '.join(checks)}"
         )
-    source = mistake.applied_to(reference_for_mistakes(lab))
+    source = mistake.applied_to(reference[0].text)
     grade_bug = partial(grade, lab, source, seed=seed, trusted=True, allows_library=True)
     named = grade_bug(only=[mistake.check]).checks[0]
     suggestion = ""

@@ -43,8 +43,7 @@ def solution_at_limits(lab: Lab) -> str | None:
     again, perhaps as a subclass after ``from reference import Name``. Raises :class:`BadRequest` if it has no class
     and sets a constant that the reference lacks.
     """
-    # The installed file would not fit the reference and the checks in a copy of an earlier release.
-    file = lab.folder / f"{AT_LIMITS}.py"
+    file = lab.of_teacher(f"{AT_LIMITS}.py")
     if not file.is_file():
         return None
     text = file.read_text(encoding="utf-8")

@@ -28,7 +28,7 @@ from gostore.faults.nemesis import Step
 from gostore.faults.scripted_scenario import POLL_S, PlannedStep, Schedule, perform, read_schedule
 from gostore.lab.checks import Check, Wrong
 from gostore.lab.class_under_test import ClassSubject, ProtocolSubject, Subject
-from gostore.lab.known_bugs import Mistake, mistakes_of, reference_for_mistakes, solutions_of
+from gostore.lab.known_bugs import Mistake, mistakes_of, solutions_of
 from gostore.lab.labs import NO_SOLUTIONS, SCHEDULES, Lab, load_module
 from gostore.lab.submissions import Submission, extract_class_source
 from gostore.trace import Journal
@@ -111,14 +111,14 @@ class Game:
         Raises ``NotFound`` if there is no such class.
         """
         wrong = self.source(number)
-        right = self._text(reference_for_mistakes(self.lab))
+        right = self._text(self.lab.reference.read_text(encoding="utf-8"))
         others = [self.source(other) for other in range(1, len(self.planted) + 1)]
         shown = {line for other in others for line in _around_changes(right, other)}
         return MultilineText(_abridged(right.splitlines(), wrong.splitlines(), shown))
 
     def source(self, number: int) -> MultilineText:
         """Return the full source of buggy class ``number``, counted from 1. Raises ``NotFound`` if there is none."""
-        return self._text(self.planted_bug(number).applied_to(reference_for_mistakes(self.lab)))
+        return self._text(self.planted_bug(number).applied_to(self.lab.reference.read_text(encoding="utf-8")))
 
     def planted_bug(self, number: int) -> Mistake:
         """Return the bug of class ``number``, counted from 1. Raises ``NotFound`` if there is no such class."""

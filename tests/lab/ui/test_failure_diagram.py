@@ -10,7 +10,7 @@ from gostore.core.errors import Timeout
 from gostore.lab import Wrong, load_lab
 from gostore.lab.adversary import crash_in_round
 from gostore.lab.class_under_test import ProtocolSubject
-from gostore.lab.known_bugs import mistakes_of, reference_for_mistakes
+from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.submissions import extract_class_source
 from gostore.lab.ui import failure_diagram
 from gostore.lab.ui.failure_diagram import draw_failure
@@ -203,6 +203,6 @@ def test_the_diagram_of_a_long_run_has_the_first_faulty_step(number, name):
     """In lab 13, that step is one of the last of its kind. In lab 15, a diagram of half the length lacks it."""
     lab = load_lab(LABS, number)
     mistake = next(mistake for mistake in mistakes_of(lab) if mistake.name == name)
-    source = mistake.applied_to(reference_for_mistakes(lab))
+    source = mistake.applied_to(lab.reference.read_text(encoding="utf-8"))
     failure = first_failure(replace(lab, checks=(lab.check(mistake.check),)), source)
     assert has_input(draw_failure(failure.cluster, failure.wrong), failure.faulty_input)
