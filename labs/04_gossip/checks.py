@@ -31,9 +31,13 @@ ODD = [
 ]
 LONG_S = 130.0
 SOON_S = 10.0  # after the last cut has healed, everybody has heard everything
+REST_S = 30.0  # without faults, no text is sent any more after this time
+REPEATS = (
+    "A text that is sent for ever costs any number of bytes. Compare summaries, and send only what the peer lacks."
+)
 
 SYSTEM_MODEL = replace(TROUBLE, max_down=1, restarts=False, max_partitioned=NODES // 2, clock_skew=True)
-STATED_LIMITS = [f"{SOON_S:g} seconds after the last fault"]
+STATED_LIMITS = [f"{SOON_S:g} seconds after the last fault", f"{REST_S:g} seconds after it was told"]
 
 
 def start(rumour, rng, nodes=NODES, **options):
@@ -476,10 +480,31 @@ def fewer_than_20_messages_per_text(rumour, rng):
     return figures["messages"]
 
 
+def known_texts_rest(rumour, rng):
+    """Directed: a text that is sent again and again has no bounded cost, however cheap its first seconds are."""
+    texts = {"n1": "rain in the north", "n2": "snow in the hills", "n3": "sun on the coast"}
+    with start(rumour, rng, 5) as cluster:
+
+        async def play():
+            for node, text in texts.items():
+                await tell(cluster, node, text)
+            await cluster.sleep(REST_S)
+            since_s = cluster.sim.now
+            await cluster.sleep(REST_S)
+            return since_s
+
+        since_s = cluster.run(play())
+    for send in cluster.events.of_kind("send", where=lambda event: event.time_s > since_s):
+        for text in texts.values():
+            if text.encode() in send.data.get("content", b""):
+                raise Wrong(f"{send.node} still sends {text!r} {REST_S:g} seconds after it was told", about=[send],
+                            hint=REPEATS)  # fmt: skip
+
+
 @check(
     points=1,
     title="At most 10,000 bytes per text",
-    hint="How often does a node send each text? Send long lists less often or to fewer peers, or send a summary.",
+    hint="How often does a node send each text? Compare summaries, and send only new or missing texts.",
     once=True,
 )
 def bytes_per_message(rumour, rng):
@@ -487,6 +512,7 @@ def bytes_per_message(rumour, rng):
     figures = rumour.run(busy, rng)
     if figures["bytes"] > 10_000:
         raise Wrong(f"{figures['bytes']:,.0f} bytes per text; 10,000 are enough", about=figures["told"])
+    known_texts_rest(rumour, rng)
     return figures["bytes"]
 
 

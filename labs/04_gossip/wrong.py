@@ -49,8 +49,15 @@ MISTAKES = [
     Mistake(
         "all texts in every message",
         "bytes_per_message",
-        "How often does a node send each text? Send long lists less often or to fewer peers, or send a summary.",
+        "How often does a node send each text? Compare summaries, and send only new or missing texts.",
         ("self.push(peer, self.hot)", "self.push(peer, self.texts)"),
+    ),
+    Mistake(
+        "answers every digest with all texts",
+        "bytes_per_message",
+        "A text that is sent for ever costs any number of bytes. Compare summaries, and send only what the peer lacks.",
+        ("key[1] > versions.get(key[0], 0) and key not in self.hot", "key not in self.hot"),
+        ("missing[:REPAIRS_MAX]", "missing"),
     ),
     Mistake(
         "all by way of one node",
