@@ -85,11 +85,6 @@ def exam_create(
         f"Print {target / exam_folder.SHEETS}, or give each student their own file of {target / exam_folder.PAGES}. "
         f"Keep {target / exam_folder.KEYS.parent} to yourself: it has the keys, and marking needs it."
     )
-    if edition is None:
-        say(
-            "These sheets are of edition 2. Their keys do not fit sheets from GoStore 0.3.0.post3022 or earlier; "
-            "to create such an exam again, pass --edition 1."
-        )
     print_json({"folder": str(target), "students": len(sheets), "points_max": points, "questions": rows})
 
 

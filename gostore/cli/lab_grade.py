@@ -62,6 +62,10 @@ class _Outputs(NamedTuple):
 @click.argument("files", type=click.Path(path_type=Path), nargs=-1)
 @click.option("--reference", is_flag=True, help="Grade the reference solution.")
 @click.option("--program", metavar="COMMAND", help="Grade a program in any language (docs/protocols/languages.md).")
+@click.option(
+    "--trusted", is_flag=True,
+    help="Grade even what cannot be confined: a program, or any file on macOS and Windows. It runs with your rights.",
+)  # fmt: skip
 @click.option("--break-it", "schedules", is_flag=True, help="Grade the student's schedules that expose planted bugs.")
 @click.option(
     "--jobs",
@@ -99,7 +103,7 @@ def lab_grade(
     name: str, files: tuple[Path, ...], reference: bool, program: str | None, schedules: bool, jobs: int,
     secret: Path | None, student: str | None, student_pattern: str | None, folder: str | None, seed: int,
     seeds: int | None, per_file: bool, roster: Path | None, roster_columns: tuple[str, ...],
-    roster_encoding: str | None, **written: Path | None,
+    roster_encoding: str | None, trusted: bool, **written: Path | None,
 ) -> None:  # fmt: skip
     """Grade FILES: notebooks, Python files, zip or tar archives, or folders of them.
 
@@ -119,7 +123,7 @@ def lab_grade(
     if roster is None and (roster_columns or roster_encoding):
         raise BadRequest("--roster-column and --roster-encoding describe a roster; name it with --roster")
     if program is not None:
-        _grade_program(entry, program, seed, seeds)
+        _grade_program(entry, program, seed, seeds, trusted)
     outputs = _Outputs(**written)
     is_one_student = bool(outputs.gradescope or student)
     if reference:
@@ -150,6 +154,7 @@ def lab_grade(
             own=student_seeds,
             told=_print_first_failure,
             draws=outputs.feedback is not None,
+            unconfined=trusted or reference,
         )
     except KeyboardInterrupt:
         say(f"stopped: {len(records.rows())} of {len(submitters)} submissions are graded")
@@ -345,14 +350,15 @@ def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) ->
         raise BadRequest("name a FILE to grade, or pass --reference or --program")
 
 
-def _grade_program(entry: Lab, command: str, seed: int, seeds: int | None) -> NoReturn:
+def _grade_program(entry: Lab, command: str, seed: int, seeds: int | None, trusted: bool) -> NoReturn:
     """Grade an external program instead of a class, print the result, and exit with the usual status."""
     from gostore.lab import reports
     from gostore.lab.gradebook.student_records import Row
     from gostore.lab.grading.grader import grade
     from gostore.programs.program import program
 
-    row = Row(command, grade(entry, program(split_command(command)), seed=seed, seeds=seeds, told=_print_first_failure))
+    submission = program(split_command(command))
+    row = Row(command, grade(entry, submission, seed=seed, seeds=seeds, told=_print_first_failure, unconfined=trusted))
     _show(row)
     print_json(reports.as_figures(row))
     sys.exit(int(row.grade.points < row.grade.points_max))

@@ -58,6 +58,8 @@ def lab_total(
     weighted = _weighted_files(tables)
     excused = _excused_ids(excuses, [file for file, _ in weighted])
     parts = [term_totals.read_part(file, weight, roster, excused[file], late_penalty) for file, weight in weighted]
+    if late_penalty and not any(part.has_late_column for part in parts):
+        raise BadRequest("--late-penalty would change no grade, because no table has the column late; add it")
     notes = [note for part in parts for note in term_totals.notes_on(part, roster)]
     totals = term_totals.totals_of(parts, roster)
     outputs = []

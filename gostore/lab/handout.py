@@ -150,7 +150,7 @@ def check_starter_notebook(lab: Lab) -> list[str]:
         source = extract_class_source(cells, lab.class_name)
     except BadRequest as error:
         return [f"{file.name}: {error.message}"]
-    result = grade(lab, source, seeds=1)
+    result = grade(lab, source, seeds=1, unconfined=True)
     passed = [check.name for check in result.checks if check.points]
     return [
         f"{file.name}: its class passes {name} unchanged: mark this check with starter_passes=True" for name in passed

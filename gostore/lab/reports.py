@@ -19,7 +19,7 @@ from gostore.core.glossary import pointer
 from gostore.core.spreadsheet_cells import as_text
 from gostore.lab.errors import NO_GRADE, GraderError, GraderUnavailable
 from gostore.lab.gradebook.student_records import Row, StudentRecord
-from gostore.lab.grading.grader import grade, zero_grade
+from gostore.lab.grading.grader import grade, require_sandbox, zero_grade
 from gostore.lab.known_bugs import equal_solution
 from gostore.lab.labs import SCHEDULES, Lab, load_lab
 from gostore.lab.results import GradedCheck
@@ -48,6 +48,7 @@ def grade_file(
     """Grade one file. A file that is not a valid submission gets a row with 0 points and the reason.
 
     Raises :class:`GraderError` if the grader fails or cannot open the file. See :func:`grade` for the other arguments.
+    The caller has decided that the file may run on this machine, as :func:`grade_files` does.
     """
     try:
         submission = read_submission(file)
@@ -56,7 +57,7 @@ def grade_file(
     except GoStoreError as error:
         return Row(str(file), zero_grade(lab, seed, error.message), error.message)
     try:
-        result = grade(lab, submission, seed=seed, seeds=seeds, own=own, told=told, jobs=jobs)
+        result = grade(lab, submission, seed=seed, seeds=seeds, own=own, told=told, jobs=jobs, unconfined=True)
         if file != lab.reference and (name := equal_solution(lab, submission)):
             result = replace(result, remarks=(*result.remarks, f"the class is a copy of the lab's own {name}.py"))
     except GraderError:
@@ -93,6 +94,7 @@ def _row_or_failure(lab: Lab, *arguments: Any, draws: bool) -> Row | str:
 def grade_files(
     lab: Lab, files: Sequence[Path], *, seed: int, seeds: int | None, jobs: int, done: Callable[[Row], None],
     own: Sequence[int] | None = None, told: Callable[[GradedCheck], None] | None = None, draws: bool = False,
+    unconfined: bool = False,
 ) -> list[Row]:  # fmt: skip
     """Grade the files, and return their rows in order.
 
@@ -113,7 +115,11 @@ def grade_files(
         own: Each student's first individual seed, in the order of the files.
         told: If there is only one file, this function is called early with its first failure.
         draws: Whether each row gets the diagram of its first failure.
+        unconfined: If true, the files are graded even if this system cannot confine them, which otherwise raises
+            ``NotSupported``.
     """
+    if not unconfined:
+        require_sandbox()
     _check_readers(files, lab.class_name)
     first: list[_Numbers] = [(seed, seeds, own[index] if own else None) for index in range(len(files))]
     finished: dict[int, Row] = {}

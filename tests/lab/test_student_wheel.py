@@ -64,8 +64,8 @@ def as_student(lab, folder, concealed=()):
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_the_default_wheel_has_the_whole_package_and_runs_the_notebook_on_break_it(tmp_path):
-    assert install(tmp_path)["blocked"] == {}
+def test_the_wheel_with_answers_has_the_whole_package_and_runs_the_notebook_on_break_it(tmp_path):
+    assert install(tmp_path, "--with-answers")["blocked"] == {}
     for file in (ROOT / "gostore").rglob("*.py"):
         assert (tmp_path / file.relative_to(ROOT)).read_bytes() == file.read_bytes()
     output = run_notebooks(tmp_path, "10_fault_schedules.ipynb")
@@ -76,8 +76,8 @@ def test_the_default_wheel_has_the_whole_package_and_runs_the_notebook_on_break_
 @pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize("name", sorted(file.name for file in ROOT.glob("notebooks/3[2-7]_*.ipynb")))
-def test_a_lecture_runs_with_the_default_wheel(name, tmp_path):
-    install(tmp_path)
+def test_a_lecture_runs_with_the_wheel_with_answers(name, tmp_path):
+    install(tmp_path, "--with-answers")
     assert "left out of this installation" not in run_notebooks(tmp_path, name)
 
 
@@ -91,8 +91,8 @@ def statements_in_methods(file):
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_a_wheel_without_answers_has_none_and_names_what_cannot_run(tmp_path):
-    figures = install(tmp_path, "--without-answers", "all", "--break-it", "12")
+def test_the_default_wheel_has_no_answers_and_names_what_cannot_run(tmp_path):
+    figures = install(tmp_path, "--break-it", "12")
     modules = {gs.algorithms.MODULES[entry] for entry in figures["omitted_algorithms"]}
     answers = [*(FOLDER / f"{module}.py" for module in modules), *LABS.glob("*/reference.py")]
     shipped = "\n".join(file.read_text("utf-8") for file in tmp_path.rglob("*") if file.suffix in (".py", ".md"))

@@ -91,6 +91,13 @@ def test_an_excuse_removes_a_weight_and_lateness_costs_a_share_for_each_day(tmp_
     assert totals("exam.csv", "--late-penalty", 25) == [None, 50, 0]
 
 
+def test_a_late_penalty_that_no_table_can_use_is_refused(tmp_path):
+    write(tmp_path, "exam.csv", text="roster_id,points,points_max\n1012,10,10\n")
+    refused = total("exam.csv", "--roster", "roster.csv", "--late-penalty", "5")
+    assert refused.exit_code != 0
+    assert "no table has the column late" in refused.output
+
+
 @pytest.mark.slow
 def test_a_late_file_never_costs_the_points_of_one_that_was_on_time(five, inbox):  # noqa: F811
     write(inbox, "oneann_LATE_1011_52_a.py", "oneann_1011_51_a.py", "kayaipek_LATE_1012_53_a.py")

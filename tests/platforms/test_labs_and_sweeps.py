@@ -16,6 +16,7 @@ import gostore as gs
 from gostore.core.errors import BadRequest, Unavailable
 from gostore.experiments.sweeps.results_file import Records
 from gostore.lab import find_labs, grade, load_lab
+from gostore.lab.sandbox.client import missing_protections
 from gostore.system.platforms import LINUX
 from gostore.usercode.runtime import resource_limits
 
@@ -37,10 +38,10 @@ def gostore(*words: object) -> subprocess.CompletedProcess[str]:
 ])  # fmt: skip
 def test_the_reference_solution_gets_all_points_as_on_linux(name: str) -> None:
     lab = load_lab(LABS, name)
-    result = grade(lab, lab.reference, seeds=1)
+    result = grade(lab, lab.reference, seeds=1, unconfined=True)
     assert {check.name: check.message for check in result.checks if check.points < check.points_max} == {}
     assert result.points == lab.points_max
-    assert any("cannot fully sandbox" in remark for remark in result.remarks) != LINUX
+    assert bool(missing_protections()) != LINUX
 
 
 def test_a_class_of_students_is_graded_in_parallel_into_all_outputs(tmp_path: Path) -> None:
@@ -53,7 +54,7 @@ def test_a_class_of_students_is_graded_in_parallel_into_all_outputs(tmp_path: Pa
     people = "Participant 1,Åda,,10,-\nParticipant 2,Bob,,10,-\n"
     sheet.write_text(f"Identifier,Full name,Grade,Maximum Grade,Last modified (grade)\n{people}", encoding="utf-8")
     options = ["--labs", LABS, "--seeds", 1, "--jobs", 2, "--moodle", sheet, "--csv", table, "--junit", junit]
-    done = gostore("lab", "grade", "03", tmp_path / "inbox", *options)
+    done = gostore("lab", "grade", "03", tmp_path / "inbox", "--trusted", *options)
     assert done.returncode == 1, done.stderr
     for file, column, expected in ((sheet, "Grade", ["10", "0"]), (table, "points", ["0", "11"])):
         rows = csv.DictReader(file.read_text(encoding="utf-8-sig").splitlines())
@@ -64,7 +65,7 @@ def test_a_class_of_students_is_graded_in_parallel_into_all_outputs(tmp_path: Pa
 def test_a_submission_that_takes_too_much_memory_is_stopped() -> None:
     hog = "class Clock:\n    def __init__(self, *args):\n        self.held = [b'a' * (n + 10**7) for n in range(300)]\n"
     lab = load_lab(LABS, "03")
-    assert "MemoryError" in grade(lab, hog, seeds=1, only=[lab.checks[0].name]).checks[0].message
+    assert "MemoryError" in grade(lab, hog, seeds=1, unconfined=True, only=[lab.checks[0].name]).checks[0].message
 
 
 def work(mode: str, seed: int) -> dict[str, int]:

@@ -45,6 +45,7 @@ class Part(NamedTuple):
     shares: dict[Student, float]
     excused: frozenset[Student] = frozenset()
     notes: tuple[str, ...] = ()
+    has_late_column: bool = False
 
 
 class Total(NamedTuple):
@@ -97,10 +98,8 @@ def read_part(
             notes.append(f"{place}: {student.described} is late, so {100 * share:.4g} % count as {100 * reduced:.4g} %")
             share = reduced
         shares[student] = max(share, shares.get(student, 0.0))
-    if late_penalty and any("late" not in cells for cells in rows.values()):
-        notes.append(f"warning: {file} has no column late, so --late-penalty changes none of its grades")
     due = {student: share for student, share in shares.items() if student not in excused}
-    return Part(file, weight, due, frozenset(excused), tuple(notes))
+    return Part(file, weight, due, frozenset(excused), tuple(notes), any("late" in cells for cells in rows.values()))
 
 
 def _student_of(clue: str, roster: Roster, place: str) -> Student:

@@ -50,22 +50,22 @@ class IncidentWatch:
         return not is_second
 
 
-def start_sandbox(subject: Subject) -> list[str]:
-    """Load a submission in its sandbox process, and return the protections that this system lacks.
+def start_sandbox(subject: Subject) -> None:
+    """Load a submission in its sandbox process.
 
     Raises :class:`GraderError`, or another :class:`GoStoreError` if the class cannot be loaded.
     """
 
-    def attempt(*, is_second: bool) -> list[str]:
+    def attempt(*, is_second: bool) -> None:
         watch = IncidentWatch()
         try:
-            return subject.student().missing
+            subject.student()
         except GoStoreError:
             if not watch.needs_second_run(is_second=is_second):
                 raise
-        return attempt(is_second=True)
+            attempt(is_second=True)
 
-    return attempt(is_second=False)
+    attempt(is_second=False)
 
 
 def probe_real_nodes() -> None:

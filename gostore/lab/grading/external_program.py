@@ -1,7 +1,7 @@
-"""Grade a program in any language in place of a Python class: ``gostore lab grade 07 --program ./node``.
+"""Grade a program in any language in place of a Python class: ``gostore lab grade 07 --program ./node --trusted``.
 
-Its nodes get the same requests, faults and seeds. A program's state cannot be saved and restored, so checks that
-model-check a class run the program with many random message orders instead.
+No sandbox confines it. Its nodes get the same requests, faults and seeds. A program's state cannot be saved and
+restored, so checks that model-check a class run the program with many random message orders instead.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 from typing import Any, Final
 
 from gostore.check.predicates import Predicate
@@ -48,8 +47,7 @@ class ProgramSubject(ProtocolSubject):
     program_of_processes = program
 
     def student(self, hash_seed: int = 0, number: int = 0) -> Any:
-        """Return a stub in place of the sandbox process, which an external program does not have."""
-        return SimpleNamespace(missing=())
+        """Return None, because an external program has no sandbox process."""
 
     def simulate(self, nodes: Any, draws: Draws | int, *, clocks_differ: bool = False, **options: Any) -> Any:
         """Create a simulated cluster.

@@ -122,7 +122,10 @@ def _best_row(root: Path) -> Row:
         files = submissions_in([root / "submission"])
     except NotFound:
         return Row("", zero_grade(lab, 1, "there is no notebook (.ipynb) and no Python file (.py)"))
-    rows = grade_files(lab, files, seed=1, seeds=None, jobs=1, done=lambda row: None, own=own and own * len(files))
+    # Whatever the kernel offers, each submission has a container of its own, in which `_SETUP` hides the solutions.
+    rows = grade_files(
+        lab, files, seed=1, seeds=None, jobs=1, done=lambda row: None, own=own and own * len(files), unconfined=True
+    )
     return max(rows, key=lambda row: row.grade.points)
 
 

@@ -16,6 +16,8 @@ import copy
 import json
 import re
 from collections.abc import Callable, Hashable, Iterable
+from contextlib import closing
+from functools import cache
 from typing import TYPE_CHECKING, Any, Final, Unpack
 
 import msgpack
@@ -34,6 +36,7 @@ from gostore.protocol.node import Action, Core, Failed, Reply
 from gostore.protocol.request_identity import identity_of
 from gostore.protocol.state_observer import Observation
 from gostore.protocol.values import pack, short
+from gostore.system.browser import IN_TAB
 from gostore.usercode.runtime.error_reports import line_below
 from gostore.usercode.runtime.virtual_time import EPOCH_S, Clock
 
@@ -80,6 +83,20 @@ LAST_WORDS_MAX: Final = 1_000
 """The number of trailing characters of stderr that are reported when a sandbox process fails to start."""
 
 
+def _connect(class_name: str, hash_seed: int) -> SandboxConnection:
+    limits = Limits(PROCESSOR_S_MAX, ASLEEP_S_MAX, WORK_S_MIN, START_S_MAX, ANSWER_BYTES_MAX, LAST_WORDS_MAX)
+    return SandboxConnection(class_name, hash_seed, limits)
+
+
+@cache
+def missing_protections() -> tuple[str, ...]:
+    """Return the protections that this system lacks, as a sandbox process without any class finds them."""
+    if IN_TAB:  # the browser confines the whole interpreter
+        return ()
+    with closing(_connect("Probe", 0)) as connection:
+        return tuple(connection.missing)
+
+
 class SandboxProcess:
     """A handle to the sandboxed subprocess that runs one submission.
 
@@ -108,8 +125,7 @@ class SandboxProcess:
     ) -> None:
         self._clock = clock
         self.source = source
-        limits = Limits(PROCESSOR_S_MAX, ASLEEP_S_MAX, WORK_S_MIN, START_S_MAX, ANSWER_BYTES_MAX, LAST_WORDS_MAX)
-        self._connection = SandboxConnection(source.name, hash_seed, limits)
+        self._connection = _connect(source.name, hash_seed)
         self._pack = msgpack.Packer().pack
         self._asked = 0
         self._since_s = 0.0

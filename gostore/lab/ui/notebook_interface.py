@@ -174,8 +174,9 @@ class OpenLab:
 
         source = self._source(cls)
         line = StatusLine()
+        grade_own_work = partial(grade, self.lab, seed=seed, seeds=seeds, jobs=0, unconfined=True)
         try:
-            result = grade(self.lab, source, seed=seed, seeds=seeds, told=partial(_tell, line), jobs=0)
+            result = grade_own_work(source, told=partial(_tell, line))
         finally:
             line.clear()
         remarks = [*result.remarks]
@@ -186,9 +187,7 @@ class OpenLab:
         if source.name != wanted:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
         elif isinstance(cls, type) and cls.__module__ == "__main__" and (file := running_notebook()):
-            remarks += compare_with_saved(
-                file, source, result, partial(grade, self.lab, seed=seed, seeds=seeds, jobs=0)
-            )
+            remarks += compare_with_saved(file, source, result, grade_own_work)
         return NotebookGrade(
             lab=result.lab,
             checks=tuple(self._drawable(check, cls) for check in result.checks),

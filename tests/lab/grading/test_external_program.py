@@ -19,8 +19,8 @@ TURNS = [sys.executable, "-S", "-E", str(Path(__file__).parents[2] / "programs" 
 def test_a_program_gets_the_points_that_it_deserves() -> None:
     lab = find_lab(None, "07")
     check = ["whoever_is_inside_is_alone"]
-    assert grade(lab, gs.program(TURNS), seeds=1, only=check).points == 1
-    rude = grade(lab, gs.program([*TURNS, "rude"]), seeds=1, only=check)
+    assert grade(lab, gs.program(TURNS), seeds=1, only=check, unconfined=True).points == 1
+    rude = grade(lab, gs.program([*TURNS, "rude"]), seeds=1, only=check, unconfined=True)
     assert rude.points == 0
     assert "both hold the lock" in rude.checks[0].message
 
