@@ -85,8 +85,8 @@ def test_file_then_environment_then_keywords(tmp_path: Path) -> None:
         "[db]\nshards = 2\n[ring]\nreplicas = 2\n"
     )
     environ = {"GOSTORE_DB__SHARDS": "4", "GOSTORE_JOIN": "a:1, b:2", "HOME": "/"}
-    config = NodeConfig.load(file, environ, db={"in_sync_min": 1}, tcp_port=9)
-    assert (config.db.shards, config.db.in_sync_min, config.ring.replicas, config.tcp_port) == (4, 1, 2, 9)
+    config = NodeConfig.load(file, environ, db={"read_quorum": 1}, tcp_port=9)
+    assert (config.db.shards, config.db.read_quorum, config.ring.replicas, config.tcp_port) == (4, 1, 2, 9)
     assert config.join == ("a:1", "b:2")
 
 

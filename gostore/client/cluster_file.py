@@ -20,6 +20,9 @@ from gostore.system.files.durability import replace, sync_directory, sync_file
 RECORD = "cluster.json"
 RECORD_VERSION = 1
 
+RETIRED_SETTINGS = {"comm": "packet_format", "db": "in_sync_min"}
+"""Settings without an effect that a stored record may have, by their section."""
+
 SHARED_RECORDS: dict[str, dict[str, Any]] = {}
 """In a dask worker, the content of ``cluster.json`` of each store on that dask cluster, by the name of its directory.
 
@@ -53,7 +56,17 @@ def read_record(root: Path) -> dict[str, Any] | None:
         raise ConfigError(f"{file}: has version {version!r}; this program reads version {RECORD_VERSION}")
     if not {"secret", "nodes"} <= record.keys():
         raise ConfigError(f"{file}: is damaged, or belongs to another program; choose another directory")
+    _drop_retired_settings(record)
     return dict(record)
+
+
+def _drop_retired_settings(value: object) -> None:
+    """Delete :data:`RETIRED_SETTINGS` from the settings of the cluster and of each node, wherever a record has them."""
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            _drop_retired_settings(inner)
+            if name in RETIRED_SETTINGS and isinstance(inner, dict):
+                inner.pop(RETIRED_SETTINGS[name], None)
 
 
 def write_record(root: Path, record: dict[str, Any], *, durable: bool) -> None:

@@ -1,8 +1,8 @@
 """Calls of users' services, from clients and from nodes: the encoding of values, and the routing to a key's owner.
 
-A call with plain positional arguments is an ordinary RPC, as in earlier releases, so a tuple arrives as a list. Sets,
+A call with plain positional arguments is an ordinary RPC, so a tuple arrives as a list. Sets,
 dataclasses and enums are embedded in the format of protocols (:mod:`gostore.protocol.values`). A call that has such
-arguments, or keywords, goes to the function :data:`TYPED_CALL`, which an earlier release refuses instead of misreading.
+arguments, or keywords, goes to the function :data:`TYPED_CALL`.
 """
 
 from __future__ import annotations

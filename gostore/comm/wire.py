@@ -51,7 +51,7 @@ KIND_NAMES: Final = (
 # Flag: a retry without body and data, sent on the connection that already carries the request, to ask if it arrived.
 POKE: Final = 1
 # Flags of a connection's first hello. BACK asks the peer to send large packets back on this connection, because it may
-# be unable to connect to the sender. ONLY extends this to small packets. Older releases treat it as a plain hello.
+# be unable to connect to the sender. ONLY extends this to small packets.
 BACK: Final = 2
 ONLY: Final = 4
 # The request id of a hello with the BACK flag. No call waits for its reply.

@@ -486,7 +486,7 @@ _FIELDS: Final = {kind: (category, frozenset(fields)) for kind, (category, field
 CATEGORIES: Final[tuple[str, ...]] = ("message", "cls", "storage", "db", "fs", "repair", "fault", "policy", "protocol")
 
 ON_REQUEST: Final[tuple[str, ...]] = ("write", "reason", "transaction")
-"""Further categories, which a subscriber gets only by naming them. Earlier releases reject their events."""
+"""Further categories, which a subscriber gets only by naming them."""
 
 EVENT_KEYS_MAX: Final = 8
 """The most keys that an event of the database names."""
@@ -540,7 +540,7 @@ class Event:
     def to_wire(self) -> list[Any]:
         """Serialize the event as a list for msgpack. :meth:`from_wire` is the inverse."""
         data = dict(self.data)
-        if self.callback:  # among the fields, because earlier releases reject a longer list
+        if self.callback:
             data[_CALLBACK_KEY] = self.callback
         return [self.node, self.seq, self.kind, self.stamp, self.time_s, self.cause, data]
 

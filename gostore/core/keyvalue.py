@@ -32,7 +32,7 @@ Operation = Literal["set", "delete", "add"]
 OPERATIONS: tuple[Operation, ...] = ("set", "delete", "add")
 
 LEADER_ONLY = b"leader only"
-"""The data of a batch whose node shall decline what it cannot begin at once. Earlier releases ignore a batch's data."""
+"""The data of a batch whose node shall decline what it cannot begin at once."""
 
 SCAN_LIMIT_MAX = 1024
 """Maximum number of entries that one scan returns.
@@ -414,7 +414,7 @@ ReadAhead = dict[tuple[str, int], list[Any]]
 
 
 class Projection(NamedTuple):
-    """The part of its objects that a scan needs. A shard whose leader runs an earlier release returns them whole.
+    """The part of its objects that a scan needs.
 
     Byte strings in fields named ``omitted``, at any depth, are replaced by their lengths. If ``wanted`` names a field,
     an object that has such a byte string and lacks that field may be skipped, so no transaction can validate the scan.

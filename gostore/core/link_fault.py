@@ -17,8 +17,8 @@ DELAY_S_MAX: Final = 60.0
 # Attempts to find a non-empty part of a message to alter. If all fail, the message arrives unchanged.
 TRIES_MAX: Final = 20
 
-# The positional arguments of `admin.set_link`, in the order that the first release with that function expects.
-_RELEASED: Final = ("drop", "delay_s", "jitter_s", "duplicate", "reorder")
+# The positional arguments of `admin.set_link`, in their order.
+_POSITIONAL: Final = ("drop", "delay_s", "jitter_s", "duplicate", "reorder")
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,19 +86,19 @@ class LinkFault:
     def to_wire(self) -> list[Any]:
         """Serialize the fault as the argument list of the remote function ``admin.set_link``.
 
-        Fields that earlier releases do not know go into a final dict, and only if they are set.
+        The other fields go into a final dict, and only if they are set.
         """
         effects = asdict(self)
-        released = [effects.pop(name) for name in _RELEASED]
+        positional = [effects.pop(name) for name in _POSITIONAL]
         others = {name: value for name, value in effects.items() if value}
-        return [*released, others] if others else released
+        return [*positional, others] if others else positional
 
     @classmethod
-    def from_wire(cls, *released: float, others: dict[str, Any] | None) -> LinkFault:
+    def from_wire(cls, *positional: float, others: dict[str, Any] | None) -> LinkFault:
         """Deserialize the output of :meth:`to_wire`. Raises :class:`BadRequest` for unknown or invalid fields."""
         if unknown := sorted(set(others or {}) - set(cls.__slots__)):
             raise BadRequest(f"this node cannot inject {unknown[0]!r}: run the same GoStore release as the client")
-        return cls(**dict(zip(_RELEASED, released, strict=True)), **(others or {}))
+        return cls(**dict(zip(_POSITIONAL, positional, strict=True)), **(others or {}))
 
 
 def check_probability(name: str, value: float) -> float:

@@ -2,7 +2,6 @@
 
 Nanoseconds since 1970 fit into 64 bits only for the years 1677 to 2262. Cameras, Windows shares and damaged disks also
 produce times outside this range. These are stored in a separate field, ``modified_far``, as ``[seconds, nanoseconds]``.
-Earlier releases ignore that field.
 """
 
 from __future__ import annotations

@@ -86,5 +86,5 @@ async def _flush(connection: Connection, name: str) -> None:
     try:
         await connection.call_node(name, "admin", "flush_events")
     except GoStoreError as error:
-        # The journal records a gap for a node that has exited. A node of an earlier release cannot flush.
+        # The journal records a gap for a node that has exited.
         connection.env.log.debug("%s did not flush its events: %s", name, error)

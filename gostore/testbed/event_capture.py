@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, Self
 
 from gostore.client.connection import Connection
-from gostore.core.errors import BadRequest, GoStoreError, Timeout
+from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.events import Event, EventId, Events, current_cause
 from gostore.trace.journal import CAPTURE_PREFIX, Journal
 
@@ -87,8 +87,6 @@ class EventCapture:
         """Subscribe to all captured events of a real node, or note in :attr:`unobserved` why that failed."""
         try:
             await self._ask(node, "subscribe", self._name, list(CAPTURED), _ALL_MESSAGES)
-        except BadRequest:  # it does not know one of the captured categories
-            self.unobserved[node] = "runs an earlier release of GoStore"
         except GoStoreError:
             self.unobserved[node] = "did not answer"
 

@@ -1,6 +1,6 @@
 """Notices about the settings of an added node that the cluster overrides.
 
-Refusing them would break released programs, and applying them would move their data.
+Applying them would move the cluster's data.
 """
 
 from __future__ import annotations

@@ -27,7 +27,6 @@ from gostore.core.errors import (
     NotSupported,
     Timeout,
     Unavailable,
-    UnknownFunction,
 )
 from gostore.testbed.status_polling import WAIT_STATUS_TIMEOUT_S_MAX, poll_until
 
@@ -170,11 +169,11 @@ def _down(cluster: Testbed) -> set[str]:
 
 
 def _failures(replies: Statuses) -> list[str]:
-    """Describe the calls that have failed. A node of an earlier release lacks the function, and is skipped."""
+    """Describe the calls that have failed."""
     return [
         f"{node} has not answered wait_settled ({reply.message})"
         for node, reply in replies.items()
-        if isinstance(reply, GoStoreError) and not isinstance(reply, UnknownFunction)
+        if isinstance(reply, GoStoreError)
     ]
 
 

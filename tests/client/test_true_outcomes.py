@@ -21,7 +21,6 @@ from gostore.core.errors import (
 from gostore.core.keyvalue import PointRead, Write
 from gostore.services.db.raft import RaftReplication
 from gostore.services.fs.namespace import removal
-from gostore.services.fs.service import FsService
 
 
 def simulate(replication="raft", **options):
@@ -151,7 +150,7 @@ def test_a_copy_is_complete_although_every_step_loses_its_result(cluster):
     assert {path: cluster.fs.read_sync("/u" + path[2:]) for path in FILES} == FILES
 
 
-def test_a_copy_does_not_pass_on_the_lost_result_of_an_earlier_release(cluster):
+def test_a_copy_does_not_pass_on_the_lost_result_of_a_step(cluster):
     fail_after(cluster, ["duplicate"], 0, Timeout(lost_result("the copy").message, is_final=True))
     with pytest.raises(Timeout, match="may be incomplete") as caught:
         cluster.fs.copy_sync("/t", "/u", recursive=True)
@@ -192,22 +191,6 @@ def test_a_timeout_has_its_second_class_exactly_while_it_is_definite(cause):
         copy.definite = False
         assert type(copy) is type(error_from_wire(copy.to_wire())) is Timeout
     assert type(error_from_wire(Timeout("the lock is held", definite=True).to_wire())) is Timeout
-
-
-def test_nodes_that_cannot_list_lost_files_do_not_report_that_there_are_none(monkeypatch):
-    monkeypatch.delattr(FsService, "lost")
-    with simulate() as cluster:
-        with pytest.raises(Unavailable, match="upgrade"):
-            cluster.fs.lost_sync()
-        assert "upgrade" in cluster.fs.scrub_sync()["unknown"]
-
-
-def test_a_removal_says_which_nodes_could_give_no_proof(monkeypatch, caplog):
-    monkeypatch.delattr(FsService, "spares")
-    with simulate() as cluster:
-        cluster.faults.kill_sync("n3")
-        cluster.remove_node_sync("n3")
-    assert "n1, n2 cannot prove that the disk of n3" in caplog.text
 
 
 def test_no_disk_is_spare_while_a_node_reads_its_log(cluster):

@@ -65,3 +65,14 @@ def test_a_class_keeps_the_hash_that_its_tokens_hold(name):
 
 def test_gostores_objects_keep_the_digests_that_sweeps_hold():
     assert digests() == PINNED["digests"]
+
+
+@pytest.mark.processes
+def test_a_record_may_have_settings_that_no_longer_exist(copy_of):
+    file = copy_of("0ea3ea4d/hash_ring") / "cluster.json"
+    record = json.loads(file.read_text("utf-8"))
+    record["settings"]["db"]["in_sync_min"] = 1
+    record["nodes"]["n1"]["settings"] = {"comm": {"packet_format": 1}}
+    file.write_text(json.dumps(record), "utf-8")
+    with gs.launch(path=file.parent) as cluster:
+        assert_serves(cluster)

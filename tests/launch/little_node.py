@@ -16,6 +16,7 @@ from gostore.core.errors import ConfigError, GoStoreError, NotFound
 from gostore.core.link_fault import LinkFault
 from gostore.core.policy_slots import PolicySource
 from gostore.env import Env, RealClock, real_rng
+from gostore.system.platforms import machine_time_s
 
 
 class Everybody:
@@ -82,7 +83,7 @@ class LittleAdmin:
 
     @remote
     async def subscribe(self, call: Call, subscription: str, categories: list, message_rate: float) -> dict[str, Any]:
-        return {"incarnation": 1, "seq": 0}
+        return {"incarnation": 1, "seq": 0, "machine_time_s": machine_time_s()}
 
     @remote
     async def exit(self, call: Call, status: int) -> None:

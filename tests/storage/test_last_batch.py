@@ -1,13 +1,11 @@
 """Damage in the last batch of a log: it is reported, and ``storage.marker_before_ack`` keeps it from losing a write."""
 
-import pickle
 from contextlib import suppress
 
 import pytest
 
 import gostore as gs
-from gostore.client.cluster_file import read_record
-from gostore.config import NodeConfig, StorageConfig, read_settings
+from gostore.config import StorageConfig, read_settings
 from gostore.core.errors import Corrupt
 from tests.support.damaged_logs import LOG, cost_of_a_write, flip_a_bit, simulate
 from tests.support.seeds import then_sweep
@@ -91,23 +89,3 @@ def test_the_setting_is_read_from_text():
     assert read_settings(["storage.marker_before_ack=False"]) == {"storage": {"marker_before_ack": False}}
     with pytest.raises(gs.ConfigError, match="expected true or false"):
         read_settings(["storage.marker_before_ack=maybe"])
-
-
-def test_settings_without_the_marker_are_those_of_earlier_releases():
-    config = NodeConfig(name="n1", secret="0123456789abcdef", data_dir="data")
-    assert "marker_before_ack" not in config.to_dict()["storage"]
-    del vars(config.storage)["marker_before_ack"]
-    assert pickle.loads(pickle.dumps(config)).storage == StorageConfig()
-
-
-@pytest.mark.processes
-def test_the_clusters_record_names_the_setting_only_while_it_is_on(tmp_path):
-    """An earlier release rejects a record with a setting that it does not know."""
-    with gs.launch(1, path=tmp_path, db={"shards": 1}, storage={"marker_before_ack": True}) as cluster:
-        cluster.db.create_container_sync("table")
-        cluster.db.set_sync("table", "key", "value")
-    assert read_record(tmp_path)["settings"]["storage"] == {"marker_before_ack": True}
-    with gs.launch(path=tmp_path, storage={"marker_before_ack": False}) as cluster:
-        assert cluster.db.get_sync("table", "key") == "value"
-        cluster.add_node_sync(storage={"marker_before_ack": False})
-    assert "marker_before_ack" not in (tmp_path / "cluster.json").read_text()

@@ -4,7 +4,7 @@ import pytest
 
 import gostore as gs
 from gostore.client.status.wait_conditions import not_applied
-from gostore.core.errors import BadRequest, NotSupported, Timeout, UnknownFunction
+from gostore.core.errors import BadRequest, NotSupported, Timeout
 
 POLICIES = {
     "raft": {"db": {"shards": 2}},
@@ -111,5 +111,3 @@ def test_what_cannot_be_observed_is_refused():
             cluster.wait_settled_sync(applied=True)
         with pytest.raises(BadRequest, match="applied = 'yes'"):
             cluster.wait_settled_sync(applied="yes")
-    with pytest.raises(NotSupported, match="n2 runs an earlier release"):
-        not_applied()({"n1": {"replicas": []}, "n2": UnknownFunction("applied_positions")})

@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.comm.call_constants import SIZE_FIRST
-from gostore.core.errors import MeasurementWarning, Unavailable, UnknownFunction
+from gostore.core.errors import MeasurementWarning, Unavailable
 
 
 def simulated(nodes=3, **options):
@@ -140,17 +140,16 @@ def test_the_wait_after_a_crash_ends_as_soon_as_the_cluster_is_stable():
         assert all(node.fs.tree._ready for node in cluster.running().values())
 
 
-@pytest.mark.parametrize("error", [UnknownFunction, Unavailable])
-def test_an_older_node_is_skipped_and_a_failing_one_is_reported(monkeypatch, recwarn, error):
+def test_a_failing_node_is_reported(monkeypatch, recwarn):
     def refuse(*arguments, **keywords):
-        raise error("not now")
+        raise Unavailable("not now")
 
     with simulated() as cluster:
         cluster.faults.heal_sync(cluster.faults.delay_sync(0.01))
         monkeypatch.setattr(cluster.running()["n2"].admin, "_ping_members", refuse)
         cluster.wait_settled_sync()
     reports = [str(warning.message)[:19] for warning in recwarn if warning.category is MeasurementWarning]
-    assert reports == ([] if error is UnknownFunction else ["n2 has not answered"])
+    assert reports == ["n2 has not answered"]
 
 
 @pytest.mark.slow_except("raft")

@@ -14,7 +14,7 @@ from typing import Any
 from gostore.client.status.data_health import data_health, newest_census
 from gostore.client.status.health import shard_problems
 from gostore.client.status.membership_reports import newest_reporter
-from gostore.core.errors import GoStoreError, NotSupported, UnknownFunction
+from gostore.core.errors import GoStoreError, NotSupported
 
 Status = dict[str, Any]
 Statuses = Mapping[str, Status | GoStoreError]
@@ -142,10 +142,11 @@ def not_applied() -> Condition:
     surveyed: set[str] = set()
 
     def missing(replies: Statuses) -> Missing:
-        for name, reply in replies.items():
-            if isinstance(reply, UnknownFunction | NotSupported):
-                reason = f"{name} runs an earlier release" if isinstance(reply, UnknownFunction) else reply.message
-                raise NotSupported(f"applied=True: {reason}; poll with db.get(..., consistency='stale', via=node)")
+        for reply in replies.values():
+            if isinstance(reply, NotSupported):
+                raise NotSupported(
+                    f"applied=True: {reply.message}; poll with db.get(..., consistency='stale', via=node)"
+                )
         answers = successful_statuses(replies)
         replicas: list[Any] = [[name, *replica] for name, answer in answers.items() for replica in answer["replicas"]]
         for name, shard, vector, prepared in replicas:

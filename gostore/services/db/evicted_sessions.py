@@ -40,7 +40,7 @@ class EvictedSessions:
     def vetted(self, request: list[Any], *, has_session: bool) -> list[Any]:
         """Return the id to log for a request that has no cached outcome."""
         client, sequence, repeated, settled_below = request
-        is_timestamp = sequence >= TIMESTAMPS_FROM  # Clients of earlier releases count from 1.
+        is_timestamp = sequence >= TIMESTAMPS_FROM  # Request ids that are made without a clock count from 1.
         is_lost = (repeated or is_timestamp) and sequence <= self.highest.get(_bucket_of(client), -1)
         if is_lost or (repeated and is_timestamp and sequence < self.unknown_below):
             return [client, sequence, True, sequence + 1]  # The log answers a settled request with "forgotten".

@@ -2,7 +2,7 @@
 
 One cut link takes no quorum away, so both ends keep the shards that they lead, and must still ask each other. The
 search is an indirect probe, as in SWIM. Any node can relay, because a node that reaches one peer needs that peer for
-all shards. A node of an earlier release does not answer the search, so it is never asked to relay.
+all shards.
 """
 
 from __future__ import annotations

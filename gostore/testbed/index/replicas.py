@@ -21,7 +21,7 @@ VERSIONS_MAX: Final = 16
 class ShardReplicas(NamedTuple):
     """The reports of a shard's replicas, each with a value for each of the ``keys``.
 
-    The nodes in ``unknown`` run, but have not answered, for example because they are of an earlier release.
+    The nodes in ``unknown`` run, but have not answered.
     ``doubtful`` has the first entry about the keys that each node was last seen to hold without a commit.
 
     The lists have an item for each key. ``behind`` has the nodes with an older value. Most of them only wait for a

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 import gostore as gs
-from gostore.core.errors import BadRequest
 from gostore.core.keyvalue import Write
 from gostore.core.values import pack, unpack
 from gostore.services.db import database
@@ -56,17 +55,7 @@ def test_a_long_scan_returns_every_key_once_and_reads_little_more(monkeypatch, s
         assert [key for key, _ in db.scan_sync("c", "folder/00", limit=7)] == keys[:7]
 
 
-@pytest.mark.parametrize("former", [(), ("n1",), ("n0", "n1", "n2")], ids=["all", "one former node", "former nodes"])
-def test_several_places_are_scanned_together(monkeypatch, former):
-    serve = Shard._serve_scan
-
-    def as_before(self, container, more, deadline_s):
-        if self._env.name in former and len(more) == 2:  # as an earlier release does
-            raise BadRequest("no such function")
-        return serve(self, container, more, deadline_s)
-
-    monkeypatch.setattr(Shard, "_serve_scan", as_before)
-
+def test_several_places_are_scanned_together():
     async def scenario(cluster):
         await begin(cluster)
         db = cluster.db("n0")
@@ -87,7 +76,7 @@ def test_several_places_are_scanned_together(monkeypatch, former):
                 if part is None or part.next_start is not None:
                     waiting.append((folder, start if part is None else part.next_start))
         assert found == keys
-        assert calls < (len(keys) if former else 25)  # 780 entries
+        assert calls < 25  # 780 entries
 
     play(scenario)
 

@@ -84,16 +84,16 @@ def test_the_read_quorum_decides_who_can_read(start, read_quorum):
     assert (words, readers_of(cluster, "/a")) == {1: ("any node", "n1 n2 n3"), 3: ("no node", "")}[read_quorum]
 
 
-@pytest.mark.parametrize(("earlier", "words"), [("n1 n2", "no node"), ("n1 n2 n3", "perhaps n1 n2 n3")])
-def test_no_read_is_promised_if_only_earlier_releases_know_the_read_quorum(start, monkeypatch, earlier, words):
+@pytest.mark.parametrize(("refusing", "words"), [("n1 n2", "no node"), ("n1 n2 n3", "perhaps n1 n2 n3")])
+def test_no_read_is_promised_if_no_node_tells_the_read_quorum(start, monkeypatch, refusing, words):
     answer = Inventory.answer
     settings = {"shards": 1, "replication": "quorum", "read_quorum": 3}
 
-    def answer_as_released(self, question, argument):
-        is_unknown = question == "read_quorum" and self._process.startswith(tuple(earlier.split()))
+    def answer_or_refuse(self, question, argument):
+        is_unknown = question == "read_quorum" and self._process.startswith(tuple(refusing.split()))
         return answer(self, "unknown" if is_unknown else question, argument)
 
-    monkeypatch.setattr(Inventory, "answer", answer_as_released)
+    monkeypatch.setattr(Inventory, "answer", answer_or_refuse)
     cluster, view = start(3, ["/a"], db=settings)
     cluster.faults.isolate_sync("n3")
     reading = read(view)

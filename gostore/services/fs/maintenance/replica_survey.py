@@ -100,5 +100,5 @@ class ReplicaSurvey:
     async def _ask(self, node: str, keys: Sequence[str]) -> Any:
         try:
             return (await self._peers.call(node, "fs", "references", keys, timeout_s=SURVEY_TIMEOUT_S)).value
-        except GoStoreError as error:  # also raised if the node runs an earlier release
+        except GoStoreError as error:
             raise IncompleteKnowledge(f"the replicas on {node} cannot be read ({error.code})") from None

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from gostore.cluster import NodeState
-from gostore.core.errors import Corrupt, Unavailable, UnknownFunction
+from gostore.core.errors import Corrupt, Unavailable
 from gostore.services.fs.cluster_interfaces import gather_bounded, owners_of
 from gostore.services.fs.content.replicas import PIN_FIRST_BYTES
 from tests.support.seeds import then_sweep
@@ -560,18 +560,11 @@ def test_nothing_is_surplus_while_too_few_members_are_online(kit: SimpleNamespac
     kit.run(main)
 
 
-@pytest.mark.parametrize("old", [False, True])
-def test_a_damaged_copy_of_an_owner_does_not_count(kit: SimpleNamespace, old: bool) -> None:
-    """A copy off the ring is the last intact one. ``old``: the owners have an earlier release."""
+def test_a_damaged_copy_of_an_owner_does_not_count(kit: SimpleNamespace) -> None:
+    """A copy off the ring is the last intact one."""
 
     async def main() -> None:
         async with kit.Cluster(nodes=4) as cluster:
-
-            def answer(_from: str, _to: str, _service: str, function: str, _args: Any) -> None:
-                if old and function == "verify":
-                    raise UnknownFunction("chunks.verify")
-
-            cluster.before_call = answer
             data = blob(4096)
             key = (await cluster.ask("n1", "write", "/f", data=data))["chunks"][0][0]
             await cluster.settle()
