@@ -18,9 +18,6 @@ NUMBERS: Final = 2**63
 SIGNATURE_CHARACTERS_MAX: Final = 200
 """The length of the longest digest, name or signature."""
 
-OMITTED: Final[Any] = None
-"""The default of the fields that the first release's messages lacked. It is ill-formed, so its receiver warns."""
-
 Signatures = tuple[tuple[str, str], ...]
 """The names of several nodes, each with its signature for one statement."""
 

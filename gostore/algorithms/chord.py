@@ -148,9 +148,6 @@ class Chord:
 
     def nodes_to_know(self) -> list[str]:
         """Return this node with its predecessor, successors and fingers in the correct ring."""
-        cls = type(self)
-        if cls.assume_ring is not Chord.assume_ring or cls.distance_to is not Chord.distance_to:
-            return list(self.me.nodes())  # a subclass may choose other pointers
         ring = self.me.nodes_by_hash()
         own = bisect_left(ring, (self.identifier,))
         places = list(range(own - 1, own + 1 + min(self.successors_max, len(ring))))
@@ -245,7 +242,7 @@ class Chord:
 
     async def wait_joined(self) -> bool:
         """Return whether this node joins in time. While the ring forms, a lookup would pass over most nodes."""
-        if not self._counts_rounds and type(self).has_joined is Chord.has_joined:
+        if not self._counts_rounds:
             return True
         if not self.has_joined():
             with suppress(TimeoutError):

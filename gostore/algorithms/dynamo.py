@@ -285,12 +285,7 @@ class Dynamo(QuorumRegister):
     async def present_versions(self, key: str) -> list[Version]:
         """Return the versions that a write should rank above. A write never needs more than ``w`` replicas."""
         replies = None
-        if self.w < self.r and type(self).get is not Dynamo.get:
-            self.me.notify(
-                f"A write asks the replicas through {type(self).__name__}.get, so it may need r of them, where Dynamo "
-                "needs only w. To choose the replicas that a write asks, replace present_versions too."
-            )
-        elif self.w < self.r:
+        if self.w < self.r:
             try:
                 replies = await self.me.quorum(Get(key), self.r, self.timeout_s, nodes=self.replicas(key))
             except TimeoutError:

@@ -126,7 +126,7 @@ class GHS:
     def on_message(self, sender: str, message: Message) -> None:
         self.deferred.append((sender, message))
         # Under a subclass's own rules, any message may release any other.
-        has_own_rules = type(self).must_wait is not GHS.must_wait or type(self).handle is not GHS.handle
+        has_own_rules = type(self).must_wait is not GHS.must_wait
         position = 0 if has_own_rules else len(self.deferred) - 1  # the messages before this position must wait
         while position < len(self.deferred):
             if self.must_wait(*self.deferred[position]):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from gostore.algorithms.certificates import OMITTED, Signatures
+from gostore.algorithms.certificates import Signatures
 from gostore.algorithms.signed_replica import SignedCommand
 
 NO_OP: Final = "no-op"
@@ -31,9 +31,9 @@ class Prepare:
     """A backup has accepted the assignment of ``number`` to the command with this digest."""
 
     view: int
-    number: int = OMITTED
-    digest: str = OMITTED
-    signature: str = OMITTED
+    number: int
+    digest: str
+    signature: str
 
 
 @dataclass(frozen=True)
@@ -41,8 +41,8 @@ class Commit:
     """A replica is prepared: it knows that a quorum has accepted the assignment."""
 
     view: int
-    number: int = OMITTED
-    digest: str = OMITTED
+    number: int
+    digest: str
 
 
 @dataclass(frozen=True)
@@ -61,7 +61,7 @@ class Checkpoint:
 
     number: int
     digest: str
-    signature: str = OMITTED
+    signature: str
 
 
 @dataclass(frozen=True)
@@ -90,7 +90,7 @@ class NewView:
 
     view: int
     changes: Signatures
-    signature: str = OMITTED
+    signature: str
 
 
 @dataclass(frozen=True)

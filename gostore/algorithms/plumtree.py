@@ -89,7 +89,7 @@ class Plumtree(Broadcast):
             check_layer("overlay", overlay, "overlay", is_symmetric=True)
             self.eager = set()
             self.overlay = me.use(overlay, on_deliver=self.set_neighbours)
-        elif len(me.peers) <= FIRST_PEERS_MAX or type(self).set_neighbours is not Plumtree.set_neighbours:
+        elif len(me.peers) <= FIRST_PEERS_MAX:
             self.set_neighbours(me.peers)
 
     @cached_property

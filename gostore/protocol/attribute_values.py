@@ -1,11 +1,9 @@
 """Copies the state of a node's protocol object to another process, so that a predicate can read it there.
 
-The copy is a dictionary with the packed value of each attribute. A message would turn a ``Counter`` into a dictionary
-and refuse a ``deque``, so an attribute that is not a plain value is also described exactly, under ``_EXACT``. That
-description is a table with one row for each object, in which ``[7]`` refers to row 7, so aliases and cycles are kept.
+The copy is a dictionary with the packed value of each plain attribute, and None for the others. A message would turn a
+``Counter`` into a dictionary and refuse a ``deque``, so those are described exactly, under ``_EXACT``. That description
+is a table with one row for each object, in which ``[7]`` refers to row 7, so aliases and cycles are kept.
 It has no code: the reader creates only containers, and instances of the classes that its own program defines.
-
-Earlier releases read and write the dictionary without the table.
 """
 
 from __future__ import annotations
@@ -36,12 +34,8 @@ from gostore.protocol.value_walk import ATOMS, is_plain_value
 from gostore.protocol.values import pack, unpack
 from gostore.usercode.protocol_code import is_protocol_code
 
-DEPTH_MAX: Final = 3
-"""The number of levels of nested objects that earlier releases get."""
-
 _EXACT: Final = "__exact__"
-_CLASS_NAME: Final = "__class_name__"
-"""Two entries that are no attributes. To a release that does not know them, they are harmless ones."""
+"""The one entry that is no attribute."""
 
 _CONTAINERS: Final[dict[str, Any]] = {
     kind.__name__: kind for kind in (defaultdict, Counter, OrderedDict, dict, deque, list, tuple, set, frozenset)
@@ -67,7 +61,12 @@ def pack_attributes(holder: Any) -> dict[str, Any]:
     # A constant of the class, such as a compiled pattern, is equal in the reader's class.
     of_class = fields.keys() - own_attributes(holder)
     constants = {name for name in of_class if name.isupper() and _is_uncopied(fields[name])}
-    packed = {name: _packed(value, DEPTH_MAX) for name, value in attributes.items() if name not in constants}
+    packed: dict[str, bytes | None] = {name: None for name in attributes if name not in constants}
+    for name in [name for name in packed if name not in fields]:
+        try:
+            packed[name] = pack(attributes[name])
+        except (TypeError, ValueError):
+            fields[name] = [None, "a value that no message can carry"]
     exact_fields = {name: field for name, field in fields.items() if name not in constants}
     return packed | {_EXACT: pack([exact_fields, writer.rows])}
 
@@ -86,24 +85,6 @@ def _attributes_to_copy(holder: Any) -> dict[str, Any]:
     if isinstance(holder, tuple):  # The class of a named tuple has only data about its fields.
         return own_attributes(holder)
     return class_attributes(type(holder)) | own_attributes(holder)
-
-
-def _packed(value: Any, depth: int) -> bytes | dict[str, Any] | None:
-    """Return an attribute in the form that earlier releases read, or None if it has none.
-
-    That is the serialized value or, for an object that cannot be sent, a dictionary of its attributes in this form.
-    ``depth`` is the number of nested objects that may still be opened.
-    """
-    try:
-        return pack(list(value) if isinstance(value, deque) else value)
-    except (TypeError, ValueError):
-        if not depth or callable(value):
-            return None
-        attributes = _attributes_to_copy(value)
-        if not attributes:
-            return None
-        packed = {name: _packed(part, depth - 1) for name, part in attributes.items()}
-        return packed | {_CLASS_NAME: pack(type(value).__name__)}
 
 
 class _UncopyableError(Exception):
@@ -228,28 +209,14 @@ class _TableReader:
 
         An attribute comes from the exact table if that has it, and otherwise from its packed value.
         """
-        fields: Fields = {}
-        if _EXACT in packed:
-            fields, self._rows = unpack(packed[_EXACT])
-        # The attributes that the table does not describe. For one that could not be serialized, the data is None.
-        plain = {
-            name: data for name, data in packed.items() if name not in fields and name not in (_EXACT, _CLASS_NAME)
-        }
-        missing = {name: [None, "a value of an unknown kind"] for name, data in plain.items() if data is None}
-        copy = _empty_instance(cls, object, missing | fields, [*plain, *fields])
-        self._objects[0] = copy
-        for name, data in packed.items():
-            # An entry of one item is a reference. For an attribute that was not copied, the class has a descriptor.
-            if name in fields and len(fields[name]) == 1:
-                (reference,) = fields[name]
-                object.__setattr__(copy, name, self._value(reference))
-            elif name in plain and isinstance(data, dict):  # a nested object that the table does not describe
-                inner_class: type = object
-                if _CLASS_NAME in data:
-                    inner_class = self._known.get(unpack(data[_CLASS_NAME]), object)
-                object.__setattr__(copy, name, self.root(data, inner_class))
-            elif name in plain and data is not None:
-                object.__setattr__(copy, name, unpack(data, self._classes))
+        fields, self._rows = unpack(packed[_EXACT])
+        names = [name for name in packed if name != _EXACT]
+        copy = self._objects[0] = _empty_instance(cls, object, fields, names)
+        for name in names:
+            if name not in fields:
+                object.__setattr__(copy, name, unpack(packed[name], self._classes))
+            elif not _is_uncopied(fields[name]):  # For an attribute that was not copied, the class has a descriptor.
+                object.__setattr__(copy, name, self._value(fields[name][0]))
         return copy
 
     def _value(self, reference: Any) -> Any:

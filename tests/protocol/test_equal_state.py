@@ -203,12 +203,6 @@ def test_aliases_and_cycles_are_kept_and_an_uncopyable_attribute_is_reported():
         _ = copy.lock
 
 
-def test_the_attributes_of_an_earlier_release_are_read():
-    packed = pack_attributes(type("Old", (), {"log": [1], "queue": deque([2])})())
-    del packed["__exact__"]
-    assert vars(unpack_attributes(packed, NO_CLASSES)) == {"log": [1], "queue": [2]}
-
-
 class Painted:
     total = 7
 
