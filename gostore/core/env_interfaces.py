@@ -81,6 +81,9 @@ class File(Protocol):
 class Disk(Protocol):
     """The data directory of one node. Names are relative paths with ``/``, and listings are sorted."""
 
+    sector_size_bytes: int
+    """The size of the aligned blocks of a file that the disk writes, and may damage, as a whole."""
+
     def open(self, name: str, *, create: bool = False) -> File:
         """Open for reading and appending. Raises ``FileNotFoundError`` when absent and ``create`` is false."""
         ...

@@ -8,7 +8,8 @@ from typing import Final
 FULL: Final = (errno.ENOSPC, errno.EDQUOT)
 
 START_EMPTY: Final = (
-    "move its data directory away, and start it again with an empty one: it joins anew, and the others refill it"
+    "move its data directory away, and start it again with an empty one: it joins anew, and the others refill it. "
+    "If it is the cluster's only node, create a new cluster and restore a backup"
 )
 
 

@@ -66,7 +66,6 @@ class SegmentFiles:
         The file is renamed to its final name only after its header and its outline records (a summary of each
         replication group's earlier entries) are durable. Raises ``OSError``.
         """
-        temporary = f"{self._directory}/{_TEMPORARY}"
         start = wal_format.HEAD_SIZE_BYTES + sum(RECORD_SIZE_BYTES + len(record.payload) for record in outlines)
         head = SegmentHeader(number, mark, start)
         parts: list[bytes | memoryview] = [wal_format.encode_head(head)]
@@ -74,9 +73,17 @@ class SegmentFiles:
         for record in outlines:
             parts += (wal_format.record_header(mark, offset, 0, record), record.payload)
             offset += RECORD_SIZE_BYTES + len(record.payload)
+        await self.write(number, b"".join(parts))
+        return head
+
+    async def write(self, number: int, content: bytes) -> None:
+        """Create or replace a segment file, atomically and durably. Raises ``OSError``."""
+        if number in self._handles:
+            self._handles.pop(number).close()
+        temporary = f"{self._directory}/{_TEMPORARY}"
         file = self._disk.open(temporary, create=True)
         try:
-            file.append(b"".join(parts))
+            file.append(content)
             await file.sync()
             self._disk.rename(temporary, self.name(number))
             await self._disk.sync_dir(self._directory)
@@ -84,9 +91,8 @@ class SegmentFiles:
             file.close()
             raise
         # Cache the handle only now: during the awaits above, a read of an old segment could have evicted it.
-        self._newest = number
+        self._newest = max(self._newest, number)
         self._keep(number, file)
-        return head
 
     async def remove(self, number: int) -> None:
         """Delete a segment file durably. Raises ``OSError``."""

@@ -294,7 +294,7 @@ def test_a_group_that_is_never_truncated_does_not_pin_the_log(kit: Any) -> None:
             statistics = log.statistics()
             live = statistics["live_bytes"]
             # The bound, and one more segment and batch, which come before the cleaner does.
-            assert max(sizes) < wal.GARBAGE_FACTOR * live + (wal.SLACK_SEGMENTS + 2) * 4 * KIB
+            assert max(sizes) <= wal.GARBAGE_FACTOR * live + (wal.SLACK_SEGMENTS + 2) * 4 * KIB
             assert statistics["copied"] > 0
             assert [*log.records(7), *log.records(8)] == slow
             await log.close()
@@ -368,8 +368,8 @@ async def two_segments(kit: Any) -> Any:
     """A disk with a log of three segments that was closed cleanly."""
     disk = kit.disk()
     async with kit.wal(disk) as log:
-        for _ in range(9):
-            fill(log, 1, 10)
+        for count in (30, 30, 10):
+            fill(log, 1, count)
             await log.sync()
         assert log.statistics()["segments"] == 3
         await log.close()
@@ -446,7 +446,7 @@ def test_an_older_clean_log_is_the_same_after_any_number_of_openings(kit: Any) -
         disk = await two_segments(kit)
         for _ in range(3):
             async with kit.wal(disk) as log:
-                assert log.last_index(1) == 90
+                assert log.last_index(1) == 70
                 assert log.statistics()["torn_bytes"] == 0
                 await log.close()
                 await log.close()

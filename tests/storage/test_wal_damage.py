@@ -136,6 +136,7 @@ def test_what_was_cut_off_does_not_come_back_between_new_records(kit: Any) -> No
             disk.stall()
             await flushed(wal)
         disk.resume()
+        disk.open("wal/0000000001.wal").truncate(size + 3 * (RECORD_SIZE_BYTES + 120))  # The seal is missing.
         disk.corrupt("wal/0000000001.wal", size)  # a hole, with two good records behind it
         async with kit.wal(disk) as wal:
             assert wal.last_index(1) == 0
@@ -188,13 +189,12 @@ def test_any_prefix_of_the_last_segment_recovers_a_prefix(kit: Any, seed: int, c
 
 @settings(max_examples=100, deadline=None)
 @given(st.integers(0, 1 << 32), st.booleans())
-def test_a_flipped_bit_is_refused_or_costs_what_no_later_write_vouches_for(kit: Any, seed: int, clean: bool) -> None:
+def test_a_flipped_bit_is_refused_or_costs_nothing(kit: Any, seed: int, clean: bool) -> None:
     async def main() -> None:
         rng = random.Random(seed)
         disk, driver = kit.disk(seed), Driver(kit, kit.LogModel())
         async with kit.wal(disk) as driver.wal:
             await workload(driver, seed, steps=12)
-            before = driver.model.number
             driver.append(1, 40)
             driver.append(1, 40)
             await driver.sync()
@@ -205,13 +205,9 @@ def test_a_flipped_bit_is_refused_or_costs_what_no_later_write_vouches_for(kit: 
         name = "wal/" + rng.choice([name for name in disk.listdir("wal") if name.endswith(".wal")])
         offset = rng.randrange(len(disk.read_bytes(name)))
         disk.corrupt(name, offset, rng.randrange(8))
-        # A clean end leaves its mark behind all entries; a power cut may take it, and with it the last batch's cover.
-        driver.model.acknowledged = driver.model.number if clean else before
         try:
             async with kit.wal(disk) as wal:
                 driver.check_recovered(wal)
-                assert wal.statistics()["torn_bytes"] > 0
-                note("cut off")
         except (Corrupt, NotSupported) as error:
             note(f"refused: {error}")
 
@@ -292,6 +288,22 @@ class LogMachine(RuleBasedStateMachine):
     @rule()
     def killed(self) -> None:
         self.kill()
+        self.open()
+
+    @rule(size=st.sampled_from([30, 1400]))
+    def power_cut_within_a_batch(self, size: int) -> None:
+        async def main() -> None:
+            await self.driver.sync()
+            self.driver.append(0, size)
+            self.disk.stall()
+            self.driver.wal._dirty.set()
+            for _ in range(4):
+                await asyncio.sleep(0)
+
+        self.loop.run_until_complete(main())
+        self.disk.power_cut()
+        self.kill()
+        self.disk.resume()
         self.open()
 
     @rule(times=st.integers(1, 2))

@@ -219,6 +219,8 @@ class SimDisk:
     ``coverage`` counts syncs, faults and their outcomes.
     """
 
+    sector_size_bytes = SECTOR_SIZE_BYTES
+
     def __init__(self, rng: Rng, *, sync_s: Callable[[], float] | None = None, free_bytes: int | None = None) -> None:
         self._rng = rng
         self.sync_s = sync_s
