@@ -10,6 +10,7 @@ import os
 import socket
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from gostore.config import NodeConfig
@@ -17,6 +18,7 @@ from gostore.core.env_interfaces import Clock
 from gostore.core.errors import GoStoreError
 from gostore.env import LOG_FORMAT, Env, real_env
 from gostore.system import event_loop
+from gostore.system.files.git_exclusion import exclude_directory
 from gostore.system.process.signals import on_stop_request
 
 EXIT_CONFIG: Final = 1
@@ -70,6 +72,10 @@ async def open_real_node(
     logging.basicConfig(format=LOG_FORMAT, level=logging.INFO)
     gc.set_threshold(max(gc.get_threshold()[0], COLLECT_AFTER_OBJECTS_MIN))
     env = real_env(config.name, config.data_dir, sockets=sockets, clock=clock)
+    try:
+        exclude_directory(Path(config.data_dir))
+    except OSError as error:  # A node must also start on a full disk.
+        env.log.warning("git may not ignore %s: %s", config.data_dir, error.strerror)
     node = make(config, env)
     on_stop_request(node.request_stop)
     try:

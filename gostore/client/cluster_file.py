@@ -16,6 +16,7 @@ from typing import Any
 
 from gostore.core.errors import ConfigError
 from gostore.system.files.durability import replace, sync_directory, sync_file
+from gostore.system.files.git_exclusion import exclude_entries
 
 RECORD = "cluster.json"
 RECORD_VERSION = 1
@@ -75,6 +76,7 @@ def write_record(root: Path, record: dict[str, Any], *, durable: bool) -> None:
     With ``durable``, the file is synced, so that it survives a power failure.
     """
     draft = root / f"{RECORD}.new"
+    exclude_entries(root, (RECORD, draft.name, "curl", "lock", "anchor", "zygote.log"))  # Each node excludes its own.
     descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8", newline="\n") as file:
         json.dump({"version": RECORD_VERSION, **record}, file, indent=1)

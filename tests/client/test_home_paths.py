@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
+from gostore.system.files.local_paths import expand_home
 
 
 @pytest.fixture
@@ -30,8 +31,7 @@ def test_paths_lead_into_the_home_directory(home):
     assert not Path("~").exists()
 
 
-def test_a_cluster_in_a_folder_of_that_name_still_opens(home):
-    with gs.launch(1, path=home.parent / "~" / "cluster") as cluster:
-        cluster.fs.write_sync("/a", "one")
-    with gs.launch(1, path="~/cluster") as cluster:
-        assert cluster.fs.read_sync("/a") == b"one"
+def test_a_folder_of_that_name_is_reached_only_with_a_leading_dot(home):
+    Path("~/data").mkdir(parents=True)
+    assert expand_home("~/data") == str(home / "data")
+    assert expand_home("./~/data") == "./~/data"

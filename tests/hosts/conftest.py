@@ -12,6 +12,8 @@ from typing import Any
 
 import pytest
 
+from gostore.recovery.founding_marker import mark_founder
+
 SECRET = "a-secret-of-the-test-cluster"
 WAIT_S = 180.0
 
@@ -25,6 +27,8 @@ class NodeProcess:
         config = data_dir.parent / f"{name}.json.toml"
         config.write_text("".join(_toml({"name": name, "secret": SECRET, "data_dir": str(data_dir), **settings})))
         command = [sys.executable, "-m", "gostore.cli", "node", "--config", str(config), "--json"]
+        if not settings.get("join") and not data_dir.exists():
+            mark_founder(data_dir)
         self.log = data_dir.parent / f"{name}.log"
         with open(self.log, "wb") as log:
             # `python -m` looks in the working directory first, so the node runs the release in ``source``.

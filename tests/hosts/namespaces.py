@@ -11,6 +11,8 @@ import uuid
 from pathlib import Path
 from typing import Any
 
+from gostore.recovery.founding_marker import mark_founder
+
 from .conftest import SECRET, WAIT_S
 
 ERRAND = Path(__file__).with_name("errand.py")
@@ -102,6 +104,8 @@ class Switch:
         if source:
             environment["PYTHONPATH"] = source
         command = [sys.executable, *(["-c", program] if program else ["-m", "gostore.cli"]), "node", "--json"]
+        if not join and not self._nodes:
+            mark_founder(self._root / host)
         for address in join:
             command += ["--join", address]
         with open(self._root / f"{host}.log", "ab") as log:

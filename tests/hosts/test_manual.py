@@ -153,6 +153,7 @@ def operator(tmp_path: Path) -> Iterator[Operator]:
 @pytest.fixture
 def cluster(operator: Operator) -> Operator:
     """Three machines, as the manual begins."""
+    operator.type(1, command("hosts.md", "gostore init --data-dir"))
     for number in (1, 2, 3):
         operator.start(number, command("hosts.md", f"gostore node --name n{number}"))
     operator.until_well("n1", "n2", "n3")

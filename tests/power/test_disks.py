@@ -143,7 +143,7 @@ def replicas_go_by_the_names_of_their_nodes() -> Any:
 
 
 def an_empty_disk_founds_a_cluster() -> Any:
-    async def ask_nobody(env: Any, config: Any) -> FirstStartResult:
+    async def ask_nobody(env: Any, config: Any, **_: Any) -> FirstStartResult:
         return FirstStartResult(0, config.join)
 
     return patch.object(node, "discover_cluster", ask_nobody)

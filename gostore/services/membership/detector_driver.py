@@ -20,8 +20,7 @@ from gostore.services.membership.swim import Message, Rumour
 SOUGHT_MAX: Final = 64
 """The maximum offline members that the master pings per period. While there is no master, all nodes ping some.
 
-A member that returns without its disk and without contacts listens for these pings for ``cls.arrival_s``, before it
-concludes that it is the first node of a new cluster.
+A member that returns without its disk and without contacts finds its cluster through these pings.
 """
 
 NOT_TIMED: Final = (0, 0.0)

@@ -10,17 +10,19 @@ So before the node uses its own name, it makes inquiries through a temporary end
 starts above it, because peers accept messages only from the latest incarnation of a name. If no reply arrives in time,
 the node derives an incarnation from the clock, which is higher than any that a cluster reaches by counting.
 
-*Without contacts*, it would bootstrap a cluster. The members of an existing cluster keep pinging offline members, so
-the node first listens at its address for a while. It queries any node that addresses it by name, and joins the cluster
-of that node if its member list contains the name.
+*Without contacts*, it listens at its address, because the members of an existing cluster keep pinging offline members.
+It queries any node that addresses it by name, and joins the cluster of that node if its member list contains the name.
 
-The setting ``cls.arrival_s`` limits the time for all this. A launcher that creates a new cluster sets it to 0.
+Silence does not prove that there is no cluster, as all its members may be down. So only a node that was told to *found*
+a cluster gives up, after ``cls.arrival_s``. Any other node without contacts listens until it is found or stopped.
+A launcher that creates a new cluster sets ``cls.arrival_s`` to 0.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Mapping
+import shlex
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any, Final, NamedTuple
 
@@ -61,19 +63,28 @@ class FirstStartResult(NamedTuple):
     contacts: tuple[str, ...]
 
 
-async def discover_cluster(env: Env, config: NodeConfig) -> FirstStartResult:
+class StoppedWhileWaiting(Exception):
+    """The node was asked to stop before it had a cluster."""
+
+
+async def discover_cluster(
+    env: Env, config: NodeConfig, *, is_marked: Callable[[], bool], is_launched: bool, stop: asyncio.Event
+) -> FirstStartResult:
     """Find out whether a cluster already knows this node's name, and return the incarnation number to exceed and the
     addresses to join through.
 
-    Takes at most ``config.cls.arrival_s``, and one round trip if a node replies. Raises :class:`AlreadyExists` if
-    another node with this name is running.
+    Without addresses, the node founds a cluster. It may do so if ``is_marked()``, which tells whether ``gostore init``
+    has chosen it, or if it ``is_launched`` without contacts. Raises :class:`AlreadyExists` if another node with this
+    name is running, and :class:`StoppedWhileWaiting` if ``stop`` is set while the node listens.
     """
-    loop = asyncio.get_running_loop()
-    deadline_s = loop.time() + config.cls.arrival_s
+    contacts = _others(env, config)
+    if not config.cls.arrival_s and (contacts or is_launched) and not is_marked():
+        return FirstStartResult(0, config.join)
+    deadline_s = asyncio.get_running_loop().time() + config.cls.arrival_s
     async with _open(env, config, f"{INQUIRY}{env.rng.getrandbits(64):016x}") as asker:
-        if contacts := _others(env, config):
-            return await _ask_contacts(env, config, contacts, asker, deadline_s)
-        return await _listen(env, config, asker, deadline_s)
+        if contacts:  # All nodes may share one list of contacts, so the founder may have some too.
+            return await _ask_contacts(env, config, contacts, asker, deadline_s, () if is_marked() else config.join)
+        return await _listen(env, config, asker, deadline_s, lambda: is_launched or is_marked(), stop)
 
 
 def _others(env: Env, config: NodeConfig) -> list[Address]:
@@ -86,8 +97,9 @@ def _others(env: Env, config: NodeConfig) -> list[Address]:
 
 
 async def _ask_contacts(
-    env: Env, config: NodeConfig, contacts: list[Address], asker: Endpoint, deadline_s: float
-) -> FirstStartResult:
+    env: Env, config: NodeConfig, contacts: list[Address], asker: Endpoint, deadline_s: float,
+    without_answer: tuple[str, ...],
+) -> FirstStartResult:  # fmt: skip
     heard = False
     while True:
         for contact in contacts:
@@ -102,16 +114,30 @@ async def _ask_contacts(
                 if status["epoch"]:
                     return FirstStartResult(await _incarnation_floor(env, config, asker, status), config.join)
         if asyncio.get_running_loop().time() >= deadline_s:
-            return FirstStartResult(0 if heard else _by_clock(env), config.join)
+            return FirstStartResult(0 if heard else _by_clock(env), without_answer)
         await asyncio.sleep(PAUSE_S)
 
 
-async def _listen(env: Env, config: NodeConfig, asker: Endpoint, deadline_s: float) -> FirstStartResult:
+async def _listen(
+    env: Env, config: NodeConfig, asker: Endpoint, deadline_s: float, may_found: Callable[[], bool], stop: asyncio.Event
+) -> FirstStartResult:
+    loop = asyncio.get_running_loop()
+    looked_s = loop.time()
+    if not may_found():
+        env.log.warning(
+            "%s has an empty data directory, and waits for a cluster. To join one, start it with --join HOST:PORT; a "
+            "cluster that it belonged to also finds it at its old address. To found a new one, run: gostore init "
+            "--data-dir %s", env.name, shlex.quote(config.data_dir),
+        )  # fmt: skip
     async with _open(env, config, env.name) as listener:
-        while asyncio.get_running_loop().time() < deadline_s:
+        while loop.time() < deadline_s or not may_found():
             await asyncio.sleep(PAUSE_S)
-            for name, address in listener.heard().items():
-                if name.startswith(INQUIRY):
+            if stop.is_set():
+                raise StoppedWhileWaiting
+            callers = listener.heard(looked_s)
+            looked_s = loop.time()
+            for name, address in callers.items():
+                if name.startswith(INQUIRY) or name == env.name:
                     continue
                 try:
                     status = await _status(asker, address)

@@ -61,13 +61,8 @@ def long_path(path: AnyStr, room: int = 0) -> AnyStr:
 
 
 def expand_home(path: str | os.PathLike[str]) -> str:
-    """Replace a leading ``~`` or ``~user`` in a user's path with that home directory.
-
-    Earlier releases created a folder called ``~`` instead, so a path that exists inside such a folder is kept.
-    """
-    text = os.fspath(path)
-    expanded = os.path.expanduser(text)
-    return text if expanded == text or os.path.lexists(text) else expanded
+    """Replace a leading ``~`` or ``~user`` in a user's path with that home directory."""
+    return os.path.expanduser(os.fspath(path))
 
 
 def plain_path(path: str) -> str:
