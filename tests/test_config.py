@@ -10,6 +10,7 @@ import pytest
 import gostore as gs
 from gostore.config import KIB, MIB, NodeConfig
 from gostore.core.errors import ConfigError
+from gostore.launch.classroom_code import JoinCode
 
 GOOD: dict[str, Any] = {"name": "n1", "secret": "0123456789abcdef", "data_dir": "/tmp/x"}
 
@@ -143,3 +144,13 @@ def test_a_file_with_a_byte_order_mark_and_variables_of_kubernetes(tmp_path: Pat
 def test_a_misspelled_argument_is_told_the_right_one(setting: str, meant: str) -> None:
     with pytest.raises(ConfigError, match=rf"^{setting}: there is no such argument; did you mean {re.escape(meant)}\?"):
         gs.simulate(3, **{setting: 8})
+
+
+def test_no_repr_and_no_error_shows_a_secret():
+    hidden = "0123456789hidden"
+    values = {"name": "n1", "data_dir": "data", "secret": hidden}
+    config = NodeConfig.from_dict(values | {"comm": {"former_secret": hidden}, "rest": {"token": hidden}})
+    assert hidden not in repr(config) + repr(JoinCode("localhost", 7000, hidden))
+    with pytest.raises(ConfigError, match="secret is of type bytes: expected str") as refusal:
+        NodeConfig.from_dict(values | {"secret": hidden.encode()})
+    assert hidden not in str(refusal.value)

@@ -64,6 +64,9 @@ class JoinCode(NamedTuple):
     def is_short(self) -> bool:
         return len(self.secret) == LETTERS_COUNT
 
+    def __repr__(self) -> str:
+        return f"<the code of the classroom at {self.host}:{self.port}>"
+
     def __str__(self) -> str:
         address = f"{self.port}" if self.host in LOOPBACK[:1] else f"{self.host}:{self.port}"
         return f"{address}-{self.secret}"

@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 import gostore as gs
-from gostore.config import KIB, StorageConfig
+from gostore.config import KIB, StorageConfig, read_settings
 from gostore.core.errors import Corrupt
 from gostore.storage import wal as wal_module
 from gostore.storage import wal_format, wal_seal
@@ -147,16 +147,40 @@ def test_a_power_cut_at_any_step_of_a_rebuild_loses_nothing(kit):
     kit.run(main())
 
 
-def test_a_batch_needs_one_sync(kit):
+@pytest.mark.parametrize(("has_marker", "syncs"), [(False, 1), (True, 2)])
+def test_a_batch_needs_one_sync_and_its_marker_another(kit, has_marker, syncs):
     async def main():
         disk = kit.disk()
-        async with kit.wal(disk, ONE_SEGMENT) as wal:
+        async with kit.wal(disk, StorageConfig(marker_before_ack=has_marker)) as wal:
             before = disk.coverage["syncs"]
             for _ in range(10):
                 await write(wal, [b"entry"])
-            assert disk.coverage["syncs"] - before == 10
+            assert disk.coverage["syncs"] - before == 10 * syncs
 
     kit.run(main())
+
+
+def test_with_the_marker_even_the_loss_of_a_batch_and_its_seal_is_detected(kit):
+    async def main():
+        disk = kit.disk()
+        async with kit.wal(disk, StorageConfig(marker_before_ack=True)) as wal:
+            await write(wal, [b"first" * 200])
+            await write(wal, [b"acknowledged"])
+        disk.power_cut()
+        content = disk.read_bytes(LOG)
+        for offset in (content.index(b"acknowledged"), content.rindex(b"acknowledged")):
+            content = damage(content, offset, "zeros", random.Random(0))
+        with pytest.raises(Corrupt):
+            await recover(kit, disk_with(kit, content))
+
+    kit.run(main())
+
+
+def test_the_marker_is_read_from_text():
+    assert read_settings(["storage.marker_before_ack=true"]) == {"storage": {"marker_before_ack": True}}
+    assert read_settings(["storage.marker_before_ack=False"]) == {"storage": {"marker_before_ack": False}}
+    with pytest.raises(gs.ConfigError, match="expected true or false"):
+        read_settings(["storage.marker_before_ack=maybe"])
 
 
 @pytest.mark.parametrize("segment_size", [4 * KIB, 64 * KIB])
