@@ -406,3 +406,24 @@ def alone(records: list[Any] | None = None, incarnation: int = 1) -> tuple[Quoru
         incarnation=incarnation, compaction=nothing,
     )  # type: ignore[arg-type]  # fmt: skip
     return Quorum(group), machine
+
+
+@pytest.mark.slow
+def test_a_former_owner_gives_up_its_copy_during_a_steady_load() -> None:
+    async def scenario(cluster: SimCluster) -> None:
+        async def write(writer: int) -> None:
+            while True:
+                await cluster.db.add("table", str(writer), 1)
+                await asyncio.sleep(0.02)
+
+        await cluster.db.create_container("table")
+        writers = [asyncio.create_task(write(writer)) for writer in range(3)]
+        before = (await cluster.locate("0", container="table"))["owners"]
+        while (await cluster.locate("0", container="table"))["owners"] == before:
+            await cluster.add_node()
+        await cluster.wait_settled(timeout_s=10)
+        for writer in writers:
+            writer.cancel()
+
+    with gs.simulate(3, seed=1, latency=0.01, db={"replication": "quorum", "shards": 1}) as cluster:
+        cluster.run(scenario(cluster))
