@@ -16,8 +16,8 @@ Guarantees
 * *Start.* A watch starts when its block is entered and delivers everything that is committed afterwards. With
   ``since=change.position``, it delivers exactly what followed that change in its watch, if the changes are still kept:
   a shard keeps its last 4,096 changes, at most 8 MiB of them, and a replica that started from a snapshot keeps those
-  since the snapshot. A position is a string. ``since=version`` starts after *all* changes of that version, and warns if
-  there are several.
+  since the snapshot. A position is a string. ``since=version`` starts after the change with that version, and is
+  refused if several watched changes may have it.
 * *Order.* The changes of a shard, and therefore those of a key, arrive in the order of their versions, without gaps or
   duplicates. There is no order between shards.
 * *Transactions.* Each object that a transaction has written is a separate change. Those of one shard have the same
@@ -45,7 +45,6 @@ Implementation: all watches of a client share one long poll per node; see :mod:`
 from __future__ import annotations
 
 import asyncio
-import warnings
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from itertools import islice
@@ -167,24 +166,26 @@ class Watch(SyncTwins):
     async def _check_start(
         self, hub: WatchHub, target: WatchTarget, shard: int, state: _ShardState, start: ShardPosition
     ) -> None:
-        """Raise ``Compacted`` if no replica has the changes after ``start``, and warn of an ambiguous version."""
+        """Raise ``Compacted`` if no replica has the changes after ``start``, and ``BadRequest`` if it is ambiguous."""
         if start.version < state.oldest:
             try:
                 await hub.fetch(state.leader, target, shard, start)  # The leader asks the other replicas.
             except Compacted:
                 message = f"shard {shard} retains only the changes after version {state.oldest}"
                 raise gap_error(Compacted(f"{message}, not those after {start.version}")) from None
-        if version := self._start.version:
-            with suppress(Compacted):  # The changes of this version are gone, so they cannot be counted.
-                answer = await hub.fetch(state.leader, target, shard, ShardPosition(version - 1))
-                count = sum(row[1] == version for row in answer.rows)
-                if count > 1 or answer.position.version < version:  # The reply may end inside that version.
-                    warnings.warn(
-                        f"watch(since={version}) skips all changes of that version, and several watched keys share it. "
-                        "To continue after one of them, pass since=change.position",
-                        RuntimeWarning,
-                        stacklevel=1,
-                    )
+        version = self._start.version
+        if not version or not target.pattern.is_prefix:  # One key has one change per version.
+            return
+        with suppress(Compacted):  # The changes of this version are gone, so they cannot be counted.
+            answer = await hub.fetch(state.leader, target, shard, ShardPosition(version - 1))
+            # The reply may end inside that version.
+            if sum(row[1] == version for row in answer.rows) <= 1 and answer.position.version >= version:
+                return
+        raise BadRequest(
+            f"since = {version}: several watched changes may have this version, so the watch could skip one. Pass "
+            f"since=change.position to continue after one of them, or since={{{shard}: {version}}} to skip all of "
+            f"them, or since={{{shard}: {version - 1}}} to receive all of them"
+        )
 
     async def close(self) -> None:
         """Close this stream of changes, which also ends any iteration over it. Calling it again has no effect."""
