@@ -6,6 +6,8 @@ of preceding records, the number of objects in them, and their digest.
 
 Version 2 adds records ``["lease", id, ttl_s, [[container, key, packed value], ...]]`` after the rows, for the objects
 that expire with a lease. A backup without leases is written as version 1, so that earlier releases can restore it.
+
+The header has the field ``token_floor`` if a restore has raised the fencing tokens of the backup's cluster.
 """
 
 from __future__ import annotations

@@ -8,8 +8,9 @@ from contextlib import aclosing
 from typing import NamedTuple
 
 from gostore.client.operations import ObservedHandle
+from gostore.client.range_scans import KeyRange, Pairs
 from gostore.core.errors import BadRequest, WrongType
-from gostore.core.keyvalue import SCAN_LIMIT_MAX, Entry, Path, Value, VersionedValue
+from gostore.core.keyvalue import SCAN_LIMIT_MAX, Path, Value, VersionedValue
 from gostore.core.sync_wrappers import (
     on_runner,
     read_only,
@@ -23,15 +24,6 @@ from gostore.core.sync_wrappers import (
 from gostore.core.varying import NOTHING, VERSION
 
 Step = str | int
-
-
-class KeyRange(NamedTuple):
-    """The keys of a container that begin with ``prefix`` and satisfy ``start <= key < end``."""
-
-    container: str
-    prefix: str
-    start: str
-    end: str | None
 
 
 class ScanPage(NamedTuple):
@@ -51,8 +43,8 @@ class ObjectReader(ObservedHandle, ABC):
         """Return an object, or its part at ``path``."""
 
     @abstractmethod
-    async def _read_range(self, keys: KeyRange, limit: int | None, via: str | None) -> tuple[list[Entry], str | None]:
-        """Return at most ``limit`` entries from the start of a range, and the key at which to continue, if any."""
+    async def _read_range(self, keys: KeyRange, consistency: str, via: str | None) -> Pairs:
+        """Return the (key, value) pairs of a range in key order."""
 
     @read_only
     async def get(
@@ -134,11 +126,13 @@ class ObjectReader(ObservedHandle, ABC):
         start: str = "",
         end: str | None = None,
         limit: int | None = None,
+        consistency: str = "linearizable",
         via: str | None = None,
     ) -> list[tuple[str, Value]]:
         """Return all (key, value) pairs with this prefix and ``start <= key < end`` in order, or the first ``limit``.
 
-        Outside a transaction, different keys may be read at different moments.
+        Under Raft, ``db.scan`` returns the state at one instant during the call, so it never shows a part of a
+        transaction. If writes to the range interfere, they are paused for a few round trips.
 
         Args:
             container: The name of the container.
@@ -146,17 +140,14 @@ class ObjectReader(ObservedHandle, ABC):
             start: The smallest key to include.
             end: The first key that is no longer included, or None for no limit.
             limit: The largest number of pairs to return, or None for all.
+            consistency: ``"linearizable"`` reads the latest state. ``"stale"``, which a transaction refuses, reads each
+                key from the nearest replica at a moment of its own; this pauses no writer, and works without a
+                majority.
             via: The name of the node that the client asks. By default the client chooses one.
         """
         if limit is not None:
             _check_limit(limit, 0)
-        entries: list[Entry] = []
-        cursor: str | None = _checked_start(start)
-        while cursor is not None and (limit is None or len(entries) < limit):
-            wanted = None if limit is None else limit - len(entries)
-            more, cursor = await self._read_range(KeyRange(container, prefix, cursor, end), wanted, via)
-            entries += more
-        return [(entry.key, entry.value) for entry in entries]
+        return await self._read_range(KeyRange(container, prefix, _checked_start(start), end, limit), consistency, via)
 
     scan_sync = sync_twin(scan)
 
@@ -169,9 +160,12 @@ class ObjectReader(ObservedHandle, ABC):
         start: str = "",
         end: str | None = None,
         limit: int = SCAN_LIMIT_MAX,
+        consistency: str = "linearizable",
         via: str | None = None,
     ) -> ScanPage:
         """Return ``(items, next_start)``: ``limit`` pairs of :meth:`scan`, and the next page's ``start`` or None.
+
+        Each page shows an instant of its own.
 
         Args:
             container: The name of the container.
@@ -179,10 +173,15 @@ class ObjectReader(ObservedHandle, ABC):
             start: The smallest key to include.
             end: The first key that is no longer included, or None for no limit.
             limit: The largest number of pairs on a page.
+            consistency: ``"linearizable"`` reads the latest state. ``"stale"``, which a transaction refuses, reads each
+                key from the nearest replica at a moment of its own; this pauses no writer, and works without a
+                majority.
             via: The name of the node that the client asks. By default the client chooses one.
         """
         _check_limit(limit, 1)
-        items = await self.scan(container, prefix, start=start, end=end, limit=limit + 1, via=via)
+        items = await self.scan(
+            container, prefix, start=start, end=end, limit=limit + 1, consistency=consistency, via=via
+        )
         if len(items) <= limit:
             return ScanPage(items, None)
         return ScanPage(items[:limit], items[limit - 1][0] + "\0")
@@ -190,27 +189,44 @@ class ObjectReader(ObservedHandle, ABC):
     scan_page_sync = sync_twin(scan_page)
 
     async def _key_pages(
-        self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, via: str | None = None
+        self,
+        container: str,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str | None = None,
+        consistency: str = "linearizable",
+        via: str | None = None,
     ) -> AsyncGenerator[list[str], None]:
-        cursor: str | None = _checked_start(start)
-        while cursor is not None:
-            entries, cursor = await self._read_range(KeyRange(container, prefix, cursor, end), None, via)
-            yield [entry.key for entry in entries]
+        keys = KeyRange(container, prefix, _checked_start(start), end, None, has_values=False)
+        yield [key for key, _ in await self._read_range(keys, consistency, via)]
 
     @steps_itself
     async def keys(
-        self, container: str, prefix: str = "", *, start: str = "", end: str | None = None, via: str | None = None
+        self,
+        container: str,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str | None = None,
+        consistency: str = "linearizable",
+        via: str | None = None,
     ) -> AsyncIterator[str]:
         """Yield the keys of :meth:`scan` in order: ``async for key in db.keys("notes")``.
+
+        All keys are read before the first is yielded, so the loop may take its time, and may write.
 
         Args:
             container: The name of the container.
             prefix: The text with which the keys must begin.
             start: The smallest key to include.
             end: The first key that is no longer included, or None for no limit.
+            consistency: ``"linearizable"`` reads the latest state. ``"stale"``, which a transaction refuses, reads each
+                key from the nearest replica at a moment of its own; this pauses no writer, and works without a
+                majority.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        source = self._key_pages(container, prefix, start=start, end=end, via=via)
+        source = self._key_pages(container, prefix, start=start, end=end, consistency=consistency, via=via)
         async with aclosing(on_runner(reader_of(self._runner), source)) as pages:
             async for page in pages:
                 for key in page:

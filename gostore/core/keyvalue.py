@@ -41,6 +41,19 @@ A larger value means fewer round trips; a smaller one means smaller replies that
 """
 
 
+LINEARIZABLE: Final = "linearizable"
+CONSISTENCIES: Final = (LINEARIZABLE, "stale")
+"""The consistency levels of a read. A ``stale`` read needs no message if the node has a replica, but may lag freely."""
+
+
+def check_consistency(consistency: object, snapshot: Mapping[int, int] | None = None) -> None:
+    if consistency not in CONSISTENCIES or (consistency != LINEARIZABLE and snapshot):
+        raise BadRequest(
+            f"consistency = {consistency!r:.50}: choose one of {', '.join(CONSISTENCIES)}, "
+            f"and with a snapshot only {LINEARIZABLE}"
+        )
+
+
 def path_from_wire(wire: Any) -> Path:
     """Decode a path into a nested value: a sequence of map keys and array indices.
 
@@ -119,6 +132,11 @@ class Write(NamedTuple):
     value: Value = None
     path: Path = ()
     lease: str = ""
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether this replaces or deletes the whole object, so that nothing of it remains, not even its lease."""
+        return not self.path and self.operation != "add"
 
     def to_wire(self) -> list[Any]:
         wire = [self.operation, self.container, self.key, list(self.path), self.value]
@@ -259,13 +277,14 @@ class Page:
     """The result of a scan, sorted by key.
 
     ``next_start``: where the next page starts; None at the end. ``ranges``: what was read, to be passed to ``commit``.
-    ``snapshot``: shard -> index of the state that was read.
+    ``snapshot``: shard -> index of the state that was read. ``physical``: the container's internal name, if known.
     """
 
     entries: tuple[Entry, ...]
     next_start: str | None
     ranges: tuple[RangeRead, ...] = ()
     snapshot: Mapping[int, int] = field(default_factory=dict)
+    physical: str = ""
 
     def to_wire(self) -> list[Any]:
         return [
@@ -276,7 +295,7 @@ class Page:
         ]
 
     @classmethod
-    def from_wire(cls, wire: Any) -> Page:
+    def from_wire(cls, wire: Any, physical: str = "") -> Page:
         entries, next_start, ranges, snapshot = wire
         reads = (read_from_wire(read) for read in ranges)
         return cls(
@@ -284,6 +303,7 @@ class Page:
             next_start,
             tuple(read for read in reads if isinstance(read, RangeRead)),
             {shard: index for shard, index in snapshot},
+            physical,
         )
 
 
@@ -374,7 +394,8 @@ class KeyValue(Protocol):
         """Return up to ``limit`` entries with ``prefix`` and ``start <= key < end``, sorted by key.
 
         Reads a single shard if the prefix contains the separator of the container (key-value collection), because the
-        key's part before it selects the shard; otherwise reads all shards. To continue, pass ``start=page.next_start``.
+        key's part before it selects the shard; otherwise reads each shard at a moment of its own, which a commit can
+        validate. To continue, pass ``start=page.next_start``.
         """
         ...
 

@@ -9,7 +9,8 @@ container     key                         value                             shar
 ============  ==========================  ================================  ====================
 
 An attachment is written in the same commit as its key, so both get the same version. The key belongs to the lease for
-as long as these versions are equal. Any later write therefore detaches the key, at no cost to writes without a lease.
+as long as these versions are equal. Replacing the object therefore detaches the key, at no cost to writes without a
+lease. A write to a part of the object writes its attachment again (``services/db/attached_keys.py``).
 """
 
 from __future__ import annotations
@@ -43,6 +44,11 @@ class Attachment(NamedTuple):
     def name(self) -> str:
         """The key of this record in :data:`ATTACHED`."""
         return "/".join(self)
+
+    @property
+    def place(self) -> tuple[str, str]:
+        """The (container, key) of the attached object."""
+        return self.container, self.key
 
     @classmethod
     def parse(cls, name: str) -> Attachment:

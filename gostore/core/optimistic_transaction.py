@@ -206,7 +206,7 @@ class Transaction:
 
     def _replay(self, object_id: Place, root: Value) -> Value:
         for write in self._writes.get(object_id, ()):
-            if not write.path and write.operation != "add":
+            if write.is_whole:
                 root = private_copy(write.value) if write.operation == "set" else MISSING
                 continue
             if root is MISSING and write.operation == "delete":
@@ -271,14 +271,13 @@ class Transaction:
         check_path(write.path)
         object_id = (write.container, write.key)
         # Setting or deleting the whole object supersedes all earlier writes to it.
-        whole = not write.path and write.operation != "add"
-        replaced = self._writes.get(object_id, []) if whole else []
+        replaced = self._writes.get(object_id, []) if write.is_whole else []
         count = self._count - len(replaced) + 1
         size += self._size - sum(size_at_least(earlier.value, TRANSACTION_SIZE_BYTES_MAX) for earlier in replaced)
         limits: Limits = getattr(self.store, "limits", WIDEST)
         limits.check_operations(len(self._reads) + count)
         limits.check_size(size)
-        if whole:
+        if write.is_whole:
             self._writes[object_id] = [write]
         else:
             self._writes.setdefault(object_id, []).append(write)

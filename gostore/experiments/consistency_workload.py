@@ -10,6 +10,8 @@ part            client operations                             property checked
                 range, and write some of those objects;
                 half of the objects are in one shard
 accounts        transfers, and sums of all balances           the sum is constant, and no balance is negative
+scans           scans of the accounts, and listings of the    each shows a state that existed: the same sum,
+                token's places, beside a transaction          and exactly one token
 token           transactions that delete and recreate a       each committed search finds exactly one token
                 token, and that get or scan its two places
 counters        blind additions                               each acknowledged addition is applied exactly once
@@ -51,6 +53,7 @@ FILES: Final = ("f0", "f1", "f2", "f3", "d0/f", "d1/f")
 """The names of the files that clients use. A subdirectory is created and removed together with its file."""
 
 WRITES_TOGETHER_MAX: Final = 4
+SCANS_MAX: Final = 4
 
 CLIENTS: Final = 4
 PAUSE_S: Final = (0.01, 0.3)
@@ -102,8 +105,9 @@ class Workload:
     """Concurrent clients that run a mixed database and file workload, together with the results that they observed.
 
     ``registers`` and ``files`` are histories to check for linearizability. ``cells`` lists the transactions to check
-    for serializability, and ``counters`` records the additions to each counter. ``sums`` counts the reads of all bank
-    accounts, and ``wrong_sums`` describes those that were inconsistent, and any wrong count of tokens.
+    for serializability, and ``counters`` records the additions to each counter. ``sums`` counts the transactions
+    that have read all bank accounts, and ``scans`` the scans outside transactions. ``wrong_sums`` describes those that
+    were inconsistent, and any wrong count of tokens.
     """
 
     def __init__(self, testbed: Testbed, rng: Rng, now: Callable[[], float]) -> None:
@@ -116,6 +120,7 @@ class Workload:
         self.cells: list[Attempt] = []
         self.counters = {f"k{number}": Counter() for number in range(COUNTERS)}
         self.sums = 0
+        self.scans = 0
         self.wrong_sums: list[str] = []
         self.transfers = 0
         self.refused = 0
@@ -148,6 +153,7 @@ class Workload:
         jobs = (
             *(self._write, self._write_together, self._read, self._read, self._delete),
             *(self._transfer, self._sum, self._transact, self._transact, self._count, self._chase_token),
+            *(self._scan_accounts, self._list_tokens),
             *(self._store, self._store, self._load, self._load, self._remove),
         )
         while (left_s := stop_s - loop.time()) > 0:
@@ -207,8 +213,11 @@ class Workload:
             balances = [await transaction.get("accounts", f"a{number}", default=0) for number in range(ACCOUNTS)]
         # Only validated reads count: before its commit, a transaction may have seen an inconsistent state.
         self.sums += 1
+        self._check_balances(client, balances)
+
+    def _check_balances(self, reader: str, balances: list[int]) -> None:
         if sum(balances) != ACCOUNTS * BALANCE or min(balances) < 0:
-            self.wrong_sums.append(f"{client} saw the balances {balances}, whose sum is {sum(balances)}")
+            self.wrong_sums.append(f"{reader} saw the balances {balances}, whose sum is {sum(balances)}")
 
     async def _count(self, client: str) -> None:
         name = self._rng.choice(list(self.counters))
@@ -222,6 +231,36 @@ class Workload:
             raise
         counter.doubtful -= amount
         counter.added += amount
+
+    # scans
+
+    async def _scan_accounts(self, client: str) -> None:
+        async def scan() -> None:
+            self._check_balances(f"a scan of {client}", [one for _, one in await self._testbed.db.scan("accounts")])
+
+        await self._scan_beside(scan, self._transfer(client))
+
+    async def _list_tokens(self, client: str) -> None:
+        async def scan() -> None:
+            if len(places := [key async for key in self._testbed.db.keys("tokens")]) != 1:
+                self.wrong_sums.append(f"a scan of {client} found the tokens {places}, but there is one")
+
+        await self._scan_beside(scan, self._move_token(*self._rng.sample(TOKEN_PLACES, 2)))
+
+    async def _scan_beside(self, scan: Callable[[], Awaitable[None]], writing: Awaitable[None]) -> None:
+        """Scan while a transaction is in progress, at most :data:`SCANS_MAX` times, so that a scan meets its commit."""
+        write = asyncio.ensure_future(writing)
+
+        async def keep_scanning() -> None:
+            for _ in range(SCANS_MAX):
+                await scan()
+                self.scans += 1
+                if write.done():
+                    return
+
+        for error in await asyncio.gather(write, keep_scanning(), return_exceptions=True):
+            if error is not None:
+                raise error
 
     # the token
 
@@ -414,5 +453,6 @@ def describe(workload: Workload) -> dict[str, Any]:
         "transactions": sum(attempt.outcome is Outcome.OK for attempt in workload.cells),
         "transfers": workload.transfers,
         "sums": workload.sums,
+        "scans": workload.scans,
         "refused": workload.refused,
     }

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.client import backup
+from gostore.client import backup, cut_reader
 from gostore.client.backup_file import Reader
 from gostore.client.connection import Connection
 from gostore.core.errors import (
@@ -25,6 +25,7 @@ from gostore.core.errors import (
     Timeout,
     TooLarge,
 )
+from gostore.core.lease_records import LOCKS
 from gostore.core.values import unpack
 from gostore.services.db import catalogue
 from gostore.services.db import consistent_cut as pins
@@ -181,6 +182,7 @@ def test_a_restore_brings_back_what_was_there(tmp_path: Path) -> None:
             assert await cluster.db.containers() == {
                 "a": {"separator": None, "replication": "raft"},
                 "empty": {"separator": None, "replication": "raft"},
+                LOCKS: {"separator": "/", "replication": "raft"},
                 "tree": {"separator": "/", "replication": "raft"},
             }
             assert {name: await stored(cluster, name) for name in before} == before
@@ -195,7 +197,7 @@ def test_a_restore_brings_back_what_was_there(tmp_path: Path) -> None:
             assert await stored(cluster, "a") == before["a"]
             with pytest.raises(NotFound, match="holds no container 'b'; it holds a, empty, tree"):
                 await cluster.db.restore(file, containers=["b"])
-            assert list(await cluster.db.containers()) == ["a", "empty", "tree"]
+            assert list(await cluster.db.containers()) == ["a", "empty", LOCKS, "tree"]
 
         cluster.run(bring_back())
 
@@ -258,7 +260,7 @@ def test_an_interrupted_restore_is_invisible_and_is_repeated(tmp_path: Path, rep
             assert steps >= 2
             await cluster.db.restore(file, replace=True)
             assert await stored(cluster, "a") == {f"k{number}": number for number in range(200)}
-            assert list(await cluster.db.containers()) == ["a"]
+            assert list(await cluster.db.containers()) == ["a", LOCKS]
 
         cluster.run(scenario())
 
@@ -374,7 +376,7 @@ def test_a_backup_over_a_slow_link_keeps_the_cut_at_all_nodes(tmp_path: Path, mo
             assert len(dict.fromkeys(begun)) == 1  # the first cut was the last
             assert len(contents(tmp_path / "slow")["a"]) == 60
             before = asked
-            await asyncio.sleep(10 * backup.RENEW_S)
+            await asyncio.sleep(10 * cut_reader.RENEW_S)
             assert asked == before
 
         cluster.run(scenario())
@@ -412,7 +414,7 @@ def test_no_containers_are_none(tmp_path: Path) -> None:
             assert (await cluster.db.backup(tmp_path / "none", containers=[]))["containers"] == 0
             assert contents(tmp_path / "none") == {}
             assert (await cluster.db.restore(tmp_path / "none"))["containers"] == 0
-            assert (await cluster.db.backup(tmp_path / "all"))["containers"] == 1
+            assert (await cluster.db.backup(tmp_path / "all"))["containers"] == 2  # with the tokens' floor
             assert (await cluster.db.restore(tmp_path / "all", containers=[]))["containers"] == 0
 
         cluster.run(scenario())
@@ -468,7 +470,7 @@ def test_putting_in_place_goes_on_after_a_conflict(tmp_path: Path, monkeypatch: 
             await cluster.db.restore(tmp_path / "x")
             assert calls == 4
             assert await stored(cluster, "a") == {"k": 1}
-            assert list(await cluster.db.containers()) == ["a"]
+            assert list(await cluster.db.containers()) == ["a", LOCKS]
 
         cluster.run(scenario())
 
@@ -476,8 +478,8 @@ def test_putting_in_place_goes_on_after_a_conflict(tmp_path: Path, monkeypatch: 
 @pytest.mark.parametrize(
     ("answers", "definite", "calls"),
     [
-        ([Conflict("busy")], True, backup.ATTEMPTS_MAX),
-        ([Timeout("no answer"), Conflict("busy")], False, backup.ATTEMPTS_MAX),
+        ([Conflict("busy")], True, cut_reader.ATTEMPTS_MAX),
+        ([Timeout("no answer"), Conflict("busy")], False, cut_reader.ATTEMPTS_MAX),
         ([AlreadyExists("it is there")], True, 1),
         ([Timeout("no answer"), AlreadyExists("it is there")], False, 2),
         ([Conflict("half of it", definite=False), NotFound("not staged")], False, 2),
@@ -556,12 +558,12 @@ def test_as_many_containers_as_there_may_be_are_replaced(tmp_path: Path, monkeyp
             await cluster.db.create_container("another")
             with pytest.raises(TooLarge, match="6 containers already"):
                 await cluster.db.restore(tmp_path / "x", replace=True)
-            assert sorted(await cluster.db.containers()) == ["another", *names[:5]]
+            assert sorted(await cluster.db.containers()) == ["another", *names[:5], LOCKS]
 
         cluster.run(scenario())
 
 
 def test_the_names_agree_with_those_of_the_nodes() -> None:
-    assert 3 * backup.RENEW_S == pins.IDLE_S
+    assert 3 * cut_reader.RENEW_S == pins.IDLE_S
     assert (tree.ENTRIES, tree.INTENTS) == backup.FILES
-    assert catalogue.SYSTEM == backup.CONTAINERS
+    assert catalogue.SYSTEM == cut_reader.CONTAINERS

@@ -45,7 +45,7 @@ from gostore.core.errors import GoStoreError, Timeout
 from gostore.core.keyvalue import CommitResult, PointRead, RangeRead
 from gostore.core.optimistic_transaction import Transaction
 from gostore.experiments import consistency_workload, simulation
-from gostore.services.db import coordinator, mvcc, shard_host, state_machine, transaction_validation
+from gostore.services.db import coordinator, mvcc, shard, shard_host, state_machine, transaction_validation
 from gostore.services.fs.content import chunks
 from gostore.services.fs.maintenance import gc, repair
 from gostore.services.fs.namespace import transactions as fs_transactions
@@ -294,6 +294,16 @@ def phantoms() -> Any:
 @bug("services.db.coordinator", "a reader's absent keys and ranges are validated only once", dense("loss"))
 def validated_once() -> Any:
     return patch.object(coordinator, "can_recur", lambda read: False)
+
+
+@bug(
+    "services.db.consistent_scan", "a scan reads each shard at a moment of its own, and confirms nothing", dense("loss")
+)
+def scan_not_confirmed() -> Any:
+    async def is_unchanged(*_: Any) -> bool:
+        return True
+
+    return patch.object(shard.Shard, "_is_unchanged", is_unchanged)
 
 
 @bug("services.db.state_machine", "a request that is in the log twice is applied twice: no sessions", slow_turnover)

@@ -87,7 +87,7 @@ def planted(bug: Bug, *, present: bool = True) -> Iterator[None]:
 
 def run_with(bug: Bug, seed: int, seconds: float, schedule: Sequence[Step], *, present: bool = True) -> Run:
     with planted(bug, present=present):
-        run = run_seed(seed, seconds=seconds, profile="none", schedule=schedule, **bug.settings)
+        run = run_seed(seed, seconds=seconds, faults="none", schedule=schedule, **bug.settings)
     check_patch_fits(bug.name, run)
     return run
 
@@ -190,6 +190,7 @@ KINDS = {
 """Maps the first words of a violation to the name of the check that reports it."""
 
 PHRASES = {
+    "a scan of ": "consistent scans",
     "saw the balances": "constant sum of accounts",
     " tokens in a transaction ": "exactly one token",
     " shut down after an error ": "no unexpected shutdown",

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from gostore.client.objects import DbHandle, TransactionHandle
 
 CONTAINER: Final = LOCKS
+SEPARATOR: Final = "/"
 
 TTL_S: Final = 10.0
 """The default time for which a failed holder keeps a lock. A shorter one also takes it from a slow holder sooner."""
@@ -46,20 +47,20 @@ TRY_GRANTS: Final = 20
 this many grants, so that a free lock is also taken over a slow network.
 """
 
-_FLOOR: Final = "floor"
+FLOOR: Final = "floor"
 """The key of a number that all new tokens exceed. Only a restore writes it."""
 
 _FLOOR_STEP: Final = 1 << 32
 
 
-async def skip_issued_tokens(transaction: Transaction, container: str, wall_s: float) -> None:
-    """Make new tokens exceed those that were issued after a backup, of which the backup knows nothing.
+async def skip_issued_tokens(transaction: Transaction, container: str, wall_s: float, backup_floor: int) -> None:
+    """Make new tokens exceed those of a backup's cluster, also those that it has issued after the backup.
 
     They continue from the time in microseconds, which grows faster than any counter. If the clock is behind, they still
-    skip 2^32 numbers.
+    skip 2^32 numbers beyond the floors of both clusters.
     """
-    floor = await transaction.get(container, _FLOOR, default=0)
-    transaction.set(container, _FLOOR, max(floor + _FLOOR_STEP, round(wall_s * 1e6)))
+    floor = max(await transaction.get(container, FLOOR, default=0), backup_floor)
+    transaction.set(container, FLOOR, max(floor + _FLOOR_STEP, round(wall_s * 1e6)))
 
 
 class ElectedLeader(NamedTuple):
@@ -84,7 +85,7 @@ class _Contender(ObservedHandle, MemberHints):
         self._kind = kind
         self._title = f"{kind} {name!r}"
         self._counter = f"{kind}:{quote(name, safe='')}"
-        self._prefix = f"{self._counter}/"
+        self._prefix = self._counter + SEPARATOR
         self._ttl_s = ttl_s
         self.token = 0
         """The fencing token of the latest acquisition. Every later holder has a greater one."""
@@ -143,7 +144,7 @@ class _Contender(ObservedHandle, MemberHints):
             ) from None
 
     async def _create_container(self) -> None:
-        await self._db.create_container(CONTAINER, separator="/")
+        await self._db.create_container(CONTAINER, separator=SEPARATOR)
 
     async def _enqueue(self, value: Value) -> int:
         """Join the queue, and return the token. Only a cluster's first contender has to create the container."""
@@ -156,7 +157,7 @@ class _Contender(ObservedHandle, MemberHints):
     async def _join(self, t: TransactionHandle, value: Value) -> int:
         # Within the transaction, the floor would make it span two shards. A concurrent restore may come second anyway.
         reads = [
-            asyncio.ensure_future(self._db.get(CONTAINER, _FLOOR, default=0)),
+            asyncio.ensure_future(self._db.get(CONTAINER, FLOOR, default=0)),
             asyncio.ensure_future(t.get(CONTAINER, self._counter, default=0)),
         ]
         try:

@@ -28,6 +28,7 @@ from gostore.core.errors import (
     Unavailable,
 )
 from gostore.core.keyvalue import CommitResult, KeyValue, PointRead, VersionedValue, Write
+from gostore.core.lease_records import LOCKS
 from gostore.core.values import check_text
 from gostore.env import Env
 from gostore.services.db.dropped_containers import admit_in_shard, drop_in_shard, read_drops_version
@@ -157,7 +158,8 @@ class Catalogue:
             physical_names = [container.physical for container in await self._all()]
             # A staged container counts under its future name, where it may replace an existing one.
             names = {display_name(physical) for physical in (*physical_names, wanted.physical)}
-            if len(names) > CONTAINERS_MAX or len(physical_names) >= 2 * CONTAINERS_MAX:
+            # Every restore creates the container of the locks, which must not keep a full backup from fitting.
+            if len(names - {LOCKS}) > CONTAINERS_MAX or len(physical_names) > 2 * CONTAINERS_MAX:
                 raise TooLarge(f"there are {CONTAINERS_MAX} containers already: drop one that is not needed")
             try:
                 record = Write("set", SYSTEM, name, wanted.to_value())

@@ -7,8 +7,7 @@ not in another. The cut is a *double collect* (Afek et al., "Atomic Snapshots of
 shard, then read every shard again. If none has changed, there was an instant at which all had the state that was read.
 Under load something always changes, so the shards first pause new transactions:
 
-1. ``hold``: the leader closes a *gate* at which new transactions wait. Transactions in progress continue, so there is
-   no deadlock. The gate opens automatically after :data:`HOLD_S`.
+1. ``hold``: the leader closes a *gate* at which new transactions wait (:mod:`gostore.services.db.gates`).
 2. ``pin``: as soon as no transaction is prepared, the leader records references to all objects. Values are not copied.
 3. ``confirm``: when all shards are pinned, each reports whether its objects are unchanged and no transaction is
    prepared. If one reports a change, or has a different leader now, the cut is retried.
@@ -29,21 +28,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Final
 
 from gostore.core.errors import GoStoreError, NotFound, Unavailable
 from gostore.core.lease_records import ATTACHED
 from gostore.env import Env
+from gostore.services.db.gates import HOLD_S
 from gostore.services.db.lease_keeper import is_attached
 from gostore.services.db.mvcc import Store, StoredValue
-
-HOLD_S: Final = 1.0
-"""The maximum seconds for which a shard pauses new transactions while a backup takes its cut.
-
-A longer time lets a cut succeed on a slower cluster. A shorter one blocks writers less if the node that takes the cut
-dies.
-"""
 
 ATTEMPTS_MAX: Final = 16
 """The maximum attempts at taking one cut. The paused transactions can run between two attempts."""
@@ -66,15 +59,6 @@ PAGE_SIZE_BYTES_MAX: Final = 512 * 1024
 
 AskAll = Callable[[str, list[Any], float], Awaitable[list[Any]]]
 """Calls (function, arguments, deadline) on all shards and returns their replies in order, or raises the first error."""
-
-
-@dataclass(slots=True)
-class Gate:
-    """The barrier at which a shard's new transactions wait while a backup takes a consistent snapshot of all shards."""
-
-    cut: str
-    until_s: float
-    opened: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 @dataclass(slots=True)
@@ -106,7 +90,7 @@ class Pins:
             raise Unavailable(f"{CUTS_MAX} backups run already, or ended less than {IDLE_S:g} s ago: try again later")
         rows = {container: store.columns(container) for container in store.containers()}
         if ATTACHED in rows:  # A backup has no versions, by which it could tell which attachments are in force.
-            live = [row for row in store.rows(ATTACHED) if is_attached(store, row)]
+            live = [row for row in store.rows(ATTACHED) if is_attached(store, row.key)]
             rows[ATTACHED] = [row.key for row in live], [StoredValue(row.version, row.packed) for row in live]
         self._cuts.setdefault(cut, {})[shard] = _Pin(store, store.newest, rows)
         self._touch(cut)

@@ -31,7 +31,7 @@ from gostore.core.lease_records import ATTACHED, LEASES, LOCKS, Attachment, is_l
 from gostore.core.packing import pack
 from gostore.core.values import unpack
 from gostore.env import Env
-from gostore.services.db.mvcc import Row, Store
+from gostore.services.db.mvcc import Store
 from gostore.services.db.state_machine import Outcome, pack_command
 from gostore.services.db.transaction_validation import Place
 
@@ -58,10 +58,9 @@ class _Timer:
     task: asyncio.Task[None]
 
 
-def is_attached(store: Store, row: Row) -> bool:
-    """Return whether the key of the attachment in ``row`` has not been written, deleted or dropped since."""
-    attachment = Attachment.parse(row.key)
-    return store.version(attachment.container, attachment.key) == row.version
+def is_attached(store: Store, name: str) -> bool:
+    """Return whether the attachment ``name`` exists, and its key has not been replaced, deleted or dropped since."""
+    return 0 != store.version(ATTACHED, name) == store.version(*Attachment.parse(name).place)
 
 
 async def read_attachments(shards: Shards, lease: str, numbers: Iterable[int], deadline_s: float) -> list[list[Any]]:
@@ -230,7 +229,7 @@ class LeaseKeeper:
     def attachments(self, lease: str, start: str) -> list[list[Any]]:
         """Return one page for :func:`read_attachments`. The caller has waited for the locks on this range."""
         rows = islice(self._store.scan(ATTACHED, start, prefix_end(f"{lease}/")), KEYS_TOGETHER_MAX)
-        return [[row.key, row.version if is_attached(self._store, row) else 0] for row in rows]
+        return [[row.key, row.version if is_attached(self._store, row.key) else 0] for row in rows]
 
     def _shards_with_keys(self, lease: str) -> list[int]:
         rows = self._store.scan(LEASES, f"{lease}/", prefix_end(f"{lease}/"))
@@ -309,7 +308,7 @@ class LeaseKeeper:
                 self._env.tasks.start(self._sweep(), name="db-attachments")
 
     async def _sweep(self) -> None:
-        stale = [row for row in self._store.rows(ATTACHED) if not is_attached(self._store, row)]
+        stale = [row for row in self._store.rows(ATTACHED) if not is_attached(self._store, row.key)]
         try:
             for start in range(0, len(stale), KEYS_TOGETHER_MAX):
                 # Separate commits in one request: a key that is attached again meanwhile fails only its own.

@@ -25,7 +25,7 @@ WAIT_SHARE: Final = 0.8
 """The share of its remaining time for which a cross-shard transaction waits. The rest is for its log entry."""
 
 LOCK_WAITERS_MAX: Final = 4096
-"""The maximum requests per shard that wait for a lock or a backup. Further ones fail with ``Unavailable``."""
+"""The maximum requests per shard that wait for a lock or at a gate. Further ones fail with ``Unavailable``."""
 
 
 class LockRequest(NamedTuple):

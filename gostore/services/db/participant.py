@@ -70,7 +70,9 @@ class Participant:
                 finally:
                     wounding.cancel()
         with shard.lock_queue.proposing(locks):
-            return await shard.propose(command, deadline_s)
+            await shard.log_limit(deadline_s)
+            async with shard.attached.amending(reads, writes, deadline_s) as amended:
+                return await shard.propose(["prepare", transaction, coordinator, *amended], deadline_s)
 
     async def _wound_readers(self, waiter: str, locks: LockRequest, deadline_s: float) -> None:
         """Keep aborting the transactions whose shared locks block ``waiter``, and whose ids sort after its own."""

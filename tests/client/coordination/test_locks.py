@@ -227,3 +227,18 @@ def test_no_read_outlives_a_failed_acquisition(cluster: SimCluster, monkeypatch:
     with pytest.raises(gs.Unavailable, match="planted"):
         cluster.db.lock("a").acquire_sync()
     assert [task.cancelled() for task in reading] == [True]
+
+
+def test_every_restore_raises_the_tokens_above_those_of_the_backups_cluster(tmp_path: Path) -> None:
+    """Each backup lacks the locks, and the clock of each new cluster is behind that of the one before."""
+    last_token = 0
+    for generation in range(3):
+        with gs.simulate(1, seed=generation, db={"shards": 2}) as cluster:
+            if generation:
+                cluster.db.restore_sync(tmp_path / "reports")
+            cluster.db.create_container_sync("reports")
+            for _ in range(3):
+                with cluster.db.lock("report") as lock:
+                    assert lock.token > last_token
+                last_token = lock.token
+            cluster.db.backup_sync(tmp_path / "reports", containers=["reports"])
