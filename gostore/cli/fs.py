@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -23,8 +23,7 @@ from gostore.cli.common import (
     wants_json,
 )
 from gostore.cli.completion import ClusterPath
-from gostore.client.transfer.local_files import OF_A_CLUSTER
-from gostore.core.errors import BadRequest, NotADirectory, NotFound
+from gostore.core.errors import BadRequest, IncompleteCopy, NotADirectory, NotFound
 
 PREFIX: Final = "gostore:"
 """The prefix that marks a path as one in the cluster, in commands that also accept local paths."""
@@ -54,19 +53,24 @@ def _progress(what: str) -> Iterator[Any]:
         yield lambda size: shown.advance(task, size)
 
 
+async def _summary_of(copy: Awaitable[dict[str, Any]]) -> dict[str, Any]:
+    """Return the results of the copy of a tree, with the number of ``failed`` entries if it is incomplete."""
+    try:
+        return dict(await copy)
+    except IncompleteCopy as error:
+        return {**error.details["report"], "failed": len(error.details["failures"])}
+
+
 def _finish(summary: dict[str, Any], *, title: str) -> None:
-    """Print the results of a copy, and exit with status 1 if it skipped entries. They were already reported by name."""
+    """Print the results of a copy, and exit with status 1 if entries have failed. The log has named them."""
     skipped = summary.get("skipped", [])
     report({**summary, **({"left_out": len(skipped)} if skipped else {})}, title=title)
     _exit(summary)
 
 
 def _exit(summary: dict[str, Any]) -> None:
-    """Exit with status 1 if the ``summary`` of a copy lists a file or directory that could not be copied.
-
-    Skipping a cluster's data directory is not a failure.
-    """
-    if any(why != OF_A_CLUSTER for _, why in summary.get("skipped", [])):
+    """Exit with status 1 if the ``summary`` of a copy counts entries that have failed."""
+    if "failed" in summary:
         sys.exit(1)
 
 
@@ -103,7 +107,7 @@ def fs_put(source: Path, path: str, at: str) -> None:
 
     async def job(c: Any, progress: Any) -> dict[str, Any]:
         if source.is_dir():
-            return dict(await c.fs.put_tree(source, path, progress=progress))
+            return await _summary_of(c.fs.put_tree(source, path, progress=progress))
         standard = str(source) == "-"
         target = path
         if not standard and (path.endswith("/") or await _is_directory(c, path)):
@@ -141,7 +145,7 @@ def fs_get(path: str, target: str | None, at: str) -> None:
         if standard:
             return {"bytes": await _print_file(c, path)}
         if await _is_directory(c, path):
-            return dict(await c.fs.get_tree(path, target, progress=progress))
+            return await _summary_of(c.fs.get_tree(path, target, progress=progress))
         return {"bytes": await c.fs.get(path, target, progress=progress)}
 
     with _progress("reading") as progress:
@@ -252,7 +256,9 @@ def fs_du(path: str, at: str) -> None:
 @click.argument("target")
 @click.option("--delete", is_flag=True, help="Also delete entries that exist only in TARGET.")
 @click.option("--dry-run", "-n", is_flag=True, help="Change nothing; only report what would be done.")
-@click.option("--attributes", is_flag=True, help="Also save or restore MIME types, meta and keep, as a backup needs.")
+@click.option(
+    "--attributes/--no-attributes", default=True, help="Save or restore MIME types, meta and keep.  [default: on]"
+)
 @on_cluster
 def fs_sync(source: str, target: str, delete: bool, dry_run: bool, attributes: bool, at: str) -> None:
     """Make the directory TARGET equal to SOURCE, copying only the differences.
@@ -266,8 +272,8 @@ def fs_sync(source: str, target: str, delete: bool, dry_run: bool, attributes: b
     async def job(c: Any, progress: Any) -> dict[str, Any]:
         options = {"delete": delete, "dry_run": dry_run, "attributes": attributes, "progress": progress}
         if up:
-            return dict(await c.fs.sync_up(source, _cluster_path(target), **options))
-        return dict(await c.fs.sync_down(_cluster_path(source), target, **options))
+            return await _summary_of(c.fs.sync_up(source, _cluster_path(target), **options))
+        return await _summary_of(c.fs.sync_down(_cluster_path(source), target, **options))
 
     with _progress("comparing") as progress:
         summary = client(at, lambda c: job(c, progress))

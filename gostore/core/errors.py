@@ -289,6 +289,16 @@ class Corrupt(GoStoreError):
     code = "corrupt"
 
 
+class IncompleteCopy(GoStoreError):
+    """A copy of a directory tree has copied what it could, but some entries have failed.
+
+    ``details["failures"]`` has a ``[name, reason]`` pair for each, and ``details["report"]`` the call's usual result.
+    """
+
+    code = "incomplete_copy"
+    definite = False
+
+
 class PolicyError(GoStoreError):
     """A user's class that replaces a part of a node, such as data placement, raised or returned an invalid result.
 

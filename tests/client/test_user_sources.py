@@ -4,6 +4,7 @@ import asyncio
 import io
 import queue
 import sqlite3
+import tempfile
 import warnings
 from contextlib import closing
 from contextvars import ContextVar
@@ -84,11 +85,24 @@ def test_the_error_of_a_source_reaches_the_caller(cluster, error):
     assert not cluster.fs.exists_sync("/failed")
 
 
-def test_a_filled_buffer_at_its_end_gets_a_warning(cluster):
-    buffer = io.BytesIO()
-    buffer.write(b"abc")
-    with pytest.warns(RuntimeWarning, match="seek"):
-        cluster.fs.write_sync("/buffer", buffer)
+@pytest.mark.parametrize("make_buffer", [io.BytesIO, tempfile.TemporaryFile, tempfile.SpooledTemporaryFile])
+@pytest.mark.parametrize("call", ["write", "append", "write_many"])
+def test_a_filled_buffer_at_its_end_is_refused(cluster, make_buffer, call):
+    cluster.fs.write_sync("/buffer", "old")
+    with make_buffer() as buffer:
+        buffer.write(b"abc")
+        arguments = [[("/buffer", buffer)]] if call == "write_many" else ["/buffer", buffer]
+        with pytest.raises(gs.BadRequest, match="seek"):
+            getattr(cluster.fs, f"{call}_sync")(*arguments)
+    assert cluster.fs.read_sync("/buffer") == b"old"
+
+
+def test_the_tail_of_a_log_that_has_not_grown_can_be_appended(cluster, tmp_path):
+    (tmp_path / "log").write_bytes(b"line")
+    with open(tmp_path / "log", "rb") as log:
+        for _ in range(2):
+            cluster.fs.append_sync("/tail", log)
+    assert cluster.fs.read_sync("/tail") == b"line"
 
 
 def test_an_append_counts_its_position_from_the_start_of_the_file(cluster):

@@ -12,13 +12,15 @@ import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import IO, Any, Final, NamedTuple
 
 from gostore.client.cluster_file import RECORD
 from gostore.core import file_name_encoding, mtime
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, IncompleteCopy
 from gostore.core.varying import NOTES, are_notes_wanted
 from gostore.system.files import locks
+from gostore.system.files.durability import create_directories, sync_user_directory
 from gostore.system.files.local_metadata import create_link, is_link, permission_bits, read_link
 from gostore.system.files.local_paths import allow_removal, extended_path, is_forbidden_name, long_path, plain_path
 from gostore.system.files.replacement import DRAFT_NAME_LENGTH, draft_name, rename_over, replace_file, status_of
@@ -29,7 +31,11 @@ LINK_TYPE: Final = "inode/symlink"
 OF_A_CLUSTER: Final = "it holds a cluster's data; to copy it, stop the cluster and give this directory as the source"
 """The reason that is reported when a recursive copy skips the data directory of a cluster."""
 
+SPECIAL_FILE: Final = "it is not a regular file, a directory or a symbolic link"
+
 NAME_NOT_ALLOWED: Final = "this disk does not allow such a name"
+
+FAILURES_NAMED_MAX: Final = 10
 
 _NODE_FILES: Final = ((b"anchor", b"place"), (b"incarnation", b"wal"))
 """Pairs of file names that identify a node's data directory. Directories of earlier releases have only the second."""
@@ -48,7 +54,12 @@ def show(path: Local) -> str:
     return repr(text) if text.isprintable() else ascii(text)
 
 
-def attributes(status: os.stat_result) -> dict[str, Any]:
+def local_path(root: bytes, relative: str) -> bytes:
+    """Return the place in the local directory ``root`` of an entry with this relative path in the cluster."""
+    return os.path.join(root, *map(file_name_encoding.to_local, relative.split("/")))
+
+
+def stat_attributes(status: os.stat_result) -> dict[str, Any]:
     """Return the attributes of a local file that the cluster stores: permission bits and modification time."""
     if are_notes_wanted():
         NOTES.add_value(status.st_mtime_ns)
@@ -116,7 +127,8 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
 
     ``header``: file metadata with the permissions and modification time to set; see :func:`apply`. ``follow``: if
     ``path`` is a symbolic link, replace its target instead of the link; and write directly to a device or pipe (see
-    :func:`is_stream`), which is otherwise rejected. Raises :class:`BadRequest`, with the path in its message.
+    :func:`is_stream`), which is otherwise rejected. Without ``follow``, the file is part of a tree, and the caller
+    syncs its directory. Raises :class:`BadRequest`, with the path in its message.
     """
     encoded = long_path(os.fsencode(path), DRAFT_NAME_LENGTH)
     try:
@@ -131,9 +143,15 @@ def atomic_replace(path: Local, header: dict[str, Any] | None = None, *, follow:
             return
         _check_name(path)
         target = os.path.realpath(encoded) if follow else os.path.abspath(encoded)
-        os.makedirs(os.path.dirname(target), exist_ok=True)
-        with replace_file(target, follow=False, finish=lambda file: apply(file, header or {})) as draft:
+        folder = os.path.dirname(target)
+        if not os.path.isdir(folder):
+            create_directories(folder)
+        stored = header or {}
+        finish = partial(apply, header=stored)
+        with replace_file(target, follow=False, finish=finish, sets_mode="mode" in stored) as draft:
             yield draft
+        if follow:
+            sync_user_directory(folder)
     except BrokenPipeError:  # The reader has closed the pipe.
         raise
     except OSError as error:
@@ -250,13 +268,25 @@ class SkippedEntries:
     """The relative paths that :func:`scan` could not read, so that their content is unknown. ``""`` is the root."""
     kept: dict[str, None] = field(default_factory=dict)
     """The relative paths of cluster directories, pipes and devices. Nothing at or below them is ever replaced."""
+    failures: list[list[str]] = field(default_factory=list)
+    """Those of ``listed`` without which the copy is incomplete."""
 
-    def add(self, name: Local, why: str) -> None:
+    def add(self, name: Local, why: str, *, is_failure: bool = True) -> None:
         self.listed.append([show(name)[1:-1], why])
+        if is_failure:
+            self.failures.append(self.listed[-1])
         self.tell(f"not copied: {show(name)}: {why}")
 
-    def to_figures(self) -> dict[str, Any]:
-        return {"skipped": self.listed} if self.listed else {}
+    def conclude(self, counts: dict[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
+        """Return the result of a copy with these ``counts``. Raises :class:`IncompleteCopy` if an entry has failed."""
+        report = counts | ({"skipped": self.listed} if self.listed else {})
+        if self.failures and not dry_run:
+            named = [f"{name}: {why}" for name, why in self.failures[:FAILURES_NAMED_MAX]]
+            if more := len(self.failures) - len(named):
+                named.append(f"and {more} more, which the error's details['failures'] lists")
+            message = "the copy is incomplete; remove these causes and repeat it:\n  " + "\n  ".join(named)
+            raise IncompleteCopy(message, failures=self.failures, report=report)
+        return report
 
 
 def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
@@ -287,13 +317,13 @@ def scan(root: Local, skipped: SkippedEntries) -> Iterator[Entry]:
                 continue
             kind = "link" if is_link(status) else _KINDS.get(status.st_mode & _KIND)
             if kind is None:
-                skipped.add(item.path, "it is not a regular file, a directory or a symbolic link")
+                skipped.add(item.path, SPECIAL_FILE, is_failure=False)
                 skipped.kept[path] = None
                 continue
             if kind != "file" and not root_is_cluster and holds_cluster(item.path):
                 skipped.kept[path] = skipped.unread[path] = None
                 if kind == "dir":
-                    skipped.add(item.path, OF_A_CLUSTER)
+                    skipped.add(item.path, OF_A_CLUSTER, is_failure=False)
                     continue
             yield Entry(path, item.path, kind, status)
             if kind == "dir":

@@ -10,7 +10,6 @@ import asyncio
 import io
 import os
 import selectors
-import warnings
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -111,11 +110,10 @@ def known_rest(source: BinaryIO) -> int:
     return max(end - source.seek(position), 0)
 
 
-async def warn_if_at_end(source: BinaryIO, path: str) -> None:
-    """Warn if a source that has returned no data has some before its position, like a buffer that was just filled."""
+async def refuse_if_at_end(source: BinaryIO, path: str) -> None:
+    """Raise :class:`BadRequest` if a source that has returned no data has some before its position."""
     if (position := await position_of(source)) > 0:
-        message = f"{path}: no bytes are written, as the content is at its end (byte {position}); call seek(0) first"
-        warnings.warn(message, RuntimeWarning, stacklevel=1)
+        raise BadRequest(f"{path}: nothing was written, as the content is at its end (byte {position}); call seek(0)")
 
 
 def _checked(piece: bytes | str | None) -> bytes:

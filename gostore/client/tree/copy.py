@@ -1,15 +1,16 @@
 """Copies whole directory trees from a local disk into the cluster and back.
 
 A round trip preserves empty directories, symbolic links, permissions, modification times, and names with arbitrary
-bytes. Entries that cannot be copied are reported and skipped, and the rest is still copied.
+bytes. If an entry cannot be copied, the rest is still copied, and the call then raises ``IncompleteCopy``.
 """
 
 from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Iterable
-from contextlib import aclosing
+import stat
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
@@ -25,23 +26,33 @@ from gostore.client.transfer.local_files import (
     SkippedEntries,
     apply,
     atomic_replace,
-    attributes,
     holds_cluster,
     is_stream,
     make_link,
     may_write_cluster_data,
     scan,
     show,
+    stat_attributes,
     temporarily_writable,
 )
 from gostore.client.transfer.upload import write_options
+from gostore.client.tree import saved_attributes
 from gostore.client.tree.batch_mkdir import mkdir_in_batches
 from gostore.client.tree.listing import ListedEntry, list_tree
 from gostore.client.tree.name_collisions import find_unstorable_names
 from gostore.client.tree.partial_failure import MultiStepCall
-from gostore.client.tree.saved_attributes import report_omitted
 from gostore.core import file_name_encoding
-from gostore.core.errors import AlreadyExists, BadRequest, Conflict, IsADirectory, NotADirectory, NotFound, TooLarge
+from gostore.core.errors import (
+    AlreadyExists,
+    BadRequest,
+    Conflict,
+    Corrupt,
+    IsADirectory,
+    NotADirectory,
+    NotFound,
+    TooLarge,
+)
+from gostore.system.files.durability import create_directories, sync_user_directory
 from gostore.system.files.local_metadata import read_link
 from gostore.system.files.local_paths import extended_path, is_forbidden_name
 
@@ -62,28 +73,35 @@ OF_THIS_FILE: Final = (AlreadyExists, BadRequest, IsADirectory, NotADirectory, T
 GONE: Final = (NotFound, NotADirectory)
 """The errors that mean that a listed entry has since been deleted, or a parent directory replaced by a file."""
 
-CHANGED: Final = (*GONE, Conflict, IsADirectory)
-"""The errors that mean that a listed file has since been deleted or replaced, or is rewritten faster than it is read.
-"""
+UNREADABLE: Final = (*GONE, Conflict, IsADirectory, Corrupt)
+"""The errors that mean that a listed file is gone, was replaced, is rewritten faster than it is read, or is lost."""
 
 
 async def put_tree(
-    fs: FileOperations, source: Local, path: str, *, in_flight: int, progress: Progress
+    fs: FileOperations, source: Local, path: str, *, attributes: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
     """Upload a local directory tree to ``path`` in the cluster. See :meth:`FileOperations.put_tree`."""
     if not os.path.isdir(extended_path(os.fsencode(source))):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
     check_in_flight(in_flight)
-    await fs.mkdir(path)
     base = file_name_encoding.from_text(path).rstrip("/")
     skipped = SkippedEntries(log.warning)
-    entries = list(scan(source, skipped))
-    folders = [entry for entry in entries if entry.kind == "dir"]
-    others = [entry for entry in entries if entry.kind != "dir"]
+    here = {entry.path: entry for entry in scan(source, skipped)}
+    saved = saved_attributes.take(here, (), is_wanted=attributes)
+    folders = [entry for entry in here.values() if entry.kind == "dir"]
+    others = [entry for entry in here.values() if entry.kind != "dir"]
+    await make_top_directory(fs, source, path)
     with MultiStepCall(f"the upload to {path}"):
         await make_directories(fs, base, folders, skipped, in_flight=in_flight)
         stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
-    return {"files": stored.files, "bytes": stored.size_bytes, **skipped.to_figures()}
+        await saved_attributes.restore(fs, base, saved, here, in_flight)
+    return skipped.conclude({"files": stored.files, "bytes": stored.size_bytes})
+
+
+async def make_top_directory(fs: FileOperations, source: Local, path: str) -> None:
+    """Create the target of an upload with the permissions and time of its source. An existing one keeps its own."""
+    own = {} if await fs.exists(path) else stat_attributes(os.stat(extended_path(os.fsencode(source))))
+    await fs.mkdir(path, **own)
 
 
 @dataclass(slots=True)
@@ -134,7 +152,7 @@ async def store_files(
                 return
             with open(entry.local, "rb") as content:
                 # Use the attributes of the open file, not those from the scan: a later sync relies on the time.
-                written = await fs.write(where, content, **attributes(os.fstat(content.fileno())))
+                written = await fs.write(where, content, **stat_attributes(os.fstat(content.fileno())))
         except OF_THIS_FILE as error:
             skipped.add(entry.local, error.message)
         except OSError as error:
@@ -170,7 +188,7 @@ def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
                 data = content.read(SMALL_SIZE_BYTES + 1)
             if len(data) > SMALL_SIZE_BYTES:
                 return None
-            files.append(SmallFile(where, data, attributes=attributes(status)))
+            files.append(SmallFile(where, data, attributes=stat_attributes(status)))
     except OSError:
         return None
     return files
@@ -184,7 +202,7 @@ async def make_directories(
     They are created in batches. Any that a batch could not create are then created individually, level by level.
     """
     wanted = {f"{base}/{entry.path}": entry for entry in entries}
-    folders = {path: write_options(**attributes(entry.status)) for path, entry in wanted.items()}
+    folders = {path: write_options(**stat_attributes(entry.status)) for path, entry in wanted.items()}
     levels: dict[int, list[str]] = {}
     for path in await mkdir_in_batches(fs._connection(), folders):
         levels.setdefault(path.count("/"), []).append(path)
@@ -192,7 +210,7 @@ async def make_directories(
     async def make(path: str) -> None:
         entry = wanted[path]
         try:
-            await fs.mkdir(path, **attributes(entry.status))
+            await fs.mkdir(path, **stat_attributes(entry.status))
         except OF_THIS_FILE as error:
             skipped.add(entry.local, error.message)
 
@@ -201,48 +219,58 @@ async def make_directories(
 
 
 async def get_tree(
-    fs: FileOperations, path: str, target: Local, *, in_flight: int, progress: Progress
+    fs: FileOperations, path: str, target: Local, *, attributes: bool, in_flight: int, progress: Progress
 ) -> dict[str, Any]:
     """Download the directory tree at ``path`` into a local directory. See :meth:`FileOperations.get_tree`."""
     check_in_flight(in_flight)
     skipped = SkippedEntries(log.warning)
+    top = file_name_encoding.from_text(path)
+    root = extended_path(os.fsencode(target))
+    header = {} if os.path.exists(root) else await fs.header(top)  # An existing directory keeps its permissions.
+    listed = await list_tree(fs, top)
+    base = top.rstrip("/")
+    there = {
+        f"{folder.rstrip('/')}/{entry.name}".removeprefix(f"{base}/"): entry
+        for folder, entries in listed.items()
+        for entry in entries
+    }
+    saved_attributes.report_omitted_versions(there.values())
+    before = saved_attributes.load(root, there) if attributes else {}
     folders: list[tuple[bytes, dict[str, Any]]] = []
     with temporarily_writable() as unlock:
-        total = await _get_tree(
-            fs, file_name_encoding.from_text(path), target, folders, skipped, unlock, in_flight, progress
-        )
-    for local, header in reversed(folders):  # Do this last, as the restored mode may make a directory read-only.
-        apply(local, header)
-    return {**total, **skipped.to_figures()}
+        total = await _get_tree(fs, listed, (top, root, header), folders, skipped, unlock, in_flight, progress)
+        if attributes:
+            with MultiStepCall(f"the download of {top}"):
+                await saved_attributes.save(fs, base, root, there, before, skipped, in_flight)
+    finish_folders(folders, skipped)
+    return skipped.conclude(total)
 
 
 async def _get_tree(
     fs: FileOperations,
-    top: str,
-    target: Local,
+    listed: Mapping[str, list[ListedEntry]],
+    start: tuple[str, bytes, dict[str, Any]],
     folders: list[tuple[bytes, dict[str, Any]]],
     skipped: SkippedEntries,
     unlock: Callable[[bytes], None],
     in_flight: int,
     progress: Progress,
 ) -> dict[str, Any]:
-    """Download a directory tree from the cluster, except for the permissions and times of its directories.
+    """Download the ``listed`` tree, except for the final permissions and times of its directories.
 
-    Each local directory is appended to ``folders`` with its metadata, so that the caller can set these last.
+    ``start`` has the path, the local path and the metadata of the top directory. Each local directory is appended to
+    ``folders`` with its metadata, for :func:`finish_folders`.
     """
     files: list[tuple[str, bytes, ListedEntry]] = []
-    root = extended_path(os.fsencode(target))
+    top, root, _ = start
     into_cluster = may_write_cluster_data(root)
-    header = await fs.header(top)
-    stack = [(top, root, header)]
-    listed = await list_tree(fs, top)
-    report_omitted(header, (entry for entries in listed.values() for entry in entries))
+    stack = [start]
     while stack:
         folder, local, header = stack.pop()
         entries = listed.get(folder)
         if entries is None:  # The directory was removed during the listing.
             continue
-        if not make_folder(local, skipped, top=local == root, whole=into_cluster):
+        if not make_folder(local, header, skipped, top=local == root, whole=into_cluster):
             continue
         unlock(local)
         folders.append((local, header))
@@ -269,7 +297,7 @@ async def _get_tree(
                 return
             # If a local link has the file's name, replace the link and leave its target alone.
             size = await get_file(fs, child, local, progress=progress, follow=False, known=known)
-        except CHANGED as error:
+        except UNREADABLE as error:
             skipped.add(child, error.message)
         except BadRequest as error:
             skipped.add(local, error.message)
@@ -287,9 +315,10 @@ async def _get_tree(
     return total
 
 
-def make_folder(local: bytes, skipped: SkippedEntries, *, top: bool, whole: bool) -> bool:
+def make_folder(local: bytes, header: Mapping[str, Any], skipped: SkippedEntries, *, top: bool, whole: bool) -> bool:
     """Create a local directory for a download. Return False, and record the reason, if it must be skipped.
 
+    Other users get no more access to it than its stored metadata ``header`` gives them, before any file is written.
     ``top``: this is the directory that the user named; it may be a symbolic link, and a failure raises
     :class:`BadRequest`. ``whole``: also allow the data directory of a cluster.
     """
@@ -298,15 +327,33 @@ def make_folder(local: bytes, skipped: SkippedEntries, *, top: bool, whole: bool
             skipped.add(local, "a symbolic link is in the place of a directory")
             return False
         if not top and not whole and holds_cluster(local):
-            skipped.add(local, OF_A_CLUSTER)
+            skipped.add(local, OF_A_CLUSTER, is_failure=False)
             return False
-        os.makedirs(local, exist_ok=True)
+        allowed = header.get("mode", 0o777) | stat.S_IRWXU
+        if not os.path.isdir(local):
+            (create_directories if top else os.mkdir)(local, allowed)
+        elif (mode := stat.S_IMODE(os.stat(local).st_mode)) & 0o777 & ~allowed:
+            with suppress(OSError):  # As in `apply`, the disk may have no permissions.
+                os.chmod(local, mode & allowed)
     except OSError as error:
         if top:
             raise BadRequest(f"{show(local)} cannot be written: {error.strerror}") from None
         skipped.add(local, f"it cannot be created: {error.strerror}")
         return False
     return True
+
+
+def finish_folders(folders: list[tuple[bytes, dict[str, Any]]], skipped: SkippedEntries) -> None:
+    """Give the directories of a download, listed parents first, their permissions and times, and sync them.
+
+    This comes last, because a mode may make a directory read-only, and each new entry changes its time.
+    """
+    for local, header in reversed(folders):
+        apply(local, header)
+        try:
+            sync_user_directory(local)
+        except OSError as error:
+            skipped.add(local, f"it cannot be synced: {error.strerror}")
 
 
 async def get_file(
@@ -355,4 +402,4 @@ def directory_target(path: str, target: Local) -> bytes:
 
 
 def _link_attributes(status: os.stat_result) -> dict[str, Any]:
-    return {"modified_ns": attributes(status)["modified_ns"]}
+    return {"modified_ns": stat_attributes(status)["modified_ns"]}

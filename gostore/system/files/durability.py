@@ -14,9 +14,10 @@ from __future__ import annotations
 import errno
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from time import sleep  # Bound at import, because the simulator replaces the function in its module.
-from typing import Final
+from typing import IO, Final
 
 from gostore.system.files.binary_io import open_directory
 
@@ -104,15 +105,47 @@ else:
         os.replace(old, new)
 
 
-def sync_and_close_directory(descriptor: int) -> None:
-    """Sync and close an open directory. Tolerate file systems that cannot sync directories, such as shared folders."""
+@contextmanager
+def _tolerating_no_sync() -> Iterator[None]:
     try:
-        _sync_entries(descriptor)
+        yield
     except OSError as error:
         if error.errno not in _UNSUPPORTED:
             raise
+
+
+def sync_and_close_directory(descriptor: int) -> None:
+    """Sync and close an open directory. Tolerate file systems that cannot sync directories, such as shared folders."""
+    try:
+        with _tolerating_no_sync():
+            _sync_entries(descriptor)
     finally:
         os.close(descriptor)
+
+
+def sync_user_file(file: IO[bytes]) -> None:
+    """Flush and sync a file at a path of the user's choice, as far as its file system can. Raises ``OSError``."""
+    file.flush()
+    if sys.platform != "emscripten":  # A browser's files are in memory.
+        with _tolerating_no_sync():
+            sync_file(file.fileno())
+
+
+def sync_user_directory(path: bytes) -> None:
+    """Sync a directory of the user's choice, unless the user may only write to it. Raises ``OSError``."""
+    if sys.platform != "emscripten":
+        with suppress(PermissionError):
+            sync_directory(os.fsdecode(path))
+
+
+def create_directories(path: bytes, mode: int = 0o777) -> None:
+    """Create a directory with ``mode``, and its missing parents, durably. Raises ``OSError``."""
+    missing = [path]
+    while not os.path.exists(parent := os.path.dirname(os.path.abspath(missing[-1]))) and parent != missing[-1]:
+        missing.append(parent)
+    os.makedirs(path, mode, exist_ok=True)
+    for created in missing:
+        sync_user_directory(os.path.dirname(os.path.abspath(created)))
 
 
 def sync_directory(path: str | os.PathLike[str]) -> None:

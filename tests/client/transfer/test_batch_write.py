@@ -17,6 +17,7 @@ from gostore.client.transfer.batch_write import FILES_MAX, SIZE_BYTES_MAX, SMALL
 from gostore.client.transfer.local_files import LINK_TYPE
 from gostore.core.errors import IsADirectory, Timeout
 from gostore.testbed import Testbed
+from tests.support.incomplete_copies import incomplete
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +81,7 @@ def test_files_that_are_there_are_replaced_together(cluster: Testbed, tmp_path: 
 def test_what_is_in_the_way_of_one_file_concerns_no_other(cluster: Testbed, tmp_path: Path) -> None:
     contents = _fill(tmp_path, 40)
     cluster.fs.mkdir_sync("/way/f7")
-    done = cluster.fs.put_tree_sync(tmp_path, "/way")
+    done = incomplete(cluster.fs.put_tree_sync, tmp_path, "/way")
     assert (done["files"], [name for name, _ in done["skipped"]]) == (39, [str(tmp_path / "f7")])
     assert all(cluster.fs.read_sync(f"/way/{name}") == content for name, content in contents.items() if name != "f7")
     with pytest.raises(IsADirectory):

@@ -14,6 +14,7 @@ import gostore as gs
 from gostore.core import mtime
 from gostore.core.errors import BadRequest, NotFound, Timeout, Unavailable
 from gostore.testbed import Testbed
+from tests.support.incomplete_copies import incomplete
 
 
 @pytest.fixture(scope="module")
@@ -110,7 +111,7 @@ def test_what_cannot_be_stored_is_named_and_the_rest_is_stored(
     (tmp_path / "taken").write_text("2")
     (tmp_path / "z").write_text("3")
     cluster.fs.mkdir_sync("/partly/taken")
-    done = cluster.fs.put_tree_sync(tmp_path, "/partly")
+    done = incomplete(cluster.fs.put_tree_sync, tmp_path, "/partly")
     assert (done["files"], [name for name, _ in done["skipped"]]) == (
         2,
         [str(tmp_path / "pipe"), str(tmp_path / "taken")],
@@ -170,7 +171,7 @@ def test_nothing_is_written_through_a_link(cluster: Testbed, tmp_path: Path) -> 
     (target / "f").symlink_to(outside / "f")
     cluster.fs.write_sync("/links/d/f", b"theirs")
     cluster.fs.write_sync("/links/f", b"theirs")
-    done = cluster.fs.get_tree_sync("/links", target)
+    done = incomplete(cluster.fs.get_tree_sync, "/links", target)
     assert [name for name, _ in done["skipped"]] == [str(target / "d")]
     assert (outside / "f").read_text() == "mine"
     assert (target / "f").read_text() == "theirs"
@@ -214,12 +215,12 @@ def test_sync_copies_what_differs_and_deletes_only_when_told(cluster: Testbed, t
     (source / "e" / "f" / "g").unlink()
     (source / "e" / "f").rmdir()
     (source / "e" / "f").write_text("a file now")
-    done = cluster.fs.sync_up_sync(source, "/sync")
+    done = incomplete(cluster.fs.sync_up_sync, source, "/sync")
     assert (done["copied"], done["deleted"], len(done["skipped"])) == (1, 0, 1)
     dry = cluster.fs.sync_up_sync(source, "/sync", delete=True, dry_run=True)
     assert dry == cluster.fs.sync_up_sync(source, "/sync", delete=True) == {"copied": 1, "deleted": 2, "same": 3}
     (target / "mine").write_text("mine")
-    done = cluster.fs.sync_down_sync("/sync", target)
+    done = incomplete(cluster.fs.sync_down_sync, "/sync", target)
     assert (target / "mine").exists()
     assert (done["copied"], len(done["skipped"])) == (1, 1)
     cluster.fs.sync_down_sync("/sync", target, delete=True)

@@ -11,6 +11,7 @@ import pytest
 import gostore as gs
 from gostore.client.tree import name_collisions
 from gostore.testbed import Testbed
+from tests.support.incomplete_copies import incomplete
 
 
 @pytest.fixture(scope="module")
@@ -46,10 +47,10 @@ def test_what_the_disk_cannot_have_is_named_and_stays_in_the_cluster(cluster: Te
     before = names(cluster, "/notes")
     skipped = ["/notes/docs", "/notes/readme", "/notes/why?"]
     for copy in (cluster.fs.get_tree_sync, cluster.fs.sync_down_sync):
-        assert sorted(name for name, _ in copy("/notes", usb_stick)["skipped"]) == skipped
+        assert sorted(name for name, _ in incomplete(copy, "/notes", usb_stick)["skipped"]) == skipped
         assert sorted(os.listdir(usb_stick)) == ["Docs", "README", "plain"]
     (usb_stick / "plain").unlink()
-    told = cluster.fs.sync_up_sync(usb_stick, "/notes", delete=True)
+    told = incomplete(cluster.fs.sync_up_sync, usb_stick, "/notes", delete=True)
     assert (told["deleted"], sorted(name for name, _ in told["skipped"])) == (1, skipped)
     assert names(cluster, "/notes") == [name for name in before if name != "plain"]
 

@@ -1,4 +1,4 @@
-"""A backup of files keeps their attributes, or says that it omits them."""
+"""A backup of files keeps their attributes."""
 
 from pathlib import Path
 
@@ -34,17 +34,10 @@ def test_attributes_survive_repeated_backups_and_a_restore(fs, tmp_path, caplog)
     assert "not copied" not in caplog.text
 
 
-def test_a_plain_copy_says_what_it_omits(fs, tmp_path, caplog):
+def test_a_copy_says_that_it_omits_previous_versions(fs, tmp_path, caplog):
     fs.write_sync("/from/d/scan", b"two", type="image/tiff")
     fs.sync_down_sync("/from", tmp_path)
-    assert "keep (1), meta (2), type (1)" in caplog.text
     assert "previous versions of 1" in caplog.text
-
-
-def test_a_plain_copy_says_that_it_omits_the_attributes_of_the_top_directory(fs, tmp_path, caplog):
-    fs.update_sync("/from", meta={"owner": "y"})
-    fs.sync_down_sync("/from", tmp_path)
-    assert "meta (3)" in caplog.text
 
 
 def test_the_first_format_is_restored(fs, tmp_path):
@@ -54,10 +47,9 @@ def test_the_first_format_is_restored(fs, tmp_path):
     assert fs.header_sync("/to/scan")["encoding"] == "gzip"
 
 
-@pytest.mark.parametrize("text", [None, "{", "[]", '{"version": 2}', '{"version": 1, "attributes": {"a": {"x": 1}}}'])
-def test_a_restore_without_readable_attributes_changes_nothing(fs, tmp_path, text):
-    if text is not None:
-        (tmp_path / FILE_NAME).write_text(text, encoding="utf-8")
+@pytest.mark.parametrize("text", ["{", "[]", '{"version": 2}', '{"version": 1, "attributes": {"a": {"x": 1}}}'])
+def test_a_restore_with_unreadable_attributes_changes_nothing(fs, tmp_path, text):
+    (tmp_path / FILE_NAME).write_text(text, encoding="utf-8")
     with pytest.raises((BadRequest, NotSupported), match=FILE_NAME):
         fs.sync_up_sync(tmp_path, "/to", attributes=True)
     assert not fs.exists_sync("/to")

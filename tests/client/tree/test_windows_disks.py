@@ -19,6 +19,7 @@ from gostore.core.errors import BadRequest
 from gostore.system.files import local_metadata, local_paths
 from gostore.system.platforms import WINDOWS
 from gostore.testbed import Testbed
+from tests.support.incomplete_copies import incomplete
 
 RESERVED = ["..\\escaped", "a:b", "aux", "dot.", "\uefff"]
 
@@ -48,9 +49,9 @@ def test_reserved_names_are_skipped_and_stay_in_the_cluster(cluster: Testbed, tm
     for name in (*RESERVED, "con/below", "fine"):
         cluster.fs.write_sync(f"/names/{name}", b"content")
     for copy in (cluster.fs.get_tree_sync, cluster.fs.sync_down_sync):
-        assert [why for _, why in copy("/names", tmp_path / "copy")["skipped"]] == [NAME_NOT_ALLOWED] * 6
+        assert [why for _, why in incomplete(copy, "/names", tmp_path / "copy")["skipped"]] == [NAME_NOT_ALLOWED] * 6
         assert sorted(path.name for path in tmp_path.rglob("*")) == ["copy", "fine"]
-    assert cluster.fs.sync_up_sync(tmp_path / "copy", "/names", delete=True)["deleted"] == 0
+    assert incomplete(cluster.fs.sync_up_sync, tmp_path / "copy", "/names", delete=True)["deleted"] == 0
     assert len(cluster.fs.list_sync("/names")) == 7
 
 
@@ -69,10 +70,10 @@ def test_links_are_skipped_with_advice_and_stay_in_the_cluster(cluster: Testbed,
     cluster.fs.write_sync("/links/file", b"content")
     cluster.fs.write_sync("/links/link", b"file", type=LINK_TYPE)
     for copy in (cluster.fs.get_tree_sync, cluster.fs.sync_down_sync):
-        [(_, why)] = copy("/links", tmp_path)["skipped"]
+        [(_, why)] = incomplete(copy, "/links", tmp_path)["skipped"]
         assert "turn on Developer Mode" in why
         assert os.listdir(tmp_path) == ["file"]
-    assert cluster.fs.sync_up_sync(tmp_path, "/links", delete=True)["deleted"] == 0
+    assert incomplete(cluster.fs.sync_up_sync, tmp_path, "/links", delete=True)["deleted"] == 0
     assert cluster.fs.read_sync("/links/link") == b"file"
 
 
