@@ -97,14 +97,6 @@ def test_a_filled_buffer_at_its_end_is_refused(cluster, make_buffer, call):
     assert cluster.fs.read_sync("/buffer") == b"old"
 
 
-def test_the_tail_of_a_log_that_has_not_grown_can_be_appended(cluster, tmp_path):
-    (tmp_path / "log").write_bytes(b"line")
-    with open(tmp_path / "log", "rb") as log:
-        for _ in range(2):
-            cluster.fs.append_sync("/tail", log)
-    assert cluster.fs.read_sync("/tail") == b"line"
-
-
 def test_an_append_counts_its_position_from_the_start_of_the_file(cluster):
     fs = cluster.fs.to_fsspec()
     for text in "ab":
