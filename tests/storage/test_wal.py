@@ -294,7 +294,7 @@ def test_a_group_that_is_never_truncated_does_not_pin_the_log(kit: Any) -> None:
             statistics = log.statistics()
             live = statistics["live_bytes"]
             # The bound, and one more segment and batch, which come before the cleaner does.
-            assert max(sizes) <= wal.GARBAGE_FACTOR * live + (wal.SLACK_SEGMENTS + 2) * 4 * KIB
+            assert max(sizes) < wal.GARBAGE_FACTOR * live + (wal.SLACK_SEGMENTS + 2) * 4 * KIB
             assert statistics["copied"] > 0
             assert [*log.records(7), *log.records(8)] == slow
             await log.close()

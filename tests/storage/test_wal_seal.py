@@ -188,16 +188,15 @@ def test_the_cleaner_ends_within_its_bound_although_most_of_the_log_is_seals(kit
     async def main():
         disk = disk_with(kit, b"", 4096)
         async with kit.wal(disk, StorageConfig(segment_size_bytes_max=segment_size)) as wal:
-            for _ in range(400):
-                await write(wal, [b"a single put" * 10])
-            for _ in range(1000):
-                await asyncio.sleep(0)
-            assert wal._segment_to_clean() is None
-            assert wal.last_index(1) - wal.first_index(1) + 1 == 400
-            on_disk = sum(len(disk.read_bytes(name)) for name in disk.files())
             segment = max(segment_size, wal_module.SEGMENT_SECTORS_MIN * 4096)
-            # The cleaner looks whenever a segment is full, so the one being written comes on top.
-            assert on_disk <= 2 * 400 * (120 + wal_format.RECORD_SIZE_BYTES) + 3 * segment
+            for count in range(1, 401):
+                await write(wal, [b"a single put" * 10])
+                for _ in range(100):  # The cleaner needs a few turns for each segment.
+                    await asyncio.sleep(0)
+                on_disk = sum(disk.open(name).size() for name in disk.files())
+                assert on_disk <= 2 * count * (120 + wal_format.RECORD_SIZE_BYTES) + 2 * segment
+            assert wal.statistics()["copied"] > 0
+            assert len(list(wal.records(1))) == 400
 
     kit.run(main())
 
