@@ -105,6 +105,21 @@ class RangeRead:
 Read = PointRead | RangeRead
 
 
+def has_condition(reads: Sequence[Any]) -> bool:
+    """Return whether a commit's reads, serialized or not, stand for the ``if_version`` of a single write.
+
+    A client marks such a condition by listing it twice. That changes no outcome at a replica of any release, and lets
+    the leader count its failure apart from the aborts of transactions.
+    """
+    return len(reads) > 1 and reads[0] == reads[1]
+
+
+def distinct_reads(reads: Iterable[Read]) -> list[Read]:
+    """Return the reads without duplicates, except for the mark of :func:`has_condition`."""
+    listed = list(reads)
+    return listed if len(listed) == 2 else list(dict.fromkeys(listed))
+
+
 def read_from_wire(wire: Any) -> Read:
     """Decode a serialized :class:`PointRead` or :class:`RangeRead`. Raises ``BadRequest`` if ``wire`` is invalid."""
     match wire:

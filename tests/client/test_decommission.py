@@ -484,7 +484,8 @@ def test_the_command_line_has_the_same_guard(tmp_path):
         refused = CliRunner().invoke(main, command)
         assert refused.exit_code == 1
         assert "--accept-lost-files" in refused.output
-        assert cluster.fs.lost_sync() == []
+        with pytest.raises(gs.Unavailable, match="away=True"):
+            cluster.fs.lost_sync()
         assert CliRunner().invoke(main, [*command, "--accept-lost-files"]).exit_code == 0
         cluster.wait_settled_sync()
         assert cluster.fs.lost_sync()

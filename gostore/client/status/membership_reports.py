@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import math
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 Status = Mapping[str, Any]
@@ -16,6 +17,35 @@ def newest_reporter(statuses: Mapping[str, Status]) -> str | None:
     return max(statuses, key=lambda name: int(statuses[name]["epoch"]), default=None)
 
 
+def describing_status(answers: Mapping[str, Status], earlier: Iterable[Status]) -> Status:
+    """Return the status whose view describes the cluster: the newest answer that has one, or else an earlier status."""
+    candidates = [status for status in answers.values() if status.get("members")] or earlier
+    return max(candidates, key=lambda status: status.get("epoch", 0), default={})
+
+
+def disk_of(status: Status) -> str | None:
+    """Return the id of the reporting node's disk. A node of the last release reports none."""
+    disk: str | None = status.get("voting", {}).get("disk")
+    return disk
+
+
+def find_erased(members: Mapping[str, Status], answers: Mapping[str, Status], lost_disks: Collection[str]) -> list[str]:
+    """Return those of a view's ``members`` whose disk is among the ``lost_disks``, or that answer with another one.
+
+    Only the masters record a new disk, so without their majority, no view ever does.
+    """
+    disks = {name: member["disk"] for name, member in members.items() if member.get("disk")}
+    return [
+        name for name, disk in disks.items() if disk in lost_disks or disk_of(answers.get(name, {})) not in (None, disk)
+    ]
+
+
+def has_joined(name: str, member: Status, status: Status, lost_disks: Collection[str]) -> bool:
+    """Return whether a view's record ``member`` is about the running node with this ``status``, not its predecessor."""
+    is_later = status.get("incarnation", 0) > member.get("incarnation", math.inf)
+    return not (is_later or find_erased({name: member}, {}, lost_disks))
+
+
 class MemberReports:
     """The latest reported membership state of each node, such as ``online``.
 
@@ -24,6 +54,8 @@ class MemberReports:
 
     def __init__(self) -> None:
         self._reports: dict[str, tuple[int, str]] = {}
+        self.newest: Status = {}
+        """The status report with the newest view. It outlasts a node's restart with an empty disk."""
 
     @property
     def epoch(self) -> int:
@@ -39,6 +71,13 @@ class MemberReports:
         """Record the membership states of all cluster members, as one node's status report lists them."""
         for member, facts in status["members"].items():
             self.hear(member, status["epoch"], facts["state"])
+        if status["members"] and status["epoch"] >= self.newest.get("epoch", 0):
+            self.newest = status
+
+    def record_of(self, member: str) -> Status:
+        """Return a member's record in the view that :meth:`state_of` follows, if a status report has told it."""
+        epoch, _ = self._reports.get(member, (0, ""))
+        return self.newest["members"].get(member, {}) if self.newest.get("epoch") == epoch else {}
 
     def state_of(self, member: str) -> str:
         """Return a member's latest reported state, or ``joining`` if there is no report about it yet."""

@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from gostore.client.status.data_health import data_health, is_leaderless
-from gostore.client.status.membership_reports import newest_reporter
+from gostore.client.status.membership_reports import describing_status, has_joined
 from gostore.client.status.raft_groups import with_health
 from gostore.core.adaptive_timeouts import ADVICE
 
@@ -50,21 +50,22 @@ def snapshot(
     links: Sequence[Mapping[str, Any]],
     groups: Sequence[Mapping[str, Any]],
     replication: str | None,
+    lost_disks: Collection[str] = (),
+    last_view: Mapping[str, Any] | None = None,
 ) -> dict[str, Any]:
     """Assemble a cluster's status snapshot, the JSON document from which the cluster is drawn.
 
-    ``facts`` has the process state and latest status report of each node, in launch order.
+    ``facts`` has the process state and latest status report of each node, in launch order. For the last two
+    arguments, see :func:`.data_health`.
     """
     known = {fact.name: fact.status for fact in facts if fact.status}
     answered = {fact.name: fact.status for fact in facts if fact.status and not fact.stale}
     fresh = list(answered.values())
-    # If no node replies, use the last known statuses.
-    newest_node = newest_reporter(answered or known)
-    about: Mapping[str, Any] = known[newest_node] if newest_node is not None else {}
+    about = describing_status(answered, [*known.values(), last_view or {}])
     repairs = [status["repair"] for status in fresh]
     silent = [fact.name for fact in facts if fact.stale and fact.alive and not fact.paused]
     cut = {(link["from"], link["to"]) for link in links if link["blocked"]}
-    health = data_health(answered, silent, known, cut)
+    health = data_health(answered, silent, known, cut, lost_disks, last_view)
     return {
         "version": SCHEMA_VERSION,
         "name": name,
@@ -77,7 +78,7 @@ def snapshot(
         "replicas": about.get("replicas"),
         "shards": about.get("shard_count"),
         "placement": about.get("placement"),
-        "nodes": [_node(fact, about.get("members", {}), fresh) for fact in facts],
+        "nodes": [_node(fact, about.get("members", {}), fresh, lost_disks) for fact in facts],
         "arcs": list(arcs),
         "links": list(links),
         "overload": overload(fresh),
@@ -109,14 +110,20 @@ def overload(statuses: Iterable[Mapping[str, Any]]) -> str | None:
 
 
 def _node(
-    fact: NodeFacts, members: Mapping[str, Mapping[str, Any]], fresh: Sequence[Mapping[str, Any]]
+    fact: NodeFacts,
+    members: Mapping[str, Mapping[str, Any]],
+    fresh: Sequence[Mapping[str, Any]],
+    lost_disks: Collection[str],
 ) -> dict[str, Any]:
     status = fact.status
     member = members.get(fact.name, {})
+    state = member.get("state", "joining" if fact.alive else "offline")
+    if state == "online" and fact.alive and not has_joined(fact.name, member, status, lost_disks):
+        state = "joining"
     return {
         "name": fact.name,
         **({"zone": fact.zone} if fact.zone else {}),
-        "state": member.get("state", "offline" if not fact.alive else "joining"),
+        "state": state,
         "alive": fact.alive,
         "paused": fact.paused,
         "suspect": [other["name"] for other in fresh if fact.name in other["suspect"]],

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
+from gostore.core.health import quorums
 from gostore.core.plural import plural
 from gostore.core.zones import nodes_by_zone, vital_zones
 
@@ -13,19 +14,24 @@ SIZE_RATIO_MAX: Final = 2
 
 
 def find_vital_zones(
-    zones: Mapping[str, str], running: Collection[str], masters: Sequence[str], shards: Sequence[Mapping[str, Any]]
+    zones: Mapping[str, str], running: Collection[str], masters: Mapping[str, Any], shards: Sequence[Mapping[str, Any]]
 ) -> dict[str, Any]:
     """Return each zone whose loss would stop the ``masters`` or some ``shards``. Only ``running`` voters count."""
 
-    def vital_for(voters: Sequence[str], needed: int) -> list[str]:
-        present = [name for name in voters if name in running]
-        return vital_zones(present, zones, needed) if len(present) >= needed else []  # It has stopped already.
+    def vital_for(group: Mapping[str, Any], needed: int) -> list[str]:
+        found: list[str] = []
+        for voters, size in quorums(group["voters"], needed, group.get("outgoing", ())):
+            present = [name for name in voters if name in running]
+            if len(present) < size:
+                return []  # It has stopped already.
+            found += vital_zones(present, zones, size)
+        return list(dict.fromkeys(found))
 
     vital: dict[str, Any] = {}
-    for zone in vital_for(masters, len(masters) // 2 + 1):
+    for zone in vital_for(masters, len(masters["voters"]) // 2 + 1):
         vital[zone] = {"masters": True, "shards": []}
     for shard in shards:
-        for zone in vital_for(shard["voters"], shard["needed"]):
+        for zone in vital_for(shard, shard["needed"]):
             vital.setdefault(zone, {"masters": False, "shards": []})["shards"].append(shard["shard"])
     return vital
 

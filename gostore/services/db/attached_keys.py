@@ -118,7 +118,7 @@ class AttachedKeys:
             reads = [read for read in reads if (read[1], read[2]) not in expiring]
         conditions = [PointRead(*place, version_of(*place)).to_wire() for place in (*kept, *expiring)]
         renewals = [["set", ATTACHED, name, [], pack(None)] for name in map(self._name_of, kept) if name]
-        return [*reads, *conditions], [*writes, *renewals]
+        return [*reads, *(read for read in conditions if read not in reads)], [*writes, *renewals]
 
     @asynccontextmanager
     async def amending(self, reads: Any, writes: Any, deadline_s: float) -> AsyncIterator[tuple[Any, Any]]:

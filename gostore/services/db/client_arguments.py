@@ -8,7 +8,7 @@ from typing import Any
 from gostore.comm import wire
 from gostore.comm.wire import ProtocolError
 from gostore.core.errors import BadRequest
-from gostore.core.keyvalue import RequestId, Write, read_from_wire
+from gostore.core.keyvalue import RequestId, Write, distinct_reads, read_from_wire
 from gostore.services.db.catalogue import FILES, NAME
 from gostore.services.db.database import Wanted
 
@@ -61,8 +61,7 @@ def unpack_transaction(packed: Any) -> Wanted:
     """Deserialize one transaction of a batch into (reads, writes, request id). Raises ``BadRequest``."""
     try:
         reads, writes, request = wire.unpack(packed)
-        distinct_reads = list(dict.fromkeys(read_from_wire(read) for read in reads))
-        return distinct_reads, parse_writes(writes), RequestId.from_wire(request)
+        return distinct_reads(map(read_from_wire, reads)), parse_writes(writes), RequestId.from_wire(request)
     except (ProtocolError, TypeError, ValueError):
         raise BadRequest(
             "a transaction in the batch cannot be read: expected packed [reads, writes, request id]"

@@ -39,14 +39,13 @@ from gostore.core.errors import (
     Compacted,
     GoStoreError,
     NotFound,
-    NotOwner,
     Unavailable,
     error_from_wire,
 )
 from gostore.env import Env
 from gostore.services.db.mvcc import WrittenValue
 from gostore.services.db.raft import RaftReplication
-from gostore.services.db.replication import gather_tasks
+from gostore.services.db.replication import gather_tasks, not_leader
 
 if TYPE_CHECKING:
     from gostore.services.db.shard import Shard
@@ -305,8 +304,7 @@ class Polls:
     def _first(self, shard: Shard, poll: ParkedPoll, error: GoStoreError | None) -> Answer:
         if error is None and shard.replication.role != "primary":
             # This node lost the leadership during the read barriers of the poll's other shards.
-            owner = shard.replication.primary
-            error = NotOwner(f"shard {shard.number}: its leader is {owner}", owner=owner)
+            error = not_leader(shard.number, shard.name, shard.replication.primary)
         return shard.watches.answer(poll) if error is None else [shard.number, error.to_wire()]
 
     async def _without_gap(self, poll: Poll, answers: list[Answer]) -> list[Answer]:

@@ -251,13 +251,16 @@ class MasterLoop:
         ``leads``, and ``complete``.
 
         ``complete`` means that every member that should vote is a voter; only the leader can determine this. A node
-        outside the group reports the members that its membership view chooses as voters.
+        outside the group reports the members that its membership view chooses as voters. ``outgoing`` has the
+        previous voters while they are needed too, and ``disk`` is the id of the disk with which this node votes.
         """
         state = self._state
         return {
             "voters": list(state.group.configuration.voters or state.view.masters),
             "leads": state.leads,
             "complete": state.leads and self._complete and state.group.settled,
+            "outgoing": list(state.group.outgoing),
+            "disk": state.disk,
         }
 
     def _no_master_error(self) -> Unavailable:

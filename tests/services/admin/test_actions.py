@@ -121,7 +121,7 @@ def test_two_replicas_do_not_survive_a_lost_disk_and_the_status_says_what_does()
         cluster.faults.restart_sync("n2")
         states = {"n1": "online", "n2": "online", "n3": "online"}
         until(cluster, lambda: {node["name"]: node["state"] for node in cluster.snapshot_sync()["nodes"]} == states)
-        lost = "no leader: a majority of their replicas was on disks that are lost, see gostore recover"
+        lost = "no leader: a majority of their replicas was on disks that are lost, so no restart helps"
         until(cluster, lambda: any(lost in line for line in told(cluster)))
 
 

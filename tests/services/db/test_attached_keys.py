@@ -125,3 +125,20 @@ def test_additions_to_a_leased_key_neither_conflict_nor_delay_its_expiry(cluster
             await adders
 
     cluster.run(scenario())
+
+
+@pytest.mark.parametrize("is_leased", [False, True])
+def test_a_failed_condition_is_no_abort_but_a_lost_update_is(cluster: SimCluster, is_leased: bool) -> None:
+    db = cluster.db
+    lease = db.lease_sync(600) if is_leased else None
+    db.set_sync("c", "k", 1, lease=lease)
+    for write in (db.set_sync, db.add_sync):
+        with pytest.raises(gs.PreconditionFailed):
+            write("c", "k", 2, if_version=0, lease=lease)
+    transaction = db.transaction()
+    transaction.add("c", "k", transaction.get_sync("c", "k"))
+    db.add_sync("c", "k", 1)
+    with pytest.raises(gs.Conflict):
+        transaction.commit_sync()
+    totals = cluster.totals_sync()["db"]
+    assert (totals["failed_conditions"], totals["aborts"]) == (2, 1)
