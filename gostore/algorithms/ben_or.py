@@ -150,8 +150,9 @@ class BenOr:
         """Three nodes with two proposals, until the first node enters the second round."""
         ask = {"n1": [("propose", 0)], "n2": [("propose", 1)]}
         return gs.problems.specify(
-            cls, 3, ask=ask, check="consensus", always=decision_is_adopted, prune=is_in_round_two, progress="sometimes"
-        )
+            cls, 3, ask=ask, crashes=0, check="consensus", always=decision_is_adopted, prune=is_in_round_two,
+            progress="sometimes",
+        )  # fmt: skip
 
     @classmethod
     def example_termination(cls) -> gs.Specification:

@@ -31,7 +31,9 @@ class StampedAfterRestart(Stamped):
     source: str
 
 
-@gs.solves("broadcast", order="causal", agreement="uniform", cost="Data == n * (n - 1) * requests")
+@gs.solves(
+    "broadcast", order="causal", agreement="uniform", agreement_of="below", cost="Data == n * (n - 1) * requests"
+)
 @gs.assumes(channels="lossy", topology="complete", faults="crash-stop", membership="fixed")
 @gs.shows("gostore.algorithms.demos.causal_broadcast")
 class CausalBroadcast(Broadcast):

@@ -21,7 +21,7 @@ class Numbered:
     value: Any
 
 
-@gs.solves("broadcast", order="fifo", agreement="uniform", cost="Data == n * (n - 1) * requests")
+@gs.solves("broadcast", order="fifo", agreement="uniform", agreement_of="below", cost="Data == n * (n - 1) * requests")
 @gs.assumes(channels="lossy", topology="complete", faults="crash-stop", membership="fixed")
 @gs.shows("gostore.algorithms.demos.fifo_broadcast")
 class FifoBroadcast(Broadcast):

@@ -170,6 +170,7 @@ class MultiPaxos(LeaderReplica[Command | None]):
             ask={"n1": [("write", 1)], "n2": ["read"]},
             check="register",
             timers={"n1": 1, "n2": 2},
+            crashes=0,
             partition=[["n1"], ["n2"]],
             progress="sometimes",
             without="replicas_catch_up",

@@ -87,8 +87,9 @@ class Nakamoto(Blockchain):
     def example(cls) -> gs.Specification:
         """Return two miners that find three blocks: too few for two chains with two confirmations each."""
         miner = gs.role(cls, confirmations=2)
+        ask = {"n1": [("write", 1)]}
         return gs.problems.specify(
-            miner, 2, ask={"n1": [("write", 1)]}, always=common_prefix, timers=3, check=None, progress="sometimes"
+            miner, 2, ask=ask, always=common_prefix, timers=3, crashes=0, check=None, progress="sometimes"
         )
 
     @classmethod

@@ -140,7 +140,7 @@ class PerfectLinks(DirectLinks):
     def example(cls) -> gs.Specification:
         """Two messages on one lossy link."""
         ask = {"n1": [("send", "n2", "a"), ("send", "n2", "b")]}
-        return gs.problems.specify(cls, 2, ask=ask, timers=2, check="once", eventually=both_have_arrived)
+        return gs.problems.specify(cls, 2, ask=ask, timers=2, crashes=0, check="once", eventually=both_have_arrived)
 
 
 def both_have_arrived(nodes: Mapping[str, PerfectLinks]) -> bool | gs.check.Unmet:

@@ -116,4 +116,4 @@ class RGA(OperationBasedCRDT):
     def example(cls) -> gs.Specification:
         """Two replicas that insert at the same position, while one also deletes."""
         ask = {"n1": [("insert", 0, "ab"), ("delete", 0)], "n2": [("insert", 1, "c"), ("insert", 0, "d")]}
-        return gs.problems.specify(cls, 2, ask=ask, timers=0)
+        return gs.problems.specify(cls, 2, ask=ask, timers=0, crashes=0)

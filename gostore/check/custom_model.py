@@ -130,6 +130,8 @@ class CustomModel:
             raise BadRequest(
                 f"the model {given.__name__} is created without arguments, which failed: {error}"
             ) from None
+        self.source: type = type(self._model)
+        """The user's class."""
         self.name: str = getattr(self._model, "name", type(self._model).__name__)
         self.description: str = (type(self._model).__doc__ or "").strip().partition("\n")[0]
         """The first line of the model's docstring."""

@@ -136,6 +136,10 @@ class History:
         """The cluster that recorded this history, if any. It is used to draw diagrams."""
         self.notes: list[str] = []
         """For a history that was read from a file, the parts that were skipped and the assumptions that were made."""
+        self.has_real_time = True
+        """False for a file that has only completions, whose operations therefore all count as concurrent."""
+        self.by_time: tuple[History, str] | None = None
+        """If a file's lines and times disagree on which operations overlap: the history by time, and the first case."""
         self._saved_failures: list[str] = []
         self._now = now
         self._position = 0
@@ -160,6 +164,7 @@ class History:
         derived.seed = self.seed
         derived.run = self.run
         derived.empty_hint = self.empty_hint
+        derived.has_real_time = self.has_real_time
         derived._saved_failures = self._saved_failures
         return derived
 

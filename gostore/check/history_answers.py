@@ -8,22 +8,21 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.consistency.checker import check_consistency, is_defined_for, resolve_model
 from gostore.check.consistency.hierarchy import (
-    CAUSAL,
     ISOLATION_LEVELS,
     LINEARIZABLE,
     OBJECT_MODELS,
-    SEQUENTIAL,
     SERIALIZABLE,
     STRICT_SERIALIZABLE,
     STRONGEST,
     implies,
     weakest_of,
 )
-from gostore.check.consistency.result import UNTESTED_ORDER, Consistency, has_session
+from gostore.check.consistency.result import Consistency
 from gostore.check.custom_model import CustomModel, is_custom_model
 from gostore.check.history import History
 from gostore.check.history_verdict import answer_for
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
+from gostore.check.io.line_order import in_both_orders
 from gostore.check.io.list_append import REGISTERS
 from gostore.check.io.maelstrom import OPERATIONS as WORKLOAD_OPERATIONS
 from gostore.check.linearizability.checker import Linearizability, check_linearizable
@@ -77,10 +76,11 @@ def prepare_history(
 
 
 @deep_values
+@in_both_orders
 def judge(
     history: History,
     model: Model | type | str | None = None,
-    strict: bool = False,
+    strict: bool | None = None,
     steps_max: int = STEPS_MAX,
     initial: object = FROM_HISTORY,
 ) -> Linearizability | Serializability:
@@ -90,11 +90,12 @@ def judge(
         history: The operations to check.
         model: The name of a model, or a class with a ``step`` method (:mod:`gostore.check.custom_model`). The default
             is the history's model.
-        strict: If true, transactions must respect real-time order too.
+        strict: Whether transactions must respect real-time order too. By default they must, if the history has one.
         steps_max: The number of steps at which the search gives up.
         initial: The initial value of every key. By default it is inferred from the history.
     """
     _refuse_initial(history, initial)
+    strict = history.has_real_time if strict is None else strict
     if history.model == TRANSACTIONS:
         return check_serializable(history, strict=strict, steps_max=steps_max)
     if history.model == REGISTERS:
@@ -141,13 +142,14 @@ def judge_consistency(
 
 @deep_values
 def check_history(
-    history: History, model: Any, consistency: str | None, *, strict: bool, steps_max: int, initial: Any
+    history: History, model: Any, consistency: str | None, *, strict: bool | None, steps_max: int, initial: Any
 ) -> CheckResult:
     """Check a prepared history. ``consistency`` is a model, ``strongest``, or None for the default of its kind.
 
     Raises :class:`BadRequest` if ``strict`` contradicts ``consistency``.
     """
     if consistency is None:
+        strict = history.has_real_time if strict is None else strict
         return answer_for(history, judge(history, model, strict, steps_max, initial), strict, steps_max)
     if strict and consistency not in (SERIALIZABLE, STRICT_SERIALIZABLE, LINEARIZABLE):
         raise BadRequest(f"strict means {STRICT_SERIALIZABLE!r}, but consistency is {consistency!r}; give only one")
@@ -155,7 +157,7 @@ def check_history(
         return _strongest(history, model, steps_max, initial)
     consistency = STRICT_SERIALIZABLE if strict and consistency == SERIALIZABLE else consistency
     result = judge_consistency(history, model, consistency, initial=initial, steps_max=steps_max)
-    return answer_for(history, result, strict, steps_max)
+    return answer_for(history, result, bool(strict), steps_max)
 
 
 def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> CheckResult:
@@ -179,11 +181,10 @@ def _strongest(history: History, model: Any, steps_max: int, initial: Any) -> Ch
         weaker = (other for other in models.values() if other.outcome == VIOLATED and implies(name, other.consistency))
         if answer.outcome == INCONCLUSIVE and (violated := next(weaker, None)) is not None:
             models[name] = replace(violated, consistency=name, properties=(consistency_term(name),))
-    is_untested = best in ([SEQUENTIAL], [CAUSAL]) and not has_session(history.operations)
-    return _summary(models, best, is_untested=is_untested)
+    return _summary(models, best)
 
 
-def _summary(models: Mapping[str, CheckResult], best: list[str], *, is_untested: bool) -> CheckResult:
+def _summary(models: Mapping[str, CheckResult], best: list[str]) -> CheckResult:
     """Combine the results for all models. ``best`` names those that hold and are not implied by another that does."""
     violated = [name for name, answer in models.items() if answer.outcome == VIOLATED]
     undecided = [name for name, answer in models.items() if answer.outcome == INCONCLUSIVE]
@@ -205,6 +206,5 @@ def _summary(models: Mapping[str, CheckResult], best: list[str], *, is_untested:
     parts = ["the strongest models that hold" if len(best) > 1 else "the strongest model that holds"]
     for label, names in (("violated", weakest_of(violated)), ("undecided", undecided)):
         parts += [f"{label}: {', '.join(map(consistency_term, names))}"] if names else []
-    parts += [UNTESTED_ORDER] if is_untested else []
     terms = tuple(map(consistency_term, best))
     return replace(summary, verdict=name, finding=f"({'; '.join(parts)})", properties=terms)

@@ -111,7 +111,12 @@ def answer_for(history: History, result: HistoryResult, strict: bool, steps_max:
         links = links_of(result, about)
         common["properties"] = (f"{term} ({anomaly})" if anomaly else term,)
         return CheckResult("not", text, MultilineText(result.text()), time_s, about=about, links=links, **common)
-    if reason := why_history_inconclusive(history, result):
+    reason = why_history_inconclusive(history, result)
+    if name == STRICT_SERIALIZABLE and not history.has_real_time:
+        reason = reason or "the file has no invocations, and so no real-time order; check it for 'serializable'"
+    if reason:
         return replace(inconclusive(reason), details="" if result.fine else MultilineText(result.text()), **common)
     size = plural(len(history), "operation") if is_lock else "; ".join(filter(None, result._scope()))
+    if name == SERIALIZABLE:
+        size += "; real-time order was not checked"
     return CheckResult(verdict, f"({size})", **common)

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from gostore.check.consistency.hierarchy import MONOTONIC_READS, READ_YOUR_WRITES
 from gostore.check.consistency.result import Consistency
 from gostore.check.deliveries import Delivery
 from gostore.check.history import History, Outcome
@@ -34,10 +33,7 @@ def why_history_inconclusive(history: History, result: HistoryResult) -> str:
     if reason := why_nodes_failed(history.node_failures()) or _why_nothing_judged(history, result):
         return reason
     if isinstance(result, Consistency):
-        if not result.fine:
-            return result.remark
-        # A session guarantee is only about a client's own order, whereas the other models have judged the history.
-        return result.why_untested() if result.name in (READ_YOUR_WRITES, MONOTONIC_READS) else ""
+        return result.why_untested() if result.fine else result.remark
     if result.fine:
         return ""
     if isinstance(result, TransactionCheckResult):

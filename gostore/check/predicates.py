@@ -110,7 +110,7 @@ class Invariants:
                 text = _describe_assertion(error)
                 assertion = error
             except KeyError as error:
-                if (node := _missing_node(error, nodes, self._names)) is None:
+                if (node := missing_node(error, nodes, self._names)) is None:
                     raise
                 self._on_skip(SkippedState(name_of(function), node))
                 continue
@@ -144,7 +144,7 @@ def _given(messages: Sequence[MessageInFlight] | None) -> Sequence[MessageInFlig
     return messages
 
 
-def _missing_node(error: KeyError, nodes: Mapping[str, Any], names: Collection[str]) -> str | None:
+def missing_node(error: KeyError, nodes: Mapping[str, Any], names: Collection[str]) -> str | None:
     """Return the node that is not running and whose lookup has raised ``error``, or None."""
     return next((name for name in names if error.args == (name,) and name not in nodes), None)
 
@@ -255,7 +255,7 @@ def evaluate_predicate(
     try:
         result: Any = predicate(with_graph(nodes, names), *in_flight)
     except KeyError as error:
-        if _missing_node(error, nodes, names) is not None:
+        if missing_node(error, nodes, names) is not None:
             note_witness(predicate, False)
             return False
         raise

@@ -29,8 +29,8 @@ def describe_property(argument: str, name: str) -> str:
 
 def describe_check(spec: Specification) -> str:
     """Return the words for the field ``check``, with its consistency model."""
-    if spec.consistency is not None:
-        return consistency_term(spec.consistency)
+    if (consistency := spec.checked_consistency) is not None:
+        return consistency_term(consistency)
     return "the check" if spec.check_name == "<lambda>" else spec.check_name
 
 

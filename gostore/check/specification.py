@@ -13,8 +13,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence, Sized
 from dataclasses import KW_ONLY, dataclass, fields, replace
 from typing import TYPE_CHECKING, Any, Final, ParamSpec, Self, TypeVar, cast
 
-from gostore.check.consistency.hierarchy import NAMES, validate_consistency
+from gostore.check.consistency.hierarchy import NAMES, STRICT_SERIALIZABLE, validate_consistency
 from gostore.check.custom_model import CustomModel, is_custom_model
+from gostore.check.declared_isolation import declared_isolation
 from gostore.check.deliveries import BROADCAST_CHECKS, Delivered, is_delivery_check
 from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.observed_properties import in_scenario, reads_records
@@ -28,6 +29,7 @@ from gostore.check.predicates import (
     reads_messages,
 )
 from gostore.check.run_view import Scenario
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.user_properties import Replied
 from gostore.core.errors import ConfigError
 from gostore.core.usage_hints import suggests_keywords
@@ -63,6 +65,9 @@ class _DefaultBudget(int):
 
 DEFAULT_TIMERS: Final = _DefaultBudget(2)
 """The default of ``timers``. Random executions allow more expiries, and a search of liveness or time raises it."""
+
+DEFAULT_CRASHES: Final = _DefaultBudget(0)
+"""The default of ``crashes``. ``gs.explore`` and ``gs.find_bugs`` replace it with those that the class declares."""
 
 DEFAULT_NODES: Final = 3
 
@@ -180,7 +185,7 @@ class Specification:
     channels: str = ASSUMED
     ask: RequestsByClient | None = None
     timers: int | Mapping[str, int] = DEFAULT_TIMERS
-    crashes: CrashBudget = 0
+    crashes: CrashBudget = DEFAULT_CRASHES
     restarts: bool = ASSUMED
     check: Property | None = None
     consistency: str | None = None
@@ -286,7 +291,7 @@ class Specification:
         if isinstance(self.crashes, Mapping):
             object.__setattr__(self, "crashes", check_budgets("crashes", self.crashes, BUDGET_MAX))
         elif not isinstance(self.crashes, str):
-            _validate_budget("crashes", self.crashes, BUDGET_MAX)
+            _validate_budget("crashes", 0 if self.has_default_crashes else self.crashes, BUDGET_MAX)
         elif self.crashes != TOLERATED:
             raise ConfigError(
                 f"crashes = {self.crashes!r:.60}: expected a number, budgets such as {{'a': 1}}, or {TOLERATED!r}"
@@ -434,6 +439,11 @@ class Specification:
         return isinstance(self.timers, _DefaultBudget)
 
     @property
+    def has_default_crashes(self) -> bool:
+        """Whether ``crashes`` was left out."""
+        return isinstance(self.crashes, _DefaultBudget)
+
+    @property
     def timers_by_node(self) -> dict[str, int] | None:
         """The timer budget of every node, or None if they share one. Raises :class:`ConfigError` for unknown names."""
         if not isinstance(self.timers, Mapping):
@@ -458,7 +468,7 @@ class Specification:
     def crash_budget(self) -> int:
         """The number of crashes that all nodes together may have."""
         if isinstance(self.crashes, int):
-            return self.crashes
+            return int(self.crashes)
         return min(most_among(self.crash_limits, self.names), BUDGET_MAX)
 
     @property
@@ -582,9 +592,16 @@ class Specification:
         return "" if self.check is None else str(getattr(self.check, "name", self.check))
 
     @property
+    def checked_consistency(self) -> str | None:
+        """The field ``consistency``. Its default for transactions is the class's level, or strict serializability."""
+        if self.consistency is None and self.check == TRANSACTIONS:
+            return declared_isolation(self.protocol) or STRICT_SERIALIZABLE
+        return self.consistency
+
+    @property
     def check_options(self) -> dict[str, Any]:
         """The fields that adapt ``check``, as keyword arguments for ``gs.check``."""
-        return {"consistency": self.consistency, "initial": self.initial, "kinds": self.kinds}
+        return {"consistency": self.checked_consistency, "initial": self.initial, "kinds": self.kinds}
 
     @property
     def invariants(self) -> tuple[Invariant, ...]:
@@ -600,6 +617,12 @@ class Specification:
     def invariant_name(self) -> str:
         """The names of the invariants as one text, or "" if there is none."""
         return ", ".join(self.invariant_names)
+
+    @property
+    def judges(self) -> tuple[object, ...]:
+        """The user's code that decides the outcome: the check, the invariants and the predicates."""
+        check = self.check.source if isinstance(self.check, CustomModel) else self.check
+        return check, *self.invariants, *(predicate for _, predicate in self.single_predicates)
 
     @property
     def message_invariants(self) -> tuple[Invariant, ...]:

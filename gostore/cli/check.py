@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import sys
 import time
-import warnings
-from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -27,10 +25,10 @@ _WEAKER_WORKLOADS: Final = {"set": "g-set", "counter": "g-counter or pn-counter"
 
 _MODELLED_WORKLOADS: Final = {
     "lin-kv": ("register", "linearizable"),
-    "txn-list-append": ("transactions", "strict-serializable"),
-    "txn-rw-register": ("transactions", "strict-serializable"),
+    "txn-list-append": ("transactions", None),
+    "txn-rw-register": ("transactions", None),
 }
-"""The Maelstrom workloads that are a data model with a default consistency model."""
+"""The Maelstrom workloads that are a data model, with their consistency model unless that is the default."""
 
 
 @click.command()
@@ -47,7 +45,7 @@ _MODELLED_WORKLOADS: Final = {
 @click.option(
     "--consistency", metavar="NAME",
     help="The consistency model: linearizable (the default), sequential, causal, read-your-writes or monotonic-reads. "
-    "For transactions: strict-serializable, serializable (the default), snapshot-isolation, repeatable-read, "
+    "For transactions: strict-serializable (the default), serializable, snapshot-isolation, repeatable-read, "
     "read-committed or read-uncommitted. strongest finds the strongest that holds.",
 )  # fmt: skip
 @click.option(
@@ -57,7 +55,7 @@ _MODELLED_WORKLOADS: Final = {
 @click.option(
     "--steps", default=2_000_000, show_default=True, type=click.IntRange(min=1), help="Step limit for each key."
 )
-@click.option("--strict", is_flag=True, help="Check strict serializability: transactions must respect real-time order.")
+@click.option("--strict", is_flag=True, help="The same as --consistency strict-serializable.")
 @click.option(
     "--refused-cas", is_flag=True,
     help="Treat a failed :cas as proof that the register held another value. In Jepsen (the default) it has no effect.",
@@ -99,6 +97,7 @@ def check(
     from gostore.check.history import validate_depth
     from gostore.check.history_answers import check_history, prepare_history
     from gostore.check.initial_value import FROM_HISTORY
+    from gostore.check.io.line_order import in_both_orders
     from gostore.check.io.maelstrom import OPERATIONS
     from gostore.check.request_mapping import MODEL
 
@@ -112,31 +111,34 @@ def check(
     first_value = FROM_HISTORY if initial is None else json_or_text(initial)
     validate_depth((), first_value)  # the reader checks the operations
 
-    def read_and_check(order: str | None) -> tuple[History, CheckResult]:
-        with file.open("rb") as lines:
-            read = read_history(
-                lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=data_model, order=order
-            )
+    with file.open("rb") as lines:
+        read = read_history(
+            lines, str(file), form, refused_cas=refused_cas, nil_unknown=nil_unknown, model=data_model, order=order
+        )
+
+    @in_both_orders
+    def judge(read: History) -> CheckResult:
         if read.model in OPERATIONS and not isinstance(data_model, CustomModel):
             from gostore.workloads.recorded import check_workload_history
 
             if consistency or strict or nil_unknown or initial is not None:
                 options = "--consistency, --strict, --nil-unknown and --initial"
                 raise BadRequest(f"the workload {read.model} has its own requirements; omit {options}")
-            return read, check_workload_history(read)
+            return check_workload_history(read)
         if model in OPERATIONS:
             raise BadRequest(f"{file} is in GoStore's format, and --workload {model} needs a history of Maelstrom")
         if read.model == MODEL and model is None:
             raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
-        history = prepare_history(read, data_model)
-        history.notes = read.notes
-        return history, check_history(
-            history, data_model, consistency, strict=strict, steps_max=steps, initial=first_value
+        prepared.append(prepare_history(read, data_model))
+        return check_history(
+            prepared[-1], data_model, consistency, strict=strict or None, steps_max=steps, initial=first_value
         )
 
-    history, answer = _check_in_order(read_and_check, order)
+    prepared: list[History] = []
+    answer = judge(read)
+    history = next(iter(prepared), read)
     wall_s = round(time.perf_counter() - begin, 6)
-    lines_shown = [answer.summary, *filter(None, [answer.details]), *history.notes]
+    lines_shown = [answer.summary, *filter(None, [answer.details]), *read.notes]
     if answer.outcome == VIOLATED and history.model in _WEAKER_WORKLOADS and not (model or consistency):
         weaker = _WEAKER_WORKLOADS[history.model]
         lines_shown.append(f"Maelstrom requires only eventual consistency; to check that, pass --workload {weaker}.")
@@ -146,7 +148,7 @@ def check(
     elif diagram is not None:
         click.echo(f"{diagram} was not written: there are no contradicting operations to draw", err=True)
     summary: dict[str, Any] = {"verdict": answer.verdict, "ops": len(history), "wall_s": wall_s, "file": str(file)}
-    summary |= {"model": history.model, "consistency": answer.consistency, "notes": history.notes}
+    summary |= {"model": history.model, "consistency": answer.consistency, "notes": read.notes}
     print_json(summary | dict(answer.metrics) | answer.verdict_fields())
     if not answer:
         sys.exit(NOT_FINE if answer.outcome == VIOLATED else UNKNOWN)
@@ -160,24 +162,6 @@ def _options_of_workload(workload: str, model: str | None, consistency: str | No
         raise BadRequest("--workload determines the data model; omit --model")
     model, default = _MODELLED_WORKLOADS.get(workload_named(workload).name, (workload, None))
     return model, consistency or default
-
-
-def _check_in_order(
-    read_and_check: Callable[[str | None], tuple[History, CheckResult]], order: str | None
-) -> tuple[History, CheckResult]:
-    """Check a file. If its lines and its times differ slightly, check both orders, and require the same outcome."""
-    from gostore.check.io.line_order import BY_TIME, AmbiguousOrderWarning
-
-    with warnings.catch_warnings(record=True, action="always", category=AmbiguousOrderWarning) as caught:
-        history, answer = read_and_check(order)
-    for warning in caught:
-        if warning.category is not AmbiguousOrderWarning:
-            history.notes.append(f"Warning: {warning.message}")
-        elif read_and_check(BY_TIME)[1].outcome == answer.outcome:
-            history.notes.append("The order of the lines differs from that of their times; both give this outcome.")
-        else:
-            raise BadRequest(f"the outcome depends on the order of events. {warning.message}")
-    return history, answer
 
 
 def _class(named: str) -> Any:

@@ -49,7 +49,7 @@ from gostore.system.extras import how_to_install
 )  # fmt: skip
 @click.option(
     "--consistency", metavar="NAME",
-    help="The consistency model of the replies, as for `gostore check`. The default is linearizable or serializable.",
+    help="The consistency model of the replies, as for `gostore check`. By default, it respects real time.",
 )  # fmt: skip
 @click.option(
     "--initial", metavar="VALUE",
@@ -92,7 +92,7 @@ from gostore.system.extras import how_to_install
 @click.option(
     "--crashes", metavar="N|GROUP=N,...",
     help="Maximum node crashes per execution: a total, a budget for each group, role or node, as in a=1,b=1, or "
-    "'tolerated' for what the class tolerates in each group. The default is 0.",
+    "'tolerated' for what the class tolerates in each group. The default is what the class declares.",
 )  # fmt: skip
 @click.option(
     "--restarts/--no-restarts", default=None,
@@ -325,9 +325,12 @@ def _timers(text: str | None) -> int | dict[str, int]:
 
 def _crashes(text: str | None, labels: Any) -> Any:
     """Parse ``--crashes``: a total, budgets such as ``a=1,b=1``, or ``tolerated``."""
+    from gostore.check.specification import DEFAULT_CRASHES
     from gostore.protocol.group_budgets import TOLERATED
 
-    return text if text == TOLERATED else _with_labels(_budgets("--crashes", text or "0"), labels)
+    if text is None:
+        return DEFAULT_CRASHES
+    return text if text == TOLERATED else _with_labels(_budgets("--crashes", text), labels)
 
 
 def _budgets(option: str, text: str) -> int | dict[str, int]:

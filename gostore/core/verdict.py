@@ -51,7 +51,7 @@ _STANDARD_TERMS: Final = {
     "byzantine-broadcast": "Byzantine reliable broadcast",
     **{model: f"linearizability of the {model}" for model in ("register", "queue", "set", "log", "counter")},
     "key_value": "linearizability of the key-value store",
-    "transactions": "serializability",
+    "transactions": "strict serializability",
     "linearizable": "linearizability",
     "sequential": "sequential consistency",
     "monotonic-reads": "monotonic reads",

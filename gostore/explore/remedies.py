@@ -9,6 +9,7 @@ from typing import Any, Final
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import is_exact_int
+from gostore.explore.declared_crashes import DeclaredCrashes
 from gostore.explore.model.approximations import Remedy
 from gostore.explore.search_config import validate_combination
 
@@ -17,6 +18,8 @@ MODES: Final = ("exhaustive", "random", "simulation")
 SIMULATIONS_MAX: Final = 10_000
 
 RANDOM_MODE: Final = Remedy({"mode": "random"}, "to look for deeper bugs")
+
+WITHOUT_CRASHES: Final = Remedy({"crashes": 0}, "to leave out the declared crashes; all else was searched")
 
 _DISPENSABLE: Final = ("symmetric", "clock_resolution_s", "clock_ticks")
 """The fields that only save states, so that a remedy may remove them if they are in its way."""
@@ -37,6 +40,10 @@ class SearchOptions:
     """Whether the limits on time and memory also end the search within a state, even while it confirms a cycle."""
     samples_draws: bool = False
     """Whether a random number from a wide range gets only one value, because random runs try the others."""
+    declared: DeclaredCrashes | None = None
+    """The origin of the crashes, if the user has not chosen them."""
+    started_s: float | None = None
+    """The monotonic time from which ``limit_s`` counts, if an earlier search has used a part of it."""
 
     def validate(self, spec: Specification) -> None:
         """Raise :class:`ConfigError` unless these options are valid, and can be combined with ``spec``."""

@@ -82,6 +82,10 @@ def build_result(
     is_complete = bool(searches) and all(part.covered is not None for part in searches)
     tried = None if violation or config is None else Tried.by(config, is_complete=is_complete)
     untried = () if tried is None else describe_untried(spec, tried)
+    if tried is not None and options and options.declared:
+        untried += tuple(
+            f"{name} after a crash of {node}, which it looks up" for name, node in options.declared.skipped
+        )
     return Exploration(
         outcome=derive_outcome(violation.text if violation else "", record),
         summary=summary,

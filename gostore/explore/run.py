@@ -12,21 +12,23 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, cast
 
+from gostore.check.node_globals import NodeGlobals
 from gostore.check.specification import Specification
 from gostore.core.default_seed import choose_seed
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import check_positive_number, from_numpy_scalar, is_exact_int
 from gostore.explore.caveats import with_caveats
-from gostore.explore.findings import Findings
+from gostore.explore.declared_crashes import DeclaredCrashes, lacks_declared_crashes
+from gostore.explore.findings import FailureKind, Findings
 from gostore.explore.interrupts import INTERRUPTED, Interrupts
 from gostore.explore.limits import SearchLimits
 from gostore.explore.memory_limit import MemoryLimit, parse_max_memory
-from gostore.explore.model.approximations import Cause
+from gostore.explore.model.approximations import Cause, UnseenVariables
 from gostore.explore.model.global_state import Budget
 from gostore.explore.model.loaded_classes import loaded_classes_released
 from gostore.explore.model.work_meter import WorkMeter
 from gostore.explore.properties import check_properties, simulate_properties, with_all_id_orders
-from gostore.explore.remedies import SearchOptions
+from gostore.explore.remedies import WITHOUT_CRASHES, SearchOptions
 from gostore.explore.report import build_result
 from gostore.explore.result import Exploration
 from gostore.explore.safety_session import search_safety
@@ -36,6 +38,7 @@ from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.group_budgets import TOLERATED
 from gostore.protocol.notices import MessageTally
 from gostore.system.gc_tuning import fewer_collections
+from gostore.testbed.cluster_origin import classes_in
 
 UNDECIDED_STEPS: Final = 2_000
 """The steps of the random executions that follow a search which could not decide a goal."""
@@ -46,6 +49,29 @@ def as_specification(protocol: Any, nodes: Any, **fields: Any) -> Specification:
     if isinstance(protocol, Specification):
         return protocol
     return Specification(protocol, nodes, **fields)
+
+
+def search_with_declared_crashes(spec: Specification, options: SearchOptions, **limits: Any) -> Exploration:
+    """Do what :func:`search` does. If ``crashes`` was left out, go on with those that the classes declare.
+
+    The search without crashes comes first, because it alone can tell that a request waits for ever. Random executions
+    have no end after which others could follow, so they get the crashes at once.
+    """
+    if not lacks_declared_crashes(spec):
+        return search(spec, options, **limits)
+    options = replace(options, start=getattr(options.start, "cluster", options.start), started_s=time.monotonic())
+    if options.mode == "random":
+        declared = DeclaredCrashes(spec, setup_for(spec.replace(crashes=TOLERATED), options.start))
+        return search(declared.spec, replace(options, declared=declared), **limits)
+    first = search(spec, options, **limits)
+    # A crash may lead to a state that `sometimes` asks for. Any other violation is final.
+    if first.stopped or first.vacuous or first.kind not in (None, FailureKind.UNREACHABLE):
+        return first
+    declared = DeclaredCrashes(spec, first._setup)
+    if not declared.spec.crash_budget:
+        return first
+    second = search(declared.spec, replace(options, declared=declared), **limits)
+    return first if first.reason and second else second
 
 
 def search(
@@ -99,7 +125,7 @@ class _Run:
         """Search until all properties are decided or a limit is reached, and return the result."""
         spec = self.spec
         options = self.options
-        started_s = time.monotonic()
+        started_s = options.started_s or time.monotonic()
         budget = self._first_budget()
         config = None
         stopped = ""
@@ -114,6 +140,9 @@ class _Run:
                         diagnoses=options.diagnoses,
                     )
                     config.parts.work = self.work
+                    config.parts.log.variables = NodeGlobals(
+                        spec.judges, [*classes_in(spec.protocol), *classes_in(spec.others)]
+                    )
                     config.parts.samples_draws = options.samples_draws
                     if spec.crashes == TOLERATED:  # The groups of the layers are known only now.
                         spec = self.spec = spec.replace(crashes=config.spec.crashes)
@@ -131,6 +160,10 @@ class _Run:
             self._record_stop(stopped)
         if vacuity := tally.vacuity():
             self._parts[-1] = self._parts[-1].with_approximation(Cause.VACUOUS, vacuity)
+        if config is not None:
+            self._parts[-1] = _with_unseen_variables(self._parts[-1], config.parts.log.variables)
+        if options.declared is not None and options.mode == "exhaustive" and self._parts[-1].stopped:
+            self._parts[-1] = replace(self._parts[-1], remedies=(WITHOUT_CRASHES, *self._parts[-1].remedies))
         result = build_result(spec, config, budget, self._parts, time.monotonic() - started_s, options)
         # The caller must learn of an interrupt even if the result has a violation, which names no limit.
         return replace(result, stopped=INTERRUPTED) if stopped == INTERRUPTED else result
@@ -191,6 +224,13 @@ class _Run:
             return
         states = self._latest.states if self._latest else 0
         self._parts.append(Findings(states=states).cut_off(reason))
+
+
+def _with_unseen_variables(last: Findings, variables: NodeGlobals) -> Findings:
+    """Make the ``last`` findings inconclusive if they rest on a function that reads what only the nodes change."""
+    if not (reason := variables.reason(last.violation.name if last.violation else None)):
+        return last
+    return replace(last, violation=None, counterexample=None).with_approximation(Cause.VACUOUS, UnseenVariables(reason))
 
 
 def _budget_reached(budget: Budget, parts: list[Findings]) -> Budget:

@@ -10,10 +10,12 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, fields
 from typing import Any, Final, Self
 
+from gostore.check.consistency.hierarchy import SERIALIZABLE
 from gostore.check.deliveries import Delivered
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN
 from gostore.check.predicates import functions_in, name_of
 from gostore.check.specification import ASSUMPTIONS, PREDICATES, Specification
+from gostore.check.txn.transactions import MODEL as TRANSACTIONS
 from gostore.check.user_properties import Replied
 from gostore.protocol.topology import topology_in
 from gostore.protocol.value_classes import PLAIN_ONLY
@@ -63,7 +65,7 @@ class TokenProperties:
             delivery_check=own_check if is_of_deliveries else None,
             invariant=_names_of(spec.always),
             peek=spec.peek,
-            consistency=spec.consistency,
+            consistency=spec.checked_consistency,
             kinds=dict(spec.kinds) if spec.kinds else None,
             initial=initial,
             initial_text=short(spec.initial) if initial is None and spec.initial is not FROM_HISTORY else None,
@@ -111,7 +113,9 @@ class TokenProperties:
         changes: dict[str, Any] = {"check": check}
         if check is not None and (check == builtin_check or not isinstance(check, str)):
             is_model = not isinstance(check, Delivered | Replied)
-            changes["consistency"] = given.consistency or (self.consistency if is_model else None)
+            # A token of transactions that stores no level was made by a search for plain serializability.
+            stored = self.consistency or (SERIALIZABLE if builtin_check == TRANSACTIONS else None)
+            changes["consistency"] = given.consistency or (stored if is_model else None)
             changes["kinds"] = self.kinds if given.kinds is None else given.kinds
             changes["initial"] = self._initial_value() if given.initial is FROM_HISTORY else given.initial
         changes |= {"partition": self.partition, **ASSUMPTIONS, **(self.assumptions or {})}

@@ -180,7 +180,8 @@ def sample_runs(subject: ProtocolSubject, spec: Specification, runs: int, seed: 
     spec = _without_objects(milestone.added_to(spec))
     subject.renew_time_limit()
     try:
-        with_class = spec.replace(protocol=subject.program())
+        # The lab chooses the crashes, whatever the student's class declares.
+        with_class = spec.replace(protocol=subject.program()).with_crashes(spec.crash_budget)
         with subject.on_one_cpu():
             result = _undisturbed(find_bugs(with_class, seed=seed, runs=runs, jobs=1))
             if not (milestone.is_reached or result.violation):

@@ -105,7 +105,7 @@ def _describe_check(spec: Specification) -> str:
     if isinstance(spec.check, Replied):
         return _summary(spec.check.function) or f"The replies pass the check {name}."
     if spec.consistency not in (None, "linearizable") or name == "transactions":
-        return f"The replies satisfy the consistency model {spec.consistency or 'serializable'} ({_readable(name)})."
+        return f"The replies satisfy the consistency model {spec.checked_consistency} ({_readable(name)})."
     own = spec.check.description if isinstance(spec.check, CustomModel) else _DELIVERY_CHECKS.get(name)
     return own or f"The replies are linearizable: they match a sequential execution of one {_readable(name)}."
 

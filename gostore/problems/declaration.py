@@ -120,6 +120,9 @@ def _declaration_of(protocol: Any) -> tuple[Any, tuple[tuple[str, Any], ...], tu
         its_problem, its_parameters, _ = vars(base)[PROBLEM_ATTRIBUTE]
         if base not in replaced and its_problem == problem:
             parameters.update(its_parameters)
+    if isinstance(solver, Role) and (layer := solver.parameters.get(parameters.get("agreement_of", ""))):
+        below = solved_problem(layer)
+        parameters["agreement"] = below and below[1].get("agreement", "correct")
     return problem, tuple(parameters.items()), formulas
 
 

@@ -349,6 +349,7 @@ class DistributedHashTable(JoinedNetwork, Strict, Service):
     """
 
     name = "distributed hash table"
+    _serves_during_crashes = False
     waits_for_goals = True
     metric: str = "ring"
     """``"ring"``: a key belongs to the next node clockwise, and a node's first neighbour is its successor. ``"xor"``:

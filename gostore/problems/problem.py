@@ -155,6 +155,9 @@ class Problem:
     _judges_silence: bool = False
     """Whether it is a result that no node delivers anything, as for a failure detector without a crash."""
 
+    _serves_during_crashes = True
+    """Whether the properties of requests also hold while nodes crash. If not, a search adds no crash by itself."""
+
     def __init__(self, **parameters: object) -> None:
         self.name = self.name or type(self).__name__
         known = [name for name in dir(self) if not name.startswith("_") and not self._is_method(name)]

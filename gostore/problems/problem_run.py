@@ -122,6 +122,7 @@ class ProblemRun(SpecifiedRun):
     def _watch(self) -> None:
         if self._watched_states < WATCHED_STATES_MAX and (nodes := self.visible_nodes()) is not None:
             self._watched_states += 1
+            self.checks.variables.look_at(self.cluster.running_instances().values() if self.checks.variables else ())
             self.check_invariants(nodes)
 
     async def _send(self, ask: Any) -> None:
@@ -257,7 +258,7 @@ class ProblemRun(SpecifiedRun):
             return f"{fate}, so the run has tested none ({writes[-1].error})"
         if self.checks.latest is not None and self.checks.latest.reason:
             return "; ".join([self.checks.latest.reason, *self.request_errors[:1]])
-        return next(map(str, self.checks.skipped), "")
+        return self.checks.variables.reason() or next(map(str, self.checks.skipped), "")
 
 
 def link_count(cluster: SimProtocolCluster) -> int:

@@ -136,6 +136,8 @@ def _specify(
         changes[argument] = [*functions_in(getattr(spec, argument)), predicate]
         # A randomized algorithm need only reach its goals with probability 1.
         changes["fair_draws"] = fields.get("fair_draws", progress != "sometimes")
+    if spec.has_default_crashes and changes.get("ask", spec.ask) and not problem._serves_during_crashes:
+        changes["crashes"] = 0
     spec = spec.replace(**changes)
     return _with_quiescence(spec) if progress == "quiescence" else spec
 
@@ -153,7 +155,9 @@ def _with_deadline(spec: Specification, goals: Sequence[Callable[..., object]], 
     if obstacle := first(text for text, applies in obstacles.items() if applies):
         raise ConfigError(f"deadline_s = {deadline_s:g} cannot be checked, because {obstacle}")
     invariant = combined(problem_is_solved_in_time, deadline_s, *goals)
-    return spec.replace(always=[*spec.invariants, invariant], prune=combined(a_request_is_late, deadline_s / 2))
+    return spec.replace(
+        crashes=0, always=[*spec.invariants, invariant], prune=combined(a_request_is_late, deadline_s / 2)
+    )
 
 
 def _with_quiescence(spec: Specification) -> Specification:

@@ -31,6 +31,8 @@ C = TypeVar("C", bound=type)
 
 FAULT_MODELS: Final = ("none", "crash-stop", "crash-recovery", "byzantine")
 
+CRASH_MODELS: Final = ("crash-stop", "crash-recovery")
+
 _VARIABILITY: Final = ("fixed", "dynamic")
 
 _ONLY_COMPARED: Final = (

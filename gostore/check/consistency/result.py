@@ -116,9 +116,7 @@ class Consistency:
         counts = self.counts()
         size = f"{_count(len(self.operations), 'operation')} of {_count(counts['clients'], 'client')}"
         model = self.model if self.initial is MODELS_OWN else f"{self.model}, initially {show_value(self.initial)}"
-        untested = self.why_untested()
-        remarks = filter(None, (self.remark, untested and f"but {untested}"))
-        return f"{size} on {_count(counts['keys'], 'key')}", model, *remarks
+        return f"{size} on {_count(counts['keys'], 'key')}", model, *filter(None, [self.remark])
 
     def text(self) -> str:
         """Return the verdict as text, with the counterexample if there is one."""

@@ -14,9 +14,9 @@ of :mod:`gostore.system.files.input_limits` apply to all formats.
 from __future__ import annotations
 
 import re
-import warnings
 from array import array
 from collections.abc import Callable, Iterable, Iterator
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from itertools import chain, repeat
@@ -25,7 +25,7 @@ from typing import Any, Final
 import gostore.check.builtin_models  # noqa: F401 - adds its models
 from gostore.check.custom_model import CustomModel
 from gostore.check.history import PLACE, History, Operation, line_error
-from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions
+from gostore.check.io.invocation_pairing import HistoryLine, HistoryReadOptions, ReadingReport
 from gostore.check.io.jepsen import (
     LOG_LINE,
     MAP_LINE,
@@ -38,8 +38,6 @@ from gostore.check.io.jepsen import (
 from gostore.check.io.line_order import (
     BY_LINES,
     BY_TIME,
-    REMEDY,
-    AmbiguousOrderWarning,
     Moment,
     find_ambiguity,
     time_order,
@@ -87,21 +85,36 @@ def _foreign_history(
             f"{name}: expected a history; it has no operation of a client (if that is right, name the model)"
         )
     moments = [Moment(entry.line, entry.process, entry.type, entry.stamp) for entry in entries]
-    entries = [entries[index] for index in _order_of(moments, name, reading)]
-    return history_of(entries, name, expected, models=models, reading=reading)
+
+    def reordered(order: list[int], reading: HistoryReadOptions) -> History:
+        # Reading modifies the entries.
+        return history_of([copy(entries[index]) for index in order], name, expected, models=models, reading=reading)
+
+    by_lines = partial(history_of, entries, name, expected, models=models, reading=reading)
+    return _in_chosen_order(moments, name, reading, by_lines, reordered)
 
 
-def _order_of(moments: list[Moment], name: str, reading: HistoryReadOptions) -> Iterable[int]:
-    """Return the indexes of the moments in the order that the user chose. Without a choice, compare both orders."""
+def _in_chosen_order(
+    moments: list[Moment],
+    name: str,
+    reading: HistoryReadOptions,
+    by_lines: Callable[[], History],
+    reordered: Callable[[list[int], HistoryReadOptions], History],
+) -> History:
+    """Return the history in the order that the user chose. Without a choice, it has both orders if they differ."""
     if reading.order == BY_TIME:
-        return time_order(moments, name)
-    if reading.order is None and (ambiguity := find_ambiguity(moments, name)):
-        warnings.warn(f"{ambiguity}; {REMEDY}", AmbiguousOrderWarning, stacklevel=2)
-    return range(len(moments))
+        return reordered(time_order(moments, name), reading)
+    if reading.order == BY_LINES or not (ambiguity := find_ambiguity(moments, name)):
+        return by_lines()
+    by_time = reordered(time_order(moments, name), replace(reading, report=ReadingReport()))
+    history = by_lines()
+    history.by_time = by_time, ambiguity
+    reading.report.remark("The order of the lines differs from that of their times; both must give the same outcome.")
+    return history
 
 
 def _in_order(history: History, numbers: array[int], name: str, reading: HistoryReadOptions) -> History:
-    """Apply :func:`_order_of` to a history in GoStore's format. ``numbers`` has those of its non-blank lines."""
+    """Apply :func:`_in_chosen_order` to a history in GoStore's format. ``numbers`` has those of its non-blank lines."""
     events = history.moments()
     moments = []
     for line, (operation, begins) in zip(numbers[1:], events, strict=True):
@@ -109,17 +122,18 @@ def _in_order(history: History, numbers: array[int], name: str, reading: History
             moments.append(Moment(line, operation.id, "invoke", operation.invoked_s))
         else:
             moments.append(Moment(line, operation.id, operation.outcome, operation.returned_s))
-    order = _order_of(moments, name, reading)
-    if reading.order != BY_TIME:
-        return history
-    moved: dict[int, Operation] = {}
-    for position, index in enumerate(order):
-        operation, begins = events[index]
-        if begins:
-            moved[operation.id] = replace(operation, id=len(moved), invoked=position)
-        else:
-            moved[operation.id].returned = position
-    return history.derive(history.model, moved.values())
+
+    def reordered(order: list[int], _: HistoryReadOptions) -> History:
+        moved: dict[int, Operation] = {}
+        for position, index in enumerate(order):
+            operation, begins = events[index]
+            if begins:
+                moved[operation.id] = replace(operation, id=len(moved), invoked=position)
+            else:
+                moved[operation.id].returned = position
+        return history.derive(history.model, moved.values())
+
+    return _in_chosen_order(moments, name, reading, lambda: history, reordered)
 
 
 def _read_gostore(lines: Iterable[str], name: str, reading: HistoryReadOptions) -> History:
@@ -211,7 +225,8 @@ def read_history(
             absent value.
         model: The data model, if the names of the operations are ambiguous.
         order: Whether the ``"lines"`` or their ``"time"`` give the order of events. By default, the lines do; times
-            that put two operations in the opposite order are then refused, and a smaller difference gives a warning.
+            that put two operations in the opposite order are then refused. With a smaller difference, a check
+            tries both orders, and raises ``BadRequest`` unless they give the same outcome.
 
     Returns:
         The history. Its ``notes`` list what was skipped.

@@ -11,11 +11,15 @@ and they can disagree in two ways:
 
 from __future__ import annotations
 
+import functools
+import inspect
 import math
-from collections.abc import Hashable, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Callable, Hashable, Sequence
+from typing import Any, Final, NamedTuple, ParamSpec, TypeVar, cast
 
+from gostore.check.history import History
 from gostore.core.errors import BadRequest
+from gostore.core.verdict import Verdict
 
 BY_LINES: Final = "lines"
 BY_TIME: Final = "time"
@@ -26,8 +30,28 @@ REMEDY: Final = (
 )
 
 
-class AmbiguousOrderWarning(UserWarning):
-    """The lines of a history file and their timestamps disagree on whether two operations overlap."""
+P = ParamSpec("P")
+V = TypeVar("V", bound=Verdict)
+
+
+def in_both_orders(checker: Callable[P, V]) -> Callable[P, V]:
+    """Decorate a checker whose first argument may be a history from a file with an ambiguity.
+
+    It then checks the order of the times too, and raises :class:`BadRequest` unless the outcomes are equal.
+    """
+    first = next(iter(inspect.signature(checker).parameters))
+
+    @functools.wraps(checker)
+    def check(*args: P.args, **options: P.kwargs) -> V:
+        result = checker(*args, **options)
+        history = args[0] if args else options.pop(first)
+        if isinstance(history, History) and history.by_time is not None:
+            by_time, ambiguity = history.by_time
+            if cast(Any, checker)(by_time, *args[1:], **options).outcome != result.outcome:
+                raise BadRequest(f"the outcome depends on the order of events. {ambiguity}; {REMEDY}")
+        return result
+
+    return check
 
 
 class Moment(NamedTuple):

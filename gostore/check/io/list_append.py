@@ -57,6 +57,7 @@ def transactions_history(
     if all(entry.type != "invoke" for entry in entries):
         # The file has only completions. Their real-time order is unknown, so treat them all as concurrent.
         pairs = [(begin(entry), entry) for entry in entries]
+        history.has_real_time = not entries
     for operation, entry in pairs:
         if entry is not None:
             if entry.type == "ok" and not of[id(entry)] and any(step[0] == "read" for step in operation.argument):

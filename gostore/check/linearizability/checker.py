@@ -16,6 +16,7 @@ from gostore.check.custom_model import wrap_custom_model
 from gostore.check.history import History, Operation
 from gostore.check.history_verdict import CheckerInput, HistoryVerdict
 from gostore.check.initial_value import FROM_HISTORY, MODELS_OWN, initial_candidates, with_initial_value
+from gostore.check.io.line_order import in_both_orders
 from gostore.check.linearizability.counterexample import EXPLAIN_EACH, EXPLAIN_STEPS_MIN, Counterexample, explain
 from gostore.check.linearizability.search import MEMORY_BYTES_MAX, STEPS_MAX, Budget, Problem, Search, SearchOutcome
 from gostore.check.linearizability.unique_writes import find_contradiction
@@ -115,6 +116,7 @@ class Linearizability(HistoryVerdict):
 
 
 @deep_values
+@in_both_orders
 def check_linearizable(
     history: History | Iterable[Operation],
     model: Model | type | str | None = None,

@@ -31,6 +31,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.check.history import History, Operation
 from gostore.check.history_verdict import CheckerInput, HistoryVerdict
 from gostore.check.initial_value import MODELS_OWN
+from gostore.check.io.line_order import in_both_orders
 from gostore.check.linearizability.search import STEPS_MAX, Budget
 from gostore.check.models import show_value
 from gostore.check.txn.cycles import Edge, components, edges_of, nonadjacent_cycle, shortest_path
@@ -208,6 +209,7 @@ class Serializability(HistoryVerdict, TransactionCheckResult):
 
 
 @deep_values
+@in_both_orders
 def check_serializable(
     history: History | Iterable[Transaction],
     *,

@@ -71,7 +71,8 @@ def find_bugs(
         print(found)  # the steps of the counterexample
 
     Args:
-        subject: A ``gs.Specification``, whose nodes, requests and faults every run keeps. Or a class that declares its
+        subject: A ``gs.Specification``, whose nodes, requests and faults every run keeps; without ``crashes``, it gets
+            those that its class declares. Or a class that declares its
             problem with ``gs.solves``, or a role of one. Its runs have several sizes, random workloads, and the faults
             that its ``gs.assumes`` tolerates. Some have clients that retry, if the problem has ``exactly_once=True``.
             Or a mapping of roles, in which those that declare the problem get its requests.

@@ -27,7 +27,7 @@ from gostore.explore.bugs.spawned import SpawnedBatches, pack_subject
 from gostore.explore.findings import Findings, Violation
 from gostore.explore.goal_time import GoalTime
 from gostore.explore.interrupts import INTERRUPTED, Interrupts
-from gostore.explore.model.approximations import Cause
+from gostore.explore.model.approximations import Cause, UnseenVariables
 from gostore.explore.model.step import StepKind
 from gostore.explore.progress import SHOWN_LIMIT_S_MAX
 from gostore.explore.remedies import SearchOptions
@@ -108,6 +108,8 @@ class BugSearch:
         exhaustive = self._search_exhaustively()
         if exhaustive.violation or exhaustive.stopped == INTERRUPTED:
             return exhaustive
+        if any(isinstance(text, UnseenVariables) for _, text in exhaustive.checked.approximations):
+            return exhaustive  # Random runs would misjudge the property in the same way.
         if self._runs == math.inf and self._is_idle(exhaustive):
             self._runs = 1
         reports: list[Report] = []

@@ -7,7 +7,7 @@ from typing import Any
 
 from gostore.check.specification import Specification
 from gostore.core.errors import ConfigError
-from gostore.protocol.assumptions import assumptions_of
+from gostore.protocol.assumptions import CRASH_MODELS, assumptions_of
 from gostore.protocol.groups import groups_of
 from gostore.protocol.roles import node_names, roles_in
 
@@ -16,7 +16,7 @@ def _roles_with_crashes(protocol: Any) -> list[str]:
     """Return the roles whose group declares that nodes may crash."""
     names = node_names(roles_in(protocol))
     groups = groups_of(protocol, names) if names else ()
-    crashing = [group for group in groups if assumptions_of(group.protocol).faults in ("crash-stop", "crash-recovery")]
+    crashing = [group for group in groups if assumptions_of(group.protocol).faults in CRASH_MODELS]
     return [role for group in crashing for role in group.protocol]
 
 

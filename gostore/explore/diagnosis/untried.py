@@ -11,6 +11,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeVar
 
+from gostore.check.consistency.hierarchy import SERIALIZABLE, STRICT_SERIALIZABLE
 from gostore.check.deliveries import is_delivery_check
 from gostore.check.idle_properties import is_idle
 from gostore.check.observed_properties import view_function_of
@@ -20,14 +21,13 @@ from gostore.explore.model.step import StepKind
 from gostore.explore.search_config import Setup
 from gostore.problems.problem import Problem
 from gostore.problems.workloads import untried_requests
-from gostore.protocol.assumptions import assumptions_of
+from gostore.protocol.assumptions import CRASH_MODELS, assumptions_of
 from gostore.protocol.groups import groups_of
 from gostore.usercode.runtime.line_probes import Lines
 
 METHODS_SHOWN: Final = 6
 """The number of methods that a verdict names. It counts the others."""
 
-_CRASH_MODELS: Final = ("crash-stop", "crash-recovery")
 _LOSSY: Final = ("lossy", "lossy-fifo")
 
 K = TypeVar("K")
@@ -149,7 +149,7 @@ def _faults(spec: Specification, tried: Tried, advice: str) -> Iterator[str]:
     faults = {model.faults for model in models}
     if spec.crash_budget and not tried.crashes:
         yield "crashes"
-    elif not faults.isdisjoint(_CRASH_MODELS) and not tried.crashes:
+    elif not faults.isdisjoint(CRASH_MODELS) and not tried.crashes:
         yield f"crashes, which the class declares ({advice.format('crashes=1')})"
     if "byzantine" in faults and not tried.byzantine:
         yield f"Byzantine nodes, which the class declares ({advice.format('byzantine=')})"
@@ -162,7 +162,7 @@ def _faults(spec: Specification, tried: Tried, advice: str) -> Iterator[str]:
 def _further_faults(spec: Specification, tried: Tried, *, is_class: bool) -> Iterator[str]:
     models = [assumptions_of(group.protocol) for group in groups_of(spec.protocol, spec.names)]
     faults = {model.faults for model in models}
-    if not (tried.crashes or spec.crash_budget) and faults.isdisjoint(_CRASH_MODELS):
+    if not (tried.crashes or spec.crash_budget) and faults.isdisjoint(CRASH_MODELS):
         remedy = 'declare gs.assumes(faults="crash-recovery")' if is_class else "pass crashes=1"
         yield f"crashes ({remedy})" if faults == {None} else "crashes"
     if tried.crashes:
@@ -193,6 +193,8 @@ def _requests(spec: Specification, tried: Tried, advice: str) -> Iterator[str]:
         return
     if not (spec.retries or tried.retries):
         yield "retried requests"
+    if spec.checked_consistency == SERIALIZABLE:
+        yield f"the real-time order of transactions ({advice.format(f'consistency={STRICT_SERIALIZABLE!r}')})"
     checks_replies = spec.check is not None and not is_delivery_check(spec.check)
     if tried.crashes and checks_replies and spec.deadlock and not spec.goals:
         yield f"whether a request waits for ever after a crash ({advice.format('eventually=')})"

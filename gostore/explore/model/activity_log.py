@@ -6,6 +6,7 @@ import inspect
 from types import FunctionType
 from typing import Any, Final, Self, cast
 
+from gostore.check.node_globals import NodeGlobals
 from gostore.explore.model.step import StepKind
 from gostore.protocol.node import Core
 from gostore.usercode.protocol_code import is_protocol_code
@@ -21,11 +22,15 @@ class ActivityLog:
         self.known: dict[str, None] = {}
         self.ran: set[str] = set()
         self.has_crashed = False
+        self.has_used_oracle = False
+        """Whether a node has asked to be told of crashes."""
         self.ended_in_ticks = False
         self.lacked_timers = False
         """Whether a random run has used up its budget of timers."""
         self.faults: set[StepKind] = set()
         """Which of a restart, a loss and a duplicate the random runs have had."""
+        self.variables = NodeGlobals((), ())
+        """The variables that the properties read, although each node has its own copy of them."""
         self.lines = LineLog()
         self.installed: dict[str, None] = {}
         """The installed packages that the nodes of the random runs have shared."""

@@ -76,6 +76,12 @@ class UnfinishedStart(str):
     __slots__ = ()
 
 
+class UnseenVariables(str):
+    """The text of an entry about a property that reads a variable of which only the nodes' copies change."""
+
+    __slots__ = ()
+
+
 def is_suspicion(entry: Approximation) -> bool:
     """Return whether ``entry`` is about a failure or a cycle that a search has seen, but has not confirmed."""
     causes = (Cause.NOT_REPRODUCED, Cause.SIMULATION, Cause.UNDECIDED)

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from itertools import chain
-from typing import Any
+from typing import Any, Final
 
-from gostore.check.consistency.hierarchy import LINEARIZABLE, STRICT_SERIALIZABLE, STRONGEST
-from gostore.check.consistency.result import Consistency
+from gostore.check.consistency.hierarchy import LINEARIZABLE, OBJECT_MODELS, STRICT_SERIALIZABLE, STRONGEST
+from gostore.check.consistency.result import UNTESTED_ORDER, Consistency
 from gostore.check.history import History, Operation
 from gostore.check.history_answers import judge_consistency, prepare_history
 from gostore.check.history_verdict import answer_for
@@ -28,6 +28,8 @@ from gostore.explore.model.approximations import Cause
 from gostore.explore.model.monitors import Rejection, RequestMonitor, describe_waiting
 from gostore.explore.model.observations import Observations
 from gostore.protocol.values import unpack
+
+_NO_SESSION: Final = f"{UNTESTED_ORDER}; give a client of ask= several requests"
 
 Moment = tuple[int, tuple[bool, bytes] | None]
 """The invocation of a request, as (its number, None), or its reply, as (its number, (success, packed value))."""
@@ -55,9 +57,7 @@ class HistoryMonitor(RequestMonitor):
             raise ConfigError(f"consistency = {STRONGEST!r} is for gs.check; a search checks one consistency model")
         self._spec = spec
         self._asks = asks
-        self._consistency = spec.consistency or "serializable"
-        self._is_timed = isinstance(spec.check, Replied) or spec.consistency in (LINEARIZABLE, STRICT_SERIALIZABLE)
-        """Whether the property depends on real time, so that all clients share one timeline."""
+        self._consistency = spec.checked_consistency or LINEARIZABLE
         self._results: dict[tuple[Timelines, tuple[int, ...]], str] = {}
         """The cached violation, or "", for each state with the pending requests that it lacks."""
         self.checks_end = spec.check in NEVER_BLOCKING
@@ -66,6 +66,11 @@ class HistoryMonitor(RequestMonitor):
         planned = self._prepared([(number, None) for number in asks])
         numbers = list(asks)
         self.operations = {numbers[operation.id]: operation for operation in planned}
+        clients = [asks[number].client for number in self.operations]
+        self._lacks_session = self._consistency in OBJECT_MODELS and len(set(clients)) == len(clients)
+        """Whether no client has an order to test. Only linearizability can then show that a weaker model holds."""
+        self._is_timed = self._lacks_session or self._consistency in (LINEARIZABLE, STRICT_SERIALIZABLE)
+        """Whether the property depends on real time, so that all clients share one timeline."""
         if not isinstance(spec.check, Replied):
             # This raises an error now, before the search, if the arguments do not fit together.
             judge_consistency(planned, spec.check, self._consistency, initial=spec.initial, explained=False)
@@ -135,8 +140,10 @@ class HistoryMonitor(RequestMonitor):
         initial = self._spec.initial
         if isinstance(check, Replied):  # the user's own function
             return check(history)
-        result = judge_consistency(history, check, self._consistency, initial=initial, explained=False)
+        result = judge_consistency(history, check, self._consistency, initial=initial, explained=self._lacks_session)
         if result.fine:
+            if self._lacks_session and isinstance(result, Consistency) and result.why_untested():
+                self.observed.approximations.add(Cause.VACUOUS, _NO_SESSION)
             return ""
         # The first check has left out the explanation, which only a violation needs.
         if isinstance(result, Consistency) and result.outcome == VIOLATED:

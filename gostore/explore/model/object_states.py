@@ -681,6 +681,8 @@ class LocalCallbacks:
     def _remember(self, instance: NodeInstance, origin: _Origin | None, batches: list[list[Action]]) -> int:
         """Return the number of the live state, storing it if it is new. ``origin`` and ``batches`` led to it."""
         instance.compare()
+        if self._log.variables:
+            self._log.variables.look_at([instance.core.app])
         frozen = self._freeze(instance)
         if frozen is not None:
             # Equal bytes mean equal states, so this cache saves computing most keys.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import traceback
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
@@ -26,11 +26,13 @@ from gostore.sim.hosts.protocol_stubs import ProtocolStubs
 from gostore.sim.machines.loop import Processor
 from gostore.sim.machines.net import CLIENT, NetConfig
 from gostore.sim.machines.world import CALLBACKS_MAX, VIRTUAL_S_MAX, SimNode
+from gostore.usercode.literals import ATOMS
 from gostore.usercode.module_origin import is_library
 from gostore.usercode.runtime.cluster_start_guard import refuse_cluster
 from gostore.usercode.runtime.error_reports import ERROR_CHARACTERS, describe_user_error, leave_to_debugger
 
 if TYPE_CHECKING:
+    from gostore.check.node_globals import NodeGlobals
     from gostore.public_types import Bandwidth, Duration, Latency, NodeSelection, Regions
     from gostore.sim.hosts.world import HostNode, HostWorld
     from gostore.testbed.churn import Churn
@@ -53,8 +55,8 @@ _is_scheduled: Final = ContextVar("is_scheduled", default=False)
 @suggests_keywords
 def simulate_hosts(
     hosts: Mapping[str, Program | Host], *, seed: int | str | None = None, model: str = "register",
-    private_modules: Iterable[str] = (), name: str = "gostore", latency: Latency | None = None,
-    net: NetConfig | None = None,
+    private_modules: Iterable[str] = (), shared: Sequence[object] = (), name: str = "gostore",
+    latency: Latency | None = None, net: NetConfig | None = None,
     processor: Processor | None = None, virtual_s_max: float = VIRTUAL_S_MAX, callbacks_max: int = CALLBACKS_MAX,
     regions: Regions = None, bandwidth: Bandwidth | None = None,
 ) -> SimHostCluster:  # fmt: skip
@@ -77,11 +79,14 @@ def simulate_hosts(
 
     Args:
         hosts: A mapping from each host name to a ``gs.Host``, or to an ``async`` function without arguments. That is
-            called at every start of the host, and its tasks keep running after it has returned.
+            called at every start of the host, and its tasks keep running after it has returned. Each start gets
+            its own copy of the function's global variables, closure variables, class attributes and arguments.
         seed: The seed of all random choices. The default is 0 or, within a row of a sweep, the row's seed.
         model: The meaning of the operations that your clients record in ``cluster.history``, as for ``gs.check``.
         private_modules: Packages with global state. Each process that imports one inside its function gets a fresh
             copy.
+        shared: Objects of which the hosts get no copy, such as a list in which they report to the test. Real machines
+            share nothing, so a program must not use them to communicate.
         name: The name of the cluster.
         latency: The delay of messages in seconds. It is a number, a list of measured times, a distribution of
             ``scipy.stats``, or a function that takes any of ``rng``, ``sender``, ``receiver``, ``message``,
@@ -109,6 +114,8 @@ def simulate_hosts(
         raise ConfigError(f"private_modules must be names of packages, got {private_modules!r:.100}")
     for package in packages:
         check_private_package(package)
+    if not isinstance(shared, list | tuple) or (shared and all(type(one) in ATOMS for one in shared)):
+        raise ConfigError(f"shared must be a list of mutable objects, as in shared=[events], got {shared!r:.100}")
     options = SimOptions(
         seed=choose_seed(seed),
         name=name,
@@ -120,7 +127,9 @@ def simulate_hosts(
         regions=regions,
         bandwidth=bandwidth,
     )
-    return SimHostCluster(hosts, options, model, packages)
+    cluster = SimHostCluster(hosts, options, model, packages)
+    cluster.sim.scheduler.shared = tuple(shared)
+    return cluster
 
 
 @dataclass(slots=True)
@@ -182,6 +191,26 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
     @property
     def _client_machines(self) -> tuple[str, ...]:
         return (self.sim.net.client,)
+
+    def _functions(self) -> list[Program]:
+        """Return those programs of the hosts that are given as functions."""
+        targets = (getattr(record.program, "target", record.program) for record in self._hosts.values())
+        return list(dict.fromkeys(filter(callable, targets)))
+
+    def _watch_variables(self, variables: NodeGlobals) -> Callable[[], None]:
+        """Show ``variables`` each process's copies after it has run. Return a function that does so at the end."""
+        from gostore.sim.hosts.main_thread import value_in
+
+        def look(process: Any, *, is_last: bool = False) -> None:
+            if process.files is not None:
+                variables.look_through(process, partial(value_in, process), is_last=is_last)
+
+        def look_at_all() -> None:
+            for process in self.sim.scheduler.loops:
+                look(process, is_last=True)
+
+        self.sim.scheduler.on_unload = look
+        return look_at_all
 
     def _of(self, name: str) -> _HostRecord:
         return self._hosts[name]

@@ -15,8 +15,9 @@ import threading
 from collections.abc import Iterator
 from functools import partial
 from types import ModuleType
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, cast
 
+from gostore.check.node_globals import Variable
 from gostore.sim.hosts.cpython import Function
 from gostore.sim.hosts.event_loop import HostLoop
 from gostore.sim.hosts.modules import OwnModules
@@ -59,6 +60,15 @@ def isolate(process: HostProcess, host: Host) -> None:
     process.part(OwnModules)["__main__"] = sys.modules["__main__"] if callable(host.target) else ModuleType("__main__")
 
 
+def value_in(process: HostProcess, variable: Variable) -> object:
+    """Return the value that a variable of the surrounding program has in a process, while that does not run."""
+    module = variable.home.get("__name__") if type(variable.home) is dict else None
+    own = process.part(OwnModules).get(module) if isinstance(module, str) and module != "__main__" else None
+    if own is not None:
+        return vars(own).get(variable.name, variable.get())
+    return variable.get() if process.variables is None else process.variables.value_of(variable)
+
+
 def run_program(process: HostProcess, program: Program | Host) -> None:
     """Run a program on the main thread of its process, and then end the process as Python would.
 
@@ -92,12 +102,13 @@ def _call_target(target: str | Program) -> object:
 def _start(process: HostProcess, program: Program | Host) -> HostLoop:
     """Return an event loop with the task of an ``async`` function. Any other program runs to its ``SystemExit``."""
     result = None
-    if isinstance(program, Host) and not inspect.isawaitable(result := _call_target(program.target)):
+    target: Any = process.variables.program if process.variables else cast(Host, program).target
+    if isinstance(program, Host) and not inspect.isawaitable(result := _call_target(target)):
         sys.exit(result if type(result) is int else None)  # as the script of an entry point does
 
     async def main() -> None:
         try:
-            started = result if isinstance(program, Host) else program()
+            started = result if isinstance(program, Host) else target()
             if not inspect.isawaitable(started):
                 raise TypeError(
                     f"the function of host {process.name} returned {started!r:.60}; define it with `async def`, or "

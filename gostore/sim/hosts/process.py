@@ -18,7 +18,7 @@ import sys
 import threading
 import traceback
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextvars import Context
 from functools import partial
 from random import Random
@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, TypeVar
 from gostore.sim.hosts.carrier import CARRIER, HAS_GREENLET
 from gostore.sim.hosts.cpython import Function, ThreadLocalStorage, unpatched
 from gostore.sim.hosts.generators import HostGenerators
+from gostore.sim.hosts.own_variables import OwnVariables
 from gostore.sim.hosts.task_failures import TaskRegistry, comes_from_network
 from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.errors import DeterminismError
@@ -95,6 +96,10 @@ class Kernel(Scheduler):
         """The process that is running one of its threads."""
         self.loaded: HostProcess | None = None
         """The process whose modules and other globals are in place."""
+        self.on_unload: Callable[[HostProcess], None] = lambda process: None
+        """Called after a process has run, when the variables have the values of the surrounding program."""
+        self.shared: Sequence[object] = ()
+        """The objects of the surrounding program of which no process gets a copy."""
         self.waiting: dict[object, dict[HostThread, Callable[[], object]]] = {}
         """The threads that wait for each object, with their conditions."""
         self.lock_owners: weakref.WeakKeyDictionary[Any, list[HostThread]] = weakref.WeakKeyDictionary()
@@ -120,9 +125,13 @@ class Kernel(Scheduler):
     def load(self, process: HostProcess | None) -> None:
         """Put the globals of a process in place, or with None those of the surrounding program."""
         if process is not self.loaded:
-            for changing in filter(None, (self.loaded, process)):
-                changing.swap_globals()
+            if self.loaded is not None:
+                self.loaded.swap_globals()
             self.modules.switch(process)
+            if self.loaded is not None:
+                self.on_unload(self.loaded)
+            if process is not None:
+                process.swap_globals()
             self.generators.switch_to(process)
             self.loaded = process
 
@@ -256,6 +265,8 @@ class HostProcess(SimLoop):
         self.clock_readings = 0
         self.is_isolated = False
         """Whether all the user's modules, the environment and the output are the process's own."""
+        self.variables: OwnVariables | None = None
+        """The variables of the program, if that is a function."""
         self._globals: list[list[Any]] = []
         self._parts: dict[Any, Any] = {}
         self._context = Context()
@@ -277,6 +288,8 @@ class HostProcess(SimLoop):
             namespace = owner.__dict__  # if that were stored, closing would search all of ``sys`` for coroutines
             entry[2] = namespace.get(name)  # the next swap puts it back
             namespace[name] = value
+        if self.variables is not None:
+            self.variables.swap()
 
     def report(self, error: BaseException) -> None:
         """Report an exception that no code of the program has handled."""
@@ -366,3 +379,4 @@ class HostProcess(SimLoop):
         super().dispose()
         self._parts.clear()
         self._globals.clear()
+        self.variables = None

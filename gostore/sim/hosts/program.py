@@ -27,8 +27,8 @@ _ENTRY_POINT: Final = re.compile(r"\w+(\.\w+)*(:\w+(\.\w+)*)?")
 class Host:
     """A program that runs as a process on a simulated host: ``gs.Host("app:main", env={"NODE_ID": "1"})``.
 
-    Every start imports your modules anew, so their globals die with the process. Installed packages are shared, and a
-    function that is given as an object keeps the globals that it has. Output and logging go to the host's log.
+    Every start imports your modules anew, so their globals die with the process. A function that is given as an object
+    gets a copy of its variables instead. Installed packages are shared. Output and logging go to the host's log.
 
     The program may call ``asyncio.run`` and ``sys.exit``, and start threads. Its process ends when a plain function
     returns; the tasks of an ``async`` function keep running.

@@ -24,6 +24,7 @@ from gostore.sim.hosts.inline import InlineLoop, InlineProcess
 from gostore.sim.hosts.main_thread import isolate, run_program
 from gostore.sim.hosts.modules import BOOTSTRAP, ModuleTables
 from gostore.sim.hosts.output import STREAMS, give_own_output
+from gostore.sim.hosts.own_variables import OwnVariables
 from gostore.sim.hosts.process import HostProcess, Kernel, current_process
 from gostore.sim.hosts.program import Host, Program
 from gostore.sim.hosts.task_failures import TaskRegistry
@@ -92,6 +93,13 @@ class HostNode(SimNode):
             kernel.has_covered_classes = True
         if isinstance(program, Host):
             isolate(self.loop, program)
+        if callable(target := program.target if isinstance(program, Host) else program):
+            running = kernel.loaded
+            kernel.load(None)  # The copies begin with the values of the surrounding program.
+            try:
+                self.loop.variables = OwnVariables(target, kernel.shared)
+            finally:
+                kernel.load(running)
         self.loop.start_thread(partial(run_program, self.loop, program), threading.main_thread())
 
     def is_preparing_files(self) -> bool:

@@ -6,13 +6,14 @@ Users, invariants and the model checker read this state directly, without a mess
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
 from gostore.check.messages_in_flight import MessageInFlight, describe_in_flight
+from gostore.check.node_globals import NodeGlobals
 from gostore.check.predicates import Invariant, Invariants, SkippedState, functions_in, normalize_functions
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import ConfigError, GoStoreError
 from gostore.core.sync_wrappers import note_poll
 from gostore.core.usage_hints import suggests_keywords
 from gostore.protocol import LOSSY_FIFO
@@ -177,7 +178,8 @@ class SimInspection(SimNodeLives):
         """Check an invariant, or a list of them, after every callback of a node.
 
         A violation or an exception stops the run, and is raised by the call that was advancing the simulation. If the
-        invariant looks up a node that is down, that state is skipped with a ``RuntimeWarning``.
+        invariant looks up a node that is down, that state is skipped with a ``RuntimeWarning``. If it reads a global
+        variable or a class attribute of which a node changes its own copy, that call raises :class:`ConfigError`.
 
         Args:
             function: The invariant. It receives the running nodes' objects by name and, if it has a second parameter,
@@ -192,7 +194,19 @@ class SimInspection(SimNodeLives):
 
         functions = functions_in(normalize_functions("always", function))
         self.invariants += functions
+        if variables := self.watch_globals(functions):
+
+            def refuse_unseen(nodes: Mapping[str, Any]) -> None:
+                variables.look_at(nodes.values())
+                if reason := variables.reason():
+                    raise ConfigError(f"always: {reason}")
+
+            self.watch_invariants(Invariants([refuse_unseen], (), lambda skipped: None))
         self.watch_invariants(self.invariant_log.watch(functions, self.nodes, warn))
+
+    def watch_globals(self, functions: Iterable[object]) -> NodeGlobals:
+        """Return a watch of the variables that ``functions`` read, although each node has its own copy of them."""
+        return NodeGlobals(functions, self.origin.classes() if self.origin else ())
 
     def watch_invariants(self, invariants: Invariants, stride: int = 1) -> None:
         """Evaluate ``invariants`` after every ``stride`` callbacks of the nodes, as :meth:`always` does."""

@@ -12,6 +12,7 @@ from gostore.check.deliveries import Delivered
 from gostore.check.delivery_answers import check_deliveries
 from gostore.check.history import Outcome
 from gostore.check.messages_in_flight import MessageInFlight
+from gostore.check.node_globals import NodeGlobals
 from gostore.check.predicates import (
     Invariants,
     Predicate,
@@ -47,6 +48,8 @@ class PropertyChecks:
         self._names = spec.names if names is None else names
         self.latest: CheckResult | None = None
         """The most recent result of ``check``."""
+        self.variables = NodeGlobals((), ())
+        """The variables that the properties read, although each node has its own copy. A runner watches them."""
         self._skipped_now: list[SkippedState] = []
         self._invariants = Invariants(spec.invariants, self._names, self._skipped_now.append)
         self._invariant_states = dict.fromkeys(spec.invariant_names, 0)
@@ -119,6 +122,7 @@ class PropertyChecks:
             gaps.append(self.latest.reason)
         gaps += self.unevaluated_invariants()
         gaps += map(str, self.skipped)
+        gaps += filter(None, [self.variables.reason()])
         unsatisfied = (one for one in spec.single_predicates if not self.is_satisfied(*one))
         return gaps + [open_predicate(*one) for one in unsatisfied]
 

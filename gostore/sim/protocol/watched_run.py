@@ -94,6 +94,7 @@ class WatchedRun:
         self.spec = spec
         self.cluster = cluster
         self.checks = PropertyChecks(spec, cluster.nodes if names is None else names)
+        self.checks.variables = cluster.watch_globals(spec.judges)
         self.violation: RunViolation | None = None
         self.error: Exception | None = None
         """An exception of the user's property, which has ended the run."""
@@ -148,6 +149,8 @@ class WatchedRun:
 
     def check_nodes(self) -> None:
         """Evaluate the invariants and then the predicates in the present state."""
+        if self.checks.variables:
+            self.checks.variables.look_at(self.cluster.running_instances().values())
         if self.is_over or not self._reads_nodes:
             return
         nodes = None

@@ -155,6 +155,8 @@ class CallSearch:
         for call in self._rng.sample(fitting, len(fitting)):
             branches[self._following.get(call)].append(call)
         in_turn = [call for calls in zip_longest(*branches.values()) for call in calls if call is not None]
+        if word == LATE and not self._tried[site, word]:  # The site's last write has no successor that it could undo.
+            in_turn.sort(key=lambda call: call is fitting[-1])
         count = min(CALLS_PER_RUN, (len(fitting) + 1) // 2)
         run = self._run(targets, word, in_turn[:count], first_duration=self._tried[site, word])
         self._tried[site, word] += 1

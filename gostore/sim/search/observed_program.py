@@ -87,6 +87,8 @@ class ObservedProgram:
         self.shows_output = not self.faults.planned
         self.db_history = DbHistory(cluster, self.log)
         self.leases: LeaseLog | None = None
+        self.observers: list[Callable[[Operation, Proceed], Any]] = []
+        """Further observers of the calls of the test and of the services."""
         self.has_failed_early = False
         """Whether a service has had a node failure before the workload began."""
         self._cluster = cluster
@@ -105,7 +107,7 @@ class ObservedProgram:
         self._cluster.sim.client().loop.set_task_factory(self.log.create_task)
 
     def _attach(self, connection: Connection) -> None:
-        connection.observers += [self.log.observe, self.faults.observe]
+        connection.observers += [self.log.observe, self.faults.observe, *self.observers]
         if self.leases is not None:
             connection.observers.append(self.leases.observe)
         if self._has_model:

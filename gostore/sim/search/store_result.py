@@ -9,7 +9,7 @@ from html import escape
 from textwrap import shorten
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.core.notebook_markup import html_output, volatile
+from gostore.core.notebook_markup import html_output
 from gostore.sim.protocol.outside_reader import OutsideReader
 from gostore.sim.search.call_faults import is_call_fault
 from gostore.sim.search.call_log import StoryRow
@@ -22,12 +22,6 @@ if TYPE_CHECKING:
     from gostore.sim.clusters.store_cluster import SimCluster
 
 _CAPTION_CHARACTERS: Final = 200
-
-_EXPIRY_ADVICE: Final = volatile(
-    "<p>This program takes a lock, a lease or a leadership. Search with <code>expiry=True</code> to let its time to "
-    "live run out, so that an old holder wakes while its successor works.</p>"
-)
-"""nbval ignores this advice, which the notebooks of earlier releases lack."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -42,7 +36,6 @@ class StoreSearchResult(FaultSearchResult):
     call_coverage: CallCoverage
     _is_replay: bool
     _failed_line: Line | None
-    _lacks_expiry: bool
 
     @property
     def token(self) -> str:
@@ -126,5 +119,4 @@ class StoreSearchResult(FaultSearchResult):
         verdict, _, details = escape("\n".join(self._headline())).partition("\n")
         story = self._story_report().html() if self._tells_story else ""
         closing = escape("\n".join(self._closing_lines()))
-        report = f"<p><b>{verdict}</b></p><pre>{details}</pre>{story}<pre>{closing}</pre>".replace("<pre></pre>", "")
-        return report + (_EXPIRY_ADVICE if self._lacks_expiry else "")
+        return f"<p><b>{verdict}</b></p><pre>{details}</pre>{story}<pre>{closing}</pre>".replace("<pre></pre>", "")

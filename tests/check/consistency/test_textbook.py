@@ -151,12 +151,12 @@ class Unreplicated:
 
 @pytest.mark.parametrize("count", [8, 60])
 @pytest.mark.parametrize(("nodes", "outcome"), [(1, "holds"), (3, "inconclusive")])
-def test_an_open_loop_load_tests_no_session_guarantee_unless_it_is_linearizable(count, nodes, outcome):
+def test_an_open_loop_load_tests_no_weak_model_unless_it_is_linearizable(count, nodes, outcome):
     with gs.simulate(Unreplicated, nodes, seed=1) as cluster:
         cluster.load_sync(None, lambda number: ("write", number) if number % 2 else ("read",), rate=100, count=count)
     for model in ("sequential", "causal", "read-your-writes", "monotonic-reads", "strongest"):
         answer = gs.check(cluster.history, "register", consistency=model)
-        assert answer.outcome == (outcome if model in SESSION else "holds")
+        assert answer.outcome == outcome
         assert ("no client's order was tested" in answer.summary) == (outcome == "inconclusive")
 
 

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 import gostore as gs
-from gostore.check.io.line_order import AmbiguousOrderWarning, Moment, find_ambiguity
+from gostore.check.io.line_order import Moment, find_ambiguity
 from gostore.cli import main
 from gostore.core.errors import BadRequest
 
@@ -97,9 +97,15 @@ def test_joined_logs_need_an_order(check, read, times, statuses):
         assert [check(lines, *options)[0] for options in ([], ["--order=lines"], ["--order=time"])] == statuses
 
 
-def test_read_history_warns_of_an_ambiguous_order():
-    with pytest.warns(AmbiguousOrderWarning):
-        gs.check.read_history(edn(0, "read", "nil", 1, (0, 6)) + edn(1, "write", 1, 1, (1, 2)))
+@pytest.mark.parametrize("checker", [gs.check, gs.check.judge, gs.check.check_linearizable])
+def test_a_check_in_python_needs_both_orders_to_agree(checker):
+    def history(value, **options):
+        return gs.check.read_history(edn(0, "read", "nil", value, (0, 6)) + edn(1, "write", 1, 1, (1, 2)), **options)
+
+    with pytest.raises(BadRequest, match="depends on the order"):
+        checker(history(1))
+    assert checker(history(1, order="time"))
+    assert checker(history("nil"))
 
 
 def test_the_comparison_of_orders_agrees_with_brute_force():

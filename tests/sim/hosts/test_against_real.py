@@ -40,7 +40,7 @@ def compare(program):
         results.append(asyncio.run(program()) if inspect.iscoroutinefunction(program) else program())
 
     def run(seed):
-        with gs.simulate_hosts({"a": gs.Host(main)}, seed=seed) as cluster:
+        with gs.simulate_hosts({"a": gs.Host(main)}, seed=seed, shared=[results]) as cluster:
             cluster.sleep_sync(60)
             assert cluster.state_of("a") == "stopped", "\n".join(cluster.log_of("a", 40))
 

@@ -82,7 +82,7 @@ def test_a_captured_function_changes_the_disk_of_the_host(name):
         function(*args)
         states.append({entry.name: entry.stat() for entry in os.scandir()})
 
-    with gs.simulate_hosts({"a": gs.Host(main)}):
+    with gs.simulate_hosts({"a": gs.Host(main)}, shared=[states]):
         assert states[0] != states[1]
 
 
@@ -131,7 +131,7 @@ def test_finalizers_of_a_host_never_run_on_the_real_disk():
         started.append(True)
         time.sleep(100)
 
-    with gs.simulate_hosts({"a": gs.Host(main)}) as cluster:
+    with gs.simulate_hosts({"a": gs.Host(main)}, shared=[started]) as cluster:
         gc.collect()
     del cluster
     gc.collect()
@@ -200,7 +200,7 @@ def test_an_object_in_a_global_variable_is_finalized_only_by_its_own_process(kin
         kept.pop()
         exists.append("real" in os.listdir())
 
-    with gs.simulate_hosts({"a": main}) as cluster:
+    with gs.simulate_hosts({"a": main}, shared=[kept, exists]) as cluster:
         cluster.faults.kill_sync("a")
         cluster.faults.restart_sync("a")
         kept.pop()
@@ -226,7 +226,7 @@ def test_the_test_code_neither_finalizes_an_object_of_a_host_nor_loses_its_own_f
         kept[-1] = Noted("test code")
 
     kept.append(Noted("outside"))
-    with gs.simulate_hosts({"a": main}) as cluster:
+    with gs.simulate_hosts({"a": main}, shared=[kept, finalized]) as cluster:
         cluster.run(replace())
     kept.clear()
     assert sorted(finalized) == ["outside", "test code"]
@@ -249,7 +249,7 @@ def test_an_object_of_the_test_code_is_finalized_at_the_address_of_a_former_obje
     async def create():
         return len([Noted() for _ in range(1000)])
 
-    with gs.simulate_hosts({"a": main}) as cluster:
+    with gs.simulate_hosts({"a": main}, shared=[finalized]) as cluster:
         created = cluster.run(create())
     assert len(finalized) == created
 

@@ -41,7 +41,7 @@ def test_random_values_depend_on_the_seed_the_host_and_the_incarnation(source):
         async def main():
             values.append(RANDOM[source]())
 
-        with gs.simulate_hosts({"a": main, "b": main}, seed=seed) as cluster:
+        with gs.simulate_hosts({"a": main, "b": main}, seed=seed, shared=[values]) as cluster:
             cluster.faults.restart_sync("a")
         return values
 
@@ -61,7 +61,7 @@ def test_clocks_are_virtual_and_blocking_takes_virtual_time():
         seen.update(beside=(monotonic(), job.done()), name=await job, done=monotonic())
 
     before = builtins.open, os.stat, time.sleep, monotonic, datetime
-    with gs.simulate_hosts({"a": main}) as cluster:
+    with gs.simulate_hosts({"a": main}, shared=[seen]) as cluster:
         cluster.faults.skew_sync("a", 10 * 366 * 86_400)
         cluster.sleep_sync(300)
     assert (seen["year"], seen["name"], seen["beside"][1]) == (2036, "a", False)
@@ -201,7 +201,9 @@ def test_each_process_gets_its_own_private_modules(tmp_path, monkeypatch):
                 await asyncio.sleep(0.001)
             seen.append((len(counting.calls), counting.token))
 
-        with gs.simulate_hosts({"a": main, "b": main}, seed=seed, private_modules=["counting"]) as cluster:
+        with gs.simulate_hosts(
+            {"a": main, "b": main}, seed=seed, private_modules=["counting"], shared=[seen]
+        ) as cluster:
             cluster.faults.restart_sync("a")
         assert [count for count, _ in seen] == [2, 2, 2]
         assert len(set(seen)) == 3
@@ -224,7 +226,7 @@ def test_a_library_that_the_first_run_imports_behaves_as_in_the_second(tmp_path,
 
             values.extend([late_library.generator.random(), os.urandom(8)])
 
-        with gs.simulate_hosts({"a": main}, seed=seed):
+        with gs.simulate_hosts({"a": main}, seed=seed, shared=[values]):
             return values
 
     assert gs.check_determinism(run)

@@ -19,7 +19,7 @@ def on_host(function, *args):
     async def main():
         results.append(function(*args))
 
-    with gs.simulate_hosts({"a": main}):
+    with gs.simulate_hosts({"a": main}, shared=[results]):
         return results[0]
 
 
@@ -109,7 +109,7 @@ def test_what_a_crash_loses(steps, fault, outcomes):
             os.fsync(file)
 
     for seed in range(20):
-        with gs.simulate_hosts({"a": main}, seed=seed) as cluster:
+        with gs.simulate_hosts({"a": main}, seed=seed, shared=[files, found]) as cluster:
             getattr(cluster.faults, f"{fault}_sync")("a")
             files[0] = None  # its finalizer must not flush the buffer
             cluster.faults.restart_sync("a")

@@ -75,7 +75,7 @@ def test_a_library_survives_faults_and_repeats_exactly(library, seed):
                     outcomes.append(False)
                 await asyncio.sleep(0.5)
 
-        with gs.simulate_hosts({"server": server, "alice": user, "bob": user}, seed=seed) as cluster:
+        with gs.simulate_hosts({"server": server, "alice": user, "bob": user}, seed=seed, shared=[outcomes]) as cluster:
             cluster.faults.partition_sync(["server"])
             cluster.sleep_sync(2)
             assert not any(outcomes[-4:])

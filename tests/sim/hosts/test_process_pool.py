@@ -28,6 +28,6 @@ def test_jobs_run_in_parallel_on_the_host_that_submits_them(is_shared):
             took_s = round(loop.time() - began_s)
             results[socket.gethostname()] = first, type(error), took_s, list(pool.map(abs, [-1, -2], chunksize=2))
 
-    with ProcessPoolExecutor(2) as shared, gs.simulate_hosts({"a": main, "b": main}) as cluster:
+    with ProcessPoolExecutor(2) as shared, gs.simulate_hosts({"a": main, "b": main}, shared=[results]) as cluster:
         cluster.sleep_sync(5)
     assert results == {name: ((name, 1.0), ZeroDivisionError, 1, [1, 2]) for name in "ab"}

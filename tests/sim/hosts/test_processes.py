@@ -170,7 +170,7 @@ def test_a_killed_thread_runs_no_cleanup_but_its_locks_and_memory_are_freed():
         finally:
             ran.append("task")
 
-    with gs.simulate_hosts({"a": main}) as cluster:
+    with gs.simulate_hosts({"a": main}, shared=[ran, stacks, lock]) as cluster:
         cluster.faults.restart_sync("a")
     del cluster
     gc.collect()
@@ -182,7 +182,7 @@ def test_the_seed_decides_the_order_of_threads():
     def order(seed):
         seen = []
         host = gs.Host(lambda: [threading.Thread(target=seen.append, args=name).start() for name in "abc"])
-        with gs.simulate_hosts({"a": host}, seed=seed):
+        with gs.simulate_hosts({"a": host}, seed=seed, shared=[seen]):
             return "".join(seen)
 
     assert len(set(map(order, range(40)))) == 6
@@ -195,7 +195,7 @@ def test_a_shared_executor_runs_each_job_on_its_host():
     async def main():
         names.append(await asyncio.get_running_loop().run_in_executor(pool, socket.gethostname))
 
-    with ThreadPoolExecutor(1) as pool, gs.simulate_hosts({"a": main, "b": main}) as cluster:
+    with ThreadPoolExecutor(1) as pool, gs.simulate_hosts({"a": main, "b": main}, shared=[names]) as cluster:
         cluster.faults.restart_sync("a")
     assert sorted(names) == ["a", "a", "b"]
 
@@ -203,7 +203,7 @@ def test_a_shared_executor_runs_each_job_on_its_host():
 def test_any_real_thread_can_advance_and_pause_a_blocked_host():
     woken = []
     host = gs.Host(lambda: (time.sleep(1), woken.append(round(time.monotonic()))))
-    with gs.simulate_hosts({"a": host}) as cluster, ThreadPoolExecutor() as pool:
+    with gs.simulate_hosts({"a": host}, shared=[woken]) as cluster, ThreadPoolExecutor() as pool:
         cluster.faults.pause_sync("a")
         pool.submit(cluster.sleep_sync, 5).result()
         cluster.faults.resume_sync("a")

@@ -107,7 +107,7 @@ def hosts_of_jobs(library, hosts="ab", **options):
         else:
             seen.append(importlib.import_module(library).run(socket.gethostname))
 
-    with gs.simulate_hosts(dict.fromkeys(hosts, main), seed=1, **options) as cluster:
+    with gs.simulate_hosts(dict.fromkeys(hosts, main), seed=1, shared=[seen], **options) as cluster:
         cluster.run(asyncio.sleep(2))
         cluster.faults.restart_sync("a")
         cluster.run(asyncio.sleep(2))

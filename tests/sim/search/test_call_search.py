@@ -518,10 +518,10 @@ async def misspell(cluster):
         await cluster.db.get("d", "k")
 
 
-def test_a_workload_whose_calls_all_fail_holds_with_a_note_of_the_first_error():
+def test_a_workload_whose_calls_all_fail_is_inconclusive_and_names_the_first_error():
     result = search(misspell, faults="none")
-    assert result.outcome == "holds"
-    assert re.search(f"Note: no call succeeds .* NotFound.*{place_of(misspell, 'db.get')}", repr(result))
+    assert result.outcome == "inconclusive"
+    assert re.search(f"no call succeeds .* NotFound.*{place_of(misspell, 'db.get')}", repr(result))
 
 
 def test_a_model_is_inconclusive_if_all_calls_fail():
@@ -529,10 +529,11 @@ def test_a_model_is_inconclusive_if_all_calls_fail():
 
 
 @pytest.mark.parametrize(("value", "error"), [(1, PreconditionFailed), ({1}, BadRequest)])
-def test_a_workload_may_expect_that_its_only_call_is_refused(value, error):
+def test_a_workload_may_expect_a_refusal_beside_a_call_that_succeeds(value, error):
     async def overwrite(cluster):
+        await cluster.db.set("c", "k", 0)
         with pytest.raises(error):
-            await cluster.db.set("c", "k", value, if_version=7 if error is PreconditionFailed else None)
+            await cluster.db.set("c", "k", value, if_version=77 if error is PreconditionFailed else None)
 
     assert search(overwrite, faults="none").outcome == "holds"
 
@@ -702,11 +703,9 @@ def test_random_values_follow_the_seed_and_leave_the_global_generator_alone():
     assert random.getstate() == state
 
 
-def test_a_plain_check_gets_the_services_and_is_told_that_it_has_no_cluster():
-    assert search(pay, lambda nodes: list(nodes) == ["n1"], services=[Bank], schedule=[])
-    with pytest.raises(AttributeError) as caught:
-        search(pay, lambda cluster: cluster.db.get_sync("c", "k"), services=[Bank])
-    assert re.search("which has 'db'.*async def check", caught.value.__notes__[0])
+def test_a_plain_function_is_refused_as_the_check_of_the_store():
+    with pytest.raises(BadRequest, match="async def check"):
+        search(pay, lambda nodes: list(nodes) == ["n1"], services=[Bank])
 
 
 def test_limit_s_ends_the_search_and_its_progress_is_shown(monkeypatch, schedules, capsys):

@@ -1,14 +1,12 @@
 """``expiry=True`` wakes an old holder while its successor works, whatever the time to live."""
 
 import asyncio
-import re
 from contextlib import suppress
 
 import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.core.notebook_markup import volatile
 from gostore.faults import Step
 from tests.support.store_searches import create, search
 
@@ -151,20 +149,19 @@ async def write(cluster):
 def test_a_search_without_a_lease_says_that_the_option_has_tested_nothing():
     found = search(write, **ONLY_EXPIRY)
     assert found
-    assert "expiry=True has tested nothing" in found.summary
+    assert "Not tried: expired leases, because none ran out" in found.summary
 
 
-def test_only_the_display_recommends_the_option_and_nbval_ignores_that():
+@pytest.mark.slow
+def test_the_default_search_lets_leases_expire_and_another_says_that_it_has_not():
     async def hold(cluster):
         async with cluster.db.lease(1):
             await write(cluster)
 
-    found = search(hold, faults="none")
-    assert "expiry=True" in found._repr_html_()
-    assert "expiry" not in re.sub(volatile(".*?"), "", found._repr_html_()).replace("test_expiry", "")
-    assert "expiry=True" not in repr(found)
-    assert "expiry=True" not in search(write, faults="none")._repr_html_()
-    assert "expiry=True" not in search(hold, **ONLY_EXPIRY)._repr_html_()
+    assert "Not tried: expired leases (pass expiry=True)" in search(hold, faults="none").summary
+    assert "Not tried" not in search(write, faults="none").summary
+    assert "expiry=True" not in search(hold, **ONLY_EXPIRY).summary
+    assert search(hold).checked.seen["runs"] > search(hold, expiry=False).checked.seen["runs"]
 
 
 def test_bad_arguments_are_refused():

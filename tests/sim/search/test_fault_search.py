@@ -278,19 +278,22 @@ def test_a_brief_violation_is_found_however_the_invariant_is_passed(arguments, o
     assert found.space_time().svg()
 
 
-def test_a_function_as_check_is_evaluated_after_healing_with_a_warning():
-    with pytest.warns(RuntimeWarning, match="always=exclusive"):
-        result = gs.search_faults(Door, both_enter, exclusive, nodes=2, seeds=1, faults=[])
-    assert result
-    assert result.summary.startswith("No violation in 1 run: exclusive after healing")
+def test_a_function_as_check_is_an_invariant():
+    result = gs.search_faults(Door, both_enter, exclusive, nodes=2, seeds=1, faults=[])
+    assert result.summary.startswith("Violated: invariant exclusive")
+    assert gs.search_faults(Door, both_enter, eventually=exclusive, nodes=2, seeds=1, faults=[])
 
 
-def test_a_function_as_check_that_is_undefined_before_healing_gets_a_warning():
-    def has_left(nodes):
-        return nodes["n2"].__dict__["is_inside"] is not None
+def test_a_workload_whose_requests_all_fail_is_inconclusive():
+    async def misspell(cluster):
+        with suppress(gs.GoStoreError):
+            await cluster.ask("n1", "enter")
 
-    with pytest.warns(RuntimeWarning, match="it raised KeyError"):
-        assert gs.search_faults(Door, both_enter, has_left, nodes=2, seeds=1, faults=[])
+    class Closed(Door):
+        def on_request(self, request):
+            request.fail("closed")
+
+    assert "no call succeeds" in gs.search_faults(Closed, misspell, always=exclusive, nodes=2, seeds=1).reason
 
 
 @pytest.mark.parametrize("field", [{"peek": "look"}, {"max_delay_s": 1}, {"clock_drift": 0}])

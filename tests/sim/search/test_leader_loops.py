@@ -85,9 +85,10 @@ def test_a_pause_counts_as_an_expiry():
     ("options", "has_notice"),
     [({"nodes": 2}, True), ({"nodes": 3, "ring": {"replicas": 2}}, True), ({"nodes": 3, "max_down": 0}, False)],
 )
-def test_no_node_is_paused_without_a_majority_or_against_max_down(options, has_notice, capsys):
-    assert search(idle, tokens_ascend, services=[leader(drive_without_calls)], **options, **ONLY_EXPIRY)
-    assert ("would lose its majority" in capsys.readouterr().err) == has_notice
+def test_no_node_is_paused_without_a_majority_or_against_max_down(options, has_notice):
+    found = search(idle, tokens_ascend, services=[leader(drive_without_calls)], **options, **ONLY_EXPIRY)
+    assert found
+    assert ("a pause of the node that holds a lease" in found.summary) == has_notice
 
 
 @pytest.mark.slow

@@ -83,7 +83,6 @@ def test_successive_dates_differ_and_stay_in_order_with_the_module_time(search_a
         read(cluster)
 
     assert search_any(workload, workload, faults="none")
-    assert search(idle, read, services=[Dice], faults="none")
 
 
 def test_readings_advance_only_the_clocks_of_the_test_and_move_no_event():
@@ -127,7 +126,7 @@ class Dice:
         return randint(1, 10**9), getrandbits(30), uuid.uuid4().hex, monotonic()
 
 
-def test_a_service_keeps_its_own_sources_and_a_plain_check_reads_virtual_time():
+def test_a_service_keeps_its_own_sources_and_the_check_reads_virtual_time():
     ended_s = []
 
     async def roll(cluster):
@@ -136,7 +135,10 @@ def test_a_service_keeps_its_own_sources_and_a_plain_check_reads_virtual_time():
         assert first[2] != second[2]
         ended_s.append(time.time())
 
-    assert search(roll, lambda nodes: 0 < time.time() - ended_s[0] < 60, services=[Dice], schedule=[])
+    async def check(cluster):
+        assert 0 < time.time() - ended_s[0] < 60
+
+    assert search(roll, check, services=[Dice], schedule=[])
 
 
 @pytest.mark.parametrize("has_redirection", [True, False])

@@ -67,7 +67,7 @@ def simulation():
         cluster.sleep_sync(1)
 
 def search():
-    assert gs.search_faults(1, idle, lambda nodes: True, services=[Service], seeds=1, faults="none", db={"shards": 1})
+    assert gs.search_faults(1, idle, idle, services=[Service], seeds=1, faults="none", db={"shards": 1})
     assert gs.search_faults(Talker, idle, nodes=1, seeds=1, faults="none")
     assert gs.search_faults({"n1": host}, idle, seeds=1, faults="none")
 

@@ -75,6 +75,10 @@ async def reads_a_default(cluster, mails=outbox):
     assert not mails
 
 
+async def reads_an_argument(mails, cluster):
+    assert not mails
+
+
 async def reads_the_nodes_attributes(cluster):
     assert Mail.__name__
     assert cluster.instances()["n1"].archive
@@ -92,19 +96,19 @@ async def reads_constants(cluster):
         (reads_a_list, "outbox"),
         (reads_through_a_helper, "outbox"),
         (reads_a_default, "outbox"),
-        (partial(lambda mails, cluster: not mails, outbox), "outbox"),
+        (partial(reads_an_argument, outbox), "outbox"),
         (reads_a_number, "sent"),
         (reads_an_object, "printer"),
         (reads_a_class_attribute, "Mail.archive"),
     ],
 )
-def test_one_notice_names_the_variable_that_only_the_nodes_have_changed(check, name, capsys):
-    search(send, check, services=[Mail], faults="none", seeds=2)
-    (notice,) = capsys.readouterr().err.splitlines()
-    assert notice.startswith(f"GoStore notice: the test uses {name}, but")
+def test_a_variable_that_only_the_nodes_have_changed_makes_the_search_inconclusive(check, name):
+    found = search(send, check, services=[Mail], faults="none", seeds=2)
+    assert found.outcome == "inconclusive"
+    assert found.reason.startswith(f"the test reads {name}, but")
 
 
-def test_constants_and_the_tests_own_variables_get_no_notice(capsys):
+def test_constants_and_the_tests_own_variables_keep_the_verdict(capsys):
     calls = []
 
     async def workload(cluster):
@@ -114,7 +118,7 @@ def test_constants_and_the_tests_own_variables_get_no_notice(capsys):
     assert capsys.readouterr().err == ""
 
 
-def test_a_check_that_follows_the_advice_gets_no_notice(capsys):
+def test_a_check_that_follows_the_advice_holds(capsys):
     assert search(send, reads_the_nodes_attributes, services=[Mail], faults="none")
     assert capsys.readouterr().err == ""
 
@@ -143,16 +147,15 @@ class Shop:
 """
 
 
-def test_a_modules_changes_count_but_not_the_values_that_each_import_computes(tmp_path, monkeypatch, capsys):
+def test_a_modules_changes_count_but_not_the_values_that_each_import_computes(tmp_path, monkeypatch):
     (tmp_path / "noticed_shop.py").write_text(SHOP, encoding="utf-8")
     monkeypatch.syspath_prepend(tmp_path)
     shop = importlib.import_module("noticed_shop")
 
     async def check(cluster):
-        print(shop.STARTED, shop.SETTINGS, shop.stock, shop.opened, shop.first)
+        assert [shop.STARTED, shop.SETTINGS, shop.stock, shop.opened, shop.first]
 
-    assert search(send, check, services=[shop.Shop], faults="none")
-    assert "the test uses first, opened, stock, but" in capsys.readouterr().err
+    assert "the test reads first, opened, stock, but" in search(send, check, services=[shop.Shop], faults="none").reason
 
 
 class ClosedShelf(Mapping):
@@ -189,7 +192,7 @@ def holder(name, value):
 
 
 @pytest.mark.parametrize("value", [ClosedShelf(), Tariff(), [float("nan")]], ids=["mapping", "cache", "nan"])
-def test_unusual_values_cause_no_error_and_no_notice(value, capsys):
+def test_unusual_values_cause_no_error_and_keep_the_verdict(value, capsys):
     proxy = UnboundProxy()
 
     async def check(cluster):
@@ -200,7 +203,7 @@ def test_unusual_values_cause_no_error_and_no_notice(value, capsys):
 
 
 @pytest.mark.parametrize("argument", ["check", "always"])
-def test_a_protocols_variable_gets_the_notice_too(argument, capsys):
+def test_a_protocols_variable_counts_too(argument):
     outbox = []  # It shadows a global variable.
 
     class Listener:
@@ -215,12 +218,12 @@ def test_a_protocols_variable_gets_the_notice_too(argument, capsys):
         assert not outbox
 
     properties = {"check": check} if argument == "check" else {"always": lambda nodes: not outbox}
-    gs.search_faults(Listener, workload, nodes=1, faults="none", seeds=1, **properties)
-    assert "the test uses outbox, but" in capsys.readouterr().err
+    found = gs.search_faults(Listener, workload, nodes=1, faults="none", seeds=1, **properties)
+    assert "the test reads outbox, but" in found.reason
 
 
 @pytest.mark.parametrize("argument", ["nodes", "others", "specification"])
-def test_the_notice_covers_every_argument_that_gives_a_class(argument, capsys):
+def test_the_variables_of_every_argument_that_gives_a_class_count(argument):
     outbox = []
 
     class Idle:
@@ -241,8 +244,7 @@ def test_the_notice_covers_every_argument_that_gives_a_class(argument, capsys):
         "others": (Idle, {"nodes": 2, "others": {"n2": Listener}}),
         "specification": (gs.Specification(Idle, nodes=2, others={"n2": Listener}), {}),
     }[argument]
-    gs.search_faults(system, workload, faults="none", seeds=1, **options)
-    assert "the test uses outbox, but" in capsys.readouterr().err
+    assert "the test reads outbox, but" in gs.search_faults(system, workload, faults="none", seeds=1, **options).reason
 
 
 async def hold(cluster):
@@ -258,9 +260,9 @@ async def fail(cluster):
     ("workload", "options", "count"),
     [(hold, {}, 1), (hold, {"expiry": True}, 0), (hold, {"check": fail}, 0), (lambda cluster: cluster.sleep(1), {}, 0)],
 )
-def test_only_a_search_that_holds_after_a_lease_advises_expiry(workload, options, count, capsys):
-    search(workload, faults="none", seeds=2, **options)
-    assert capsys.readouterr().err.count("Pass expiry=True") == count
+def test_only_a_search_that_holds_after_a_lease_says_that_it_left_out_expiry(workload, options, count):
+    found = search(workload, faults="none", seeds=2, **options)
+    assert found.summary.count("Not tried: expired leases (pass expiry=True)") == count
 
 
 def reader(how):

@@ -24,13 +24,15 @@ async def write(cluster, key, value, after_s=0):
 
 
 @pytest.mark.parametrize(("key", "other"), [("a", "a"), ("a", "b"), ("/a", "/a"), ("/a", "/b"), ("/a", "b")])
-def test_another_task_hurries_a_late_write_only_by_writing_the_same_key(key, other):
+@pytest.mark.parametrize("separate_clients", [True, False])
+def test_another_task_hurries_a_late_write_only_by_writing_its_key_on_its_connection(key, other, separate_clients):
     async def both(cluster):
         await asyncio.gather(write(cluster, key, "old"), write(cluster, other, "new", 0.5))
 
-    result = search(both, schedule=[fault("late", "write", "db.set" if key == "a" else "fs.write", lasting_s=3.0)])
+    late = fault("late", "write", "db.set" if key == "a" else "fs.write", lasting_s=3.0)
+    result = search(both, schedule=[late], separate_clients=separate_clients)
     sent, arrived = (row.time_s for row in result.story if row.fault)
-    assert arrived - sent == pytest.approx(0.5 if key == other else 3)
+    assert arrived - sent == pytest.approx(0.5 if key == other and not separate_clients else 3)
     assert repr(search(both, replay=result.token)) == repr(result)
     assert result.schedule[0].arguments["node"] == "client"
 

@@ -1,0 +1,197 @@
+"""A property that reads a variable of which only the nodes change their copies has tested nothing, in every engine."""
+
+import asyncio
+import logging
+
+import pytest
+
+import gostore as gs
+from gostore.core.errors import ConfigError
+
+inside = []
+entries = 0
+doubles = []
+LIMITS = {"holders": 1, "requests": 0}
+PEERS = ["n1", "n2"]
+stats = {}
+owners = {}
+log = logging.getLogger(__name__)
+
+
+class Monitor:
+    def __init__(self):
+        self.count = 0
+
+    def enter(self):
+        self.count += 1
+
+
+monitor = Monitor()
+
+
+class Door:
+    """Admits everyone, and records that outside its object."""
+
+    visitors = set()  # noqa: RUF012
+
+    async def on_request(self, request):
+        global entries  # noqa: PLW0603
+        entries += 1
+        monitor.enter()
+        self.visitors.add(self.me.name)
+        inside.append(self.me.name)
+        await self.me.sleep(0.1)
+        inside.remove(self.me.name)
+        return True
+
+
+def reads_a_list(nodes):
+    return len(inside) <= 1
+
+
+def reads_a_number(nodes):
+    return entries <= 1
+
+
+def reads_an_object(nodes):
+    return monitor.count <= 1
+
+
+def reads_a_class_attribute(nodes):
+    return len(Door.visitors) <= 1
+
+
+UNSEEN = {
+    reads_a_list: "inside",
+    reads_a_number: "entries",
+    reads_an_object: "monitor",
+    reads_a_class_attribute: "Door.visitors",
+}
+ASK = {"n1": ["enter"], "n2": ["enter"]}
+ENGINES = {
+    "explore": gs.explore,
+    "without simulations": lambda spec: gs.explore(spec, simulations=0),
+    "find_bugs": lambda spec: gs.find_bugs(spec, runs=5, jobs=1),
+    "search_faults": lambda spec: gs.search_faults(spec, seeds=1),
+}
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("invariant", UNSEEN)
+def test_a_search_is_inconclusive_and_names_the_variable(engine, invariant):
+    found = ENGINES[engine](gs.Specification(Door, 2, ask=ASK, always=invariant))
+    assert found.outcome == "inconclusive"
+    assert f"the test reads {UNSEEN[invariant]}, but" in found.reason
+
+
+@pytest.mark.parametrize("field", ["eventually", "sometimes"])
+def test_a_goal_that_cannot_see_the_nodes_changes_blames_no_program(field):
+    found = gs.explore(Door, 2, ask=ASK, **{field: lambda nodes: entries == 2})
+    assert (found.outcome, "reads entries" in found.reason) == ("inconclusive", True)
+
+
+def test_a_check_of_replies_counts_too():
+    found = gs.explore(Door, 2, ask=ASK, check=gs.check.replied(lambda history: entries <= 1))
+    assert "reads entries" in found.reason
+
+
+@pytest.mark.parametrize("invariant", UNSEEN)
+def test_always_raises(invariant):
+    with gs.simulate(Door, 2) as cluster:
+        cluster.always(invariant)
+        with pytest.raises(ConfigError, match=f"reads {UNSEEN[invariant]}"):
+            cluster.ask_sync("n1", "enter")
+
+
+@pytest.mark.parametrize("invariant", [reads_a_number, reads_an_object, reads_a_class_attribute])
+def test_a_check_of_the_present_state_is_inconclusive(invariant):
+    with gs.simulate(Door, 2) as cluster:
+        cluster.ask_sync("n1", "enter")
+        assert f"reads {UNSEEN[invariant]}" in gs.check(cluster, invariant).reason
+
+
+def test_a_change_in_one_rare_branch_of_a_search_counts():
+    class Receiver:
+        count = 0
+
+        def on_request(self, request):
+            self.me.send("n2", "hello")
+            return True
+
+        def on_message(self, sender, message):
+            if self.count == 1:
+                doubles.append(message)
+            self.count = min(self.count + 1, 2)
+
+    found = gs.explore(Receiver, 2, ask={"n1": ["go"]}, always=lambda nodes: not doubles, simulations=0)
+    assert "reads doubles" in found.reason
+
+
+def owner_of(key):
+    if key not in owners:
+        owners[key] = PEERS[len(key) % 2]
+    return owners[key]
+
+
+class Guarded:
+    """Only one node admits a client. It reads constants, counts for debugging, and fills a cache."""
+
+    is_inside = False
+
+    def on_request(self, request):
+        LIMITS["requests"] += 1
+        stats[request.kind] = stats.get(request.kind, 0) + 1
+        self.is_inside = self.me.name == owner_of("door") and LIMITS["holders"] > 0
+        if self.is_inside and self.me.name not in PEERS:
+            doubles.append(self.me.name)
+        return self.is_inside
+
+
+def reads_constants(nodes):
+    return sum(nodes[name].is_inside for name in PEERS if name in nodes) <= LIMITS["holders"]
+
+
+def counts_its_calls(nodes):
+    stats["checks"] = stats.get("checks", 0) + 1
+
+
+def displays_a_counter(nodes):
+    log.debug("so far: %s", stats)
+    assert len(nodes) <= 2, f"after {stats}"
+    return f"too many after {LIMITS['requests']}" if len(nodes) > 2 else None
+
+
+def shares_a_cache(nodes):
+    return all(name == owner_of("door") for name, node in nodes.items() if node.is_inside)
+
+
+def reads_what_no_node_has_changed(nodes):
+    return not doubles
+
+
+HARMLESS = [reads_constants, counts_its_calls, displays_a_counter, shares_a_cache, reads_what_no_node_has_changed]
+
+
+@pytest.mark.parametrize("invariant", HARMLESS)
+def test_constants_counters_and_caches_keep_the_verdict(invariant):
+    spec = gs.Specification(Guarded, 2, ask=ASK, always=invariant)
+    assert gs.explore(spec)
+    assert gs.search_faults(spec, seeds=1)
+    with gs.simulate(Guarded, 2) as cluster:
+        cluster.always(invariant)
+        cluster.ask_sync("n1", "enter")
+        assert gs.check(cluster, invariant)
+
+
+def test_a_workload_may_reset_and_print_the_nodes_counters():
+    async def workload(cluster):
+        stats.clear()
+        await asyncio.gather(cluster.ask("n1", "enter"), return_exceptions=True)
+        print(stats, LIMITS)
+
+    assert gs.search_faults(Guarded, workload, always=reads_constants, nodes=2, seeds=1)
+
+
+def test_a_violation_of_another_property_stands():
+    found = gs.explore(Door, 2, ask=ASK, check="lock", always=reads_a_list)
+    assert found.outcome == "violated"
