@@ -611,7 +611,8 @@ def play(
             nodes their own budgets, and the others none.
         crashes: How many crashes (power cuts) may occur, on all nodes together. A mapping such as ``{"a": 1, "b": 1}``
             gives these groups, roles or nodes their own budgets, and the others none. ``"tolerated"`` allows in each
-            group as many crashes as its class tolerates.
+            group as many crashes as its class tolerates. By default, a search has these crashes if a class declares
+            crash faults with ``gs.assumes``, and at least one if it declares crash-recovery. Pass 0 to leave them out.
         channels: The guarantee of the network. ``"lossy"`` channels may lose, duplicate and reorder messages; they are
             the default, unless the class assumes others. The alternatives are ``"reliable"`` (exactly once, in any
             order), ``"fifo"`` (also in order), ``"lossy-fifo"`` (in order, but with losses) and ``"synchronous"``

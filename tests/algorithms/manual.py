@@ -4,6 +4,7 @@ import gostore as gs
 from gostore.check.predicates import name_of
 from gostore.core.plural import plural
 from gostore.core.verdict import property_term
+from gostore.explore.declared_crashes import DeclaredCrashes, lacks_declared_crashes
 from gostore.problems.declaration import problem_of
 from gostore.problems.scenarios import problem_is_solved, problem_is_solved_in_time
 from gostore.protocol.assumptions import assumptions_of
@@ -28,9 +29,15 @@ def scenario_rows():
         yield f"**{family.TITLE}**", "", "", ""
         for entry in family.ENTRIES:
             for method in ("example", *entry.scenarios):
-                spec = getattr(entry.cls, method)()
+                spec = searched(entry, method)
                 gaps = "; ".join(blind_spots(entry, spec)) or "only what needs larger bounds"
                 yield f"`{entry.name}.{method}()`", checked(entry, method), "; ".join(properties(spec)), gaps
+
+
+def searched(entry, method):
+    """Return a scenario with the crashes that a search gives it."""
+    spec = getattr(entry.cls, method)()
+    return DeclaredCrashes(spec).spec if lacks_declared_crashes(spec) else spec
 
 
 def goal_field(spec):
@@ -50,7 +57,7 @@ def deadline_of(spec):
 
 
 def properties(spec):
-    names = [property_term(spec.check_name)] if spec.check is not None else []
+    names = [property_term(spec.checked_consistency if spec.check == "transactions" else spec.check_name)] if spec.check is not None else []
     names += spec.invariant_names
     for field, predicate in spec.single_predicates:
         goals = ", ".join(map(name_of, goals_in(predicate))) or name_of(predicate)
@@ -92,7 +99,7 @@ def assumed(entry):
 
 
 def checked(entry, method="example"):
-    spec = getattr(entry.cls, method)()
+    spec = searched(entry, method)
     bounds = [plural(len(spec.names), "node")]
     if requests := sum(map(len, (spec.ask or {}).values())):
         bounds.append(plural(requests, "request"))

@@ -228,3 +228,26 @@ def test_a_function_that_mentions_no_name_is_quoted():
         assert find_line(code, {}, 2) == (2, "assert False")
     finally:
         del linecache.cache["<a check>"]
+
+
+def test_a_token_whose_tasks_shared_a_connection_replays_so():
+    token = (
+        "gf1.eNqbxsA4sWVJYkl8McPy0rySzJz44tMOHAxgsKQ8vyhlZXJiTk58TmJJ6srEovTS3NS8kuLmFWmlecklmfl5S8uLMktSl4DULEtJ0itOLV"
+        "mWV5qblFrEeNqh3wFsyqSlQNHSgkUpSYcBC5Eq_Q"
+    )
+
+    async def three(cluster):
+        await asyncio.gather(write(cluster, "a", 1), write(cluster, "b", 2, 0.5), write(cluster, "a", 3, 1.0))
+
+    sent, arrived = (row.time_s for row in search(three, replay=token).story if row.fault)
+    assert arrived - sent == pytest.approx(1)
+
+
+def test_a_task_of_wait_for_is_no_other_client():
+    async def in_turn(cluster):
+        for value in ("old", "new"):
+            await asyncio.wait_for(write(cluster, "a", value), 10)
+
+    result = search(in_turn, schedule=[fault("late", "write", "db.set", lasting_s=3.0)])
+    sent, arrived = (row.time_s for row in result.story if row.fault)
+    assert arrived - sent < 1
