@@ -103,8 +103,7 @@ def plan_faults(
     # With a number as max_down, all crashes may fall into the group that can spare the fewest nodes.
     weakest = min(tolerant, key=lambda group: group.spare(deviant), default=None)
     spare = 0 if weakest is None else weakest.spare(deviant)
-    may_crash = spare or assumed.faults == "crash-recovery"  # A node that comes back is not faulty.
-    allowed = _kinds_beside_crashes(assumed) + (_CRASHES[assumed.faults] if may_crash else ())
+    allowed = _kinds_beside_crashes(assumed) + (_CRASHES[assumed.faults] if spare else ())
     if faults is None:
         faults = list(allowed)
     kinds = kinds_of(faults)

@@ -57,7 +57,11 @@ def deadline_of(spec):
 
 
 def properties(spec):
-    names = [property_term(spec.checked_consistency if spec.check == "transactions" else spec.check_name)] if spec.check is not None else []
+    names = (
+        [property_term(spec.checked_consistency if spec.check == "transactions" else spec.check_name)]
+        if spec.check is not None
+        else []
+    )
     names += spec.invariant_names
     for field, predicate in spec.single_predicates:
         goals = ", ".join(map(name_of, goals_in(predicate))) or name_of(predicate)

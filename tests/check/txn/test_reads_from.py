@@ -67,11 +67,11 @@ def test_anomalies_are_named(transactions: list[str], anomalies: list[str]) -> N
     assert [anomaly.name for anomaly in result.anomalies] == anomalies, result.text()
 
 
-def test_real_time_matters_only_if_asked() -> None:
+def test_real_time_matters_unless_it_is_left_out() -> None:
     for late in (["wx1", "rx_"], ["wx1", "wx2", "rx1"]):
         recorded = history(*late, together=False)
-        assert judge(recorded).fine
-        result = judge(recorded, strict=True)
+        assert judge(recorded, strict=False).fine
+        result = judge(recorded)
         assert [anomaly.name for anomaly in result.anomalies] == ["G-single-realtime"], result.text()
 
 
