@@ -148,11 +148,11 @@ def test_a_search_whose_check_reads_a_hosts_variable_is_inconclusive():
 
 
 def test_so_is_one_that_reads_a_module_which_the_hosts_import_anew(tmp_path, monkeypatch):
-    (tmp_path / "counting_host.py").write_text("starts = []\nasync def main():\n    starts.append(1)\n")
+    (tmp_path / "counting_host.py").write_text("lives = []\nasync def main():\n    lives.append(1)\n")
     monkeypatch.syspath_prepend(tmp_path)
     import counting_host
 
     async def check(cluster):
-        assert not counting_host.starts
+        assert not counting_host.lives
 
-    assert "reads starts" in gs.search_faults({"a": gs.Host("counting_host:main")}, wait, check, seeds=1).reason
+    assert "reads lives" in gs.search_faults({"a": gs.Host("counting_host:main")}, wait, check, seeds=1).reason
