@@ -117,7 +117,7 @@ class NodeGlobals:
     further code, so all variables of the test are watched.
     """
 
-    def __init__(self, test: Iterable[object], code: Collection[object], *, is_complete: bool = True) -> None:
+    def __init__(self, test: Iterable[Any], code: Collection[object], *, is_complete: bool = True) -> None:
         self._watched: dict[_Key, _Watched] = {}
         self._changed: dict[_Key, None] = {}
         self._copies: dict[type, dict[_Key, Variable]] = {}
