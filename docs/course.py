@@ -46,9 +46,17 @@ class Unit:
             return f"{self.minutes} minutes"
         return "1 hour" if hours == 1 else f"{hours} hours"
 
+    @property
+    def notebook(self) -> Path:
+        """The unit's notebook. That of a lab has the starter code."""
+        return self.file.with_name(f"{self.file.parent.name}.ipynb") if self.is_lab else self.file
+
     def link(self, source: Path, text: str = "") -> str:
-        """Return a Markdown link to this unit for the file ``source``. The default text is the title."""
-        return link_to(self.file, source, text or self.title)
+        """Return a Markdown link to this unit for the file ``source``. The default text is the title.
+
+        The contents lead to a lab's notebook, in which its work begins, and other files to its text.
+        """
+        return link_to(self.notebook if source == CONTENTS else self.file, source, text or self.title)
 
 
 @dataclass(frozen=True)

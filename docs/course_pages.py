@@ -74,6 +74,7 @@ def course_files() -> dict[Path, str]:
             header = _header(course, part, unit)
             following = _guide_links(unit) + _next_link(course, unit) + _tour_link(course, unit)
             if unit.is_lab:
+                header += f"\n\nWrite your solution in {link_to(unit.notebook, unit.file, 'the notebook of this lab')}."
                 files[unit.file] = _with_block(_with_block(_read(unit.file), "header", header), "next", following)
                 files[unit.file.with_name("lab.toml")] = _lab_settings(unit)
             else:

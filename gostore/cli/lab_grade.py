@@ -107,6 +107,8 @@ def lab_grade(
 ) -> None:  # fmt: skip
     """Grade FILES: notebooks, Python files, zip or tar archives, or folders of them.
 
+    Without FILES, it grades your own work: the notebook in the lab's folder.
+
     The exit status is 0 if all get full marks, 1 if not, and 2 for a usage error or a failure of the grader. After such
     a failure or Ctrl-C, the output files contain only the submissions that were graded.
     """
@@ -119,7 +121,8 @@ def lab_grade(
     entry = find_lab(folder, name)
     if schedules:
         entry = schedules_lab(entry)
-    _check_one(files, reference, program)
+    is_own_work = not _names_submission(files, reference, program)
+    files = (_own_notebook(entry),) if is_own_work else files
     if roster is None and (roster_columns or roster_encoding):
         raise BadRequest("--roster-column and --roster-encoding describe a roster; name it with --roster")
     if program is not None:
@@ -154,7 +157,7 @@ def lab_grade(
             own=student_seeds,
             told=_print_first_failure,
             draws=outputs.feedback is not None,
-            unconfined=trusted or reference,
+            unconfined=trusted or reference or is_own_work,
         )
     except KeyboardInterrupt:
         say(f"stopped: {len(records.rows())} of {len(submitters)} submissions are graded")
@@ -331,6 +334,18 @@ def _warn_not_counted(students: Sequence[StudentRecord]) -> None:
             say(f"{record.best.file} counts instead of {names}; if these are from different students, use --per-file")
 
 
+def _own_notebook(entry: Lab) -> Path:
+    """Return the lab's notebook in the current folder, or in the user's copy of the lab."""
+    from gostore.system.package_root import PACKAGE_ROOT
+
+    name = f"{entry.name}.ipynb"
+    for file in (Path(name), Path(entry.name, name), entry.folder / name):
+        if file.is_file() and not file.resolve().is_relative_to(PACKAGE_ROOT):
+            say(f"grading {file}")
+            return file
+    raise NotFound(f"there is no {name} here; name a FILE to grade, or pass --reference or --program")
+
+
 def _reference_of(entry: Lab) -> Path:
     from gostore.lab.labs import NO_SOLUTIONS
 
@@ -345,9 +360,12 @@ def _print_first_failure(failed: GradedCheck) -> None:
     say(f"{failed.title}: {failed.told[0]}\nRunning the remaining checks.")
 
 
-def _check_one(files: tuple[Path, ...], reference: bool, program: str | None) -> None:
-    if [bool(files), reference, program is not None].count(True) != 1:
-        raise BadRequest("name a FILE to grade, or pass --reference or --program")
+def _names_submission(files: tuple[Path, ...], reference: bool, program: str | None) -> bool:
+    """Return whether the command line says what to grade. Raises :class:`BadRequest` if it names several kinds."""
+    kinds = [bool(files), reference, program is not None].count(True)
+    if kinds > 1:
+        raise BadRequest("give only one of FILES, --reference and --program")
+    return bool(kinds)
 
 
 def _grade_program(entry: Lab, command: str, seed: int, seeds: int | None, trusted: bool) -> NoReturn:
@@ -377,7 +395,7 @@ def _show(row: Row) -> None:
     from gostore.lab import reports
 
     for outcome in row.grade.checks:
-        value = f"   ({outcome.value:g})" if outcome.value is not None else ""
+        value = f"   ({outcome.measurement})" if outcome.value is not None else ""
         click.echo(f"{_mark_of(outcome):4} {outcome.points}/{outcome.points_max}  {outcome.title}{value}")
         if outcome.told:
             click.echo("\n".join(f"     {line}" for line in reports.feedback(outcome).splitlines()))

@@ -86,6 +86,29 @@ def test_the_notebook_follows_the_class_and_leads_to_its_game(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("lab", find_labs(LABS), ids=lambda lab: lab.name)
+def test_the_notebook_is_one_click_away_and_stores_no_widgets(lab: Lab) -> None:
+    notebook = f"{lab.name}.ipynb"
+    assert f"](../labs/{lab.name}/{notebook})" in (LABS.parent / "notebooks" / "00_contents.ipynb").read_text("utf-8")
+    assert f"]({notebook})" in (lab.folder / "README.md").read_text(encoding="utf-8")
+    # JupyterLab would apply the style sheet of a stored widget to today's views, and so hide their buttons.
+    assert "widgets" not in json.loads((lab.folder / notebook).read_bytes())["metadata"]
+
+
+@pytest.mark.parametrize("folder", [LABS.parent, LABS / "03_vector_clocks"], ids=["project", "lab"])
+def test_the_command_of_the_text_runs_in_either_folder(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "`gostore lab grade 03`" in (LABS / "03_vector_clocks" / "README.md").read_text(encoding="utf-8")
+    monkeypatch.chdir(folder)
+    assert "0 of 11 points" in CliRunner().invoke(main, ["lab", "grade", "03", "--seeds", "1"]).output
+
+
+@pytest.mark.slow
+def test_an_error_on_real_nodes_quotes_only_the_students_line() -> None:
+    source = "class MyRing:\n    def __init__(self, *args): pass\n    def owners(self, key):\n        return [][0]\n"
+    (result,) = grade(load_lab(LABS, "01"), source, seeds=1, only=["a_real_cluster_runs_on_it"]).checks
+    assert result.message.endswith("MyRing: IndexError: list index out of range\n    line 4: return [][0]")
+
+
+@pytest.mark.parametrize("lab", find_labs(LABS), ids=lambda lab: lab.name)
 def test_there_are_enough_mistakes(lab: Lab) -> None:
     mistakes = load_module(lab.folder, "wrong").MISTAKES
     assert len(mistakes) >= 8

@@ -1,4 +1,4 @@
-"""Every lab's notebook runs without an error when a correct solution replaces its starter class.
+"""Every lab's notebook runs without an error, each cell twice, when a correct solution replaces its starter class.
 
 nbval runs the notebooks as they are shipped, with the starter.
 """
@@ -32,9 +32,10 @@ def errors_in_notebook(lab: Lab, solution: str) -> list[str]:
         cell.source, cell.outputs = FULL_GRADING.sub("", cell.source), []
     starter = next(cell for cell in cells if re.search(rf"^class {lab.class_name}\b", cell.source, re.MULTILINE))
     starter.source = solution
+    notebook.cells = cells = [nbformat.v4.new_code_cell(cell.source) for cell in cells for _ in range(2)]
     nbclient.execute(notebook, cwd=str(lab.folder), kernel_name="python3", timeout=CELL_TIMEOUT_S, allow_errors=True)
     return [
-        f"cell {notebook.cells.index(cell)}: {output.ename}: {output.evalue}"
+        f"cell {cells.index(cell) // 2}: {output.ename}: {output.evalue}"
         for cell in cells
         for output in cell.outputs
         if output.output_type == "error"

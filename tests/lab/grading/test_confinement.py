@@ -59,6 +59,12 @@ def test_a_student_grades_their_own_class_without_a_sandbox(five: Lab, loaded: l
     assert (result.points, result.remarks) == (4, ())
 
 
+def test_the_command_grades_the_students_own_notebook_without_a_sandbox(five: Lab, loaded: list[str]):
+    result = CliRunner().invoke(main, ["lab", "grade", "20", "--labs", str(five.folder.parent)])
+    assert "0 of 4 points" in result.output
+    assert loaded
+
+
 def test_a_program_does_not_start_until_it_is_trusted(tmp_path: Path):
     program = shlex.join([sys.executable, "-c", f"open({str(tmp_path / 'ran')!r}, 'w')"])
     refused = CliRunner().invoke(main, ["lab", "grade", "07", "--program", program])
