@@ -7,6 +7,7 @@ function show(model, element) {
     const button = make("button", { title: `A short run in which ${situation}, from which you can continue` }, "Show an example");
     button.disabled = !model.get("playable");
     button.addEventListener("click", () => {
+      if (!reachesKernel(model, element)) return;
       for (const other of buttons) other.disabled = true;
       gameArea.textContent = `Looking for a run in which ${situation} …`;
       model.send({ type: "make", row });

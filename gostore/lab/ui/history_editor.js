@@ -42,7 +42,7 @@ function show(model, element) {
     if (focused !== undefined) root.querySelector(`[data-focus="${focused}"]`)?.focus();
   };
   const set = (bars) => {
-    if (JSON.stringify(bars) === JSON.stringify(model.get("drawn"))) return;
+    if (JSON.stringify(bars) === JSON.stringify(model.get("drawn")) || !reachesKernel(model, element)) return;
     changed = true;
     model.set("drawn", bars);
     model.save_changes();

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 from abc import abstractmethod
 from dataclasses import replace
 from html import escape
@@ -145,12 +144,10 @@ class Debugger(DebuggerWidget):
         self._build()
         self.svg = diagram.svg()
         """The static diagram as an SVG document."""
-        # Derive the id from the content, so that the same run gives the same cell output.
-        place = hashlib.sha256(f"{len(self._document)} {self.svg}".encode()).hexdigest()[:16]
-        self._create_widget(place)
+        self._create_widget()
 
-    def _create_widget(self, place: str) -> None:
-        super().__init__(place=place, title=self._diagram.title, data=packed(self.document()))
+    def _create_widget(self) -> None:
+        super().__init__(title=self._diagram.title, data=packed(self.document()))
 
     def _build(self) -> None:
         self._document = Document(self._diagram.title)
@@ -246,7 +243,7 @@ class Debugger(DebuggerWidget):
         return without_formulas(image(stacked_svg(panels, words), words)) if panels else ""
 
     def stored_html(self) -> str:
-        """Return :meth:`still`. That of a simulated run is the same each time, so nbval can compare it."""
+        """Return :meth:`still`. That of a simulated run differs only in its id, so nbval can compare it."""
         html = super().stored_html() if self._run.is_real else self.still()
         if self._run.is_noted:
             NOTES.passages.append(("diagram", html))
@@ -262,5 +259,5 @@ class Debugger(DebuggerWidget):
 class DebuggerPage(Debugger):
     """A debugger that only gives its HTML page. It opens no widget, which marimo forbids after a click."""
 
-    def _create_widget(self, place: str) -> None:
+    def _create_widget(self) -> None:
         self.title = self._diagram.title

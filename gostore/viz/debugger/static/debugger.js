@@ -54,7 +54,7 @@ class Debugger {
         button("search-failure", "Find a counterexample", "Search the interleavings for a short violation", () => this.request({ type: "search" }, "Searching …")),
         button("again", "Restart", "Discard all steps that you chose, and start again", () => this.request({ type: "again" })),
         button("return", "Back to the run", "Stop choosing steps, and return to the recorded run", () => this.request({ type: "return" })),
-        button("save", "Save", "Save as one HTML file that works without the notebook", () => ((this.isSaving = true), this.say("Saving the HTML file …"), this.model.send({ type: "save" }))),
+        button("save", "Save", "Save as one HTML file that works without the notebook", () => reachesKernel(this.model, this.root) && ((this.isSaving = true), this.say("Saving the HTML file …"), this.model.send({ type: "save" }))),
         button("full", "Full screen", "Use the whole screen (F)", () => (document.fullscreenElement ? document.exitFullscreen() : this.root.requestFullscreen())),
         button("help", "?", "Keys (?)", () => (this.help.hidden = !this.help.hidden))),
       make("div", { class: "gd-bar" },
@@ -108,6 +108,7 @@ class Debugger {
   }
 
   request(message, note) {
+    if (!reachesKernel(this.model, this.root)) return;
     this.pending++;
     if (message.type !== "analyse") this.wanted = message.type === "go" ? message.to : undefined;
     if (note) this.say(note);
@@ -351,7 +352,7 @@ class Debugger {
     if (!this.colors) return;
     const { trace, cursor, controls, found } = this;
     const [step, time] = [trace.rows.step[cursor], trace.rows.time[cursor]];
-    this.title.textContent = this.title.title = trace.title;
+    if (this.title.title !== trace.title) this.title.replaceChildren(...withCode((this.title.title = trace.title)));
     this.stepWord.textContent = step < 0 ? "After step" : "Step";
     this.stepInput.value = trace.stepAt(cursor);
     this.root.dataset.step = trace.game ? "" : trace.stepAt(cursor); // the live view follows this cursor

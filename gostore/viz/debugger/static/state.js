@@ -67,7 +67,7 @@ class Inspector {
     const [first, last] = this.rows;
     const parts = trace.marks.filter(([, row]) => first <= row && row <= last).map(([kind, , label]) => {
       const why = label === "Violation" ? (trace.violation ?? trace.title) : kind === "turning" ? trace.turning || "after this step, every interleaving violates the property" : "";
-      return make("p", { class: "gd-banner", "data-kind": kind }, make("b", {}, label), why && `: ${why}`);
+      return make("p", { class: "gd-banner", "data-kind": kind }, make("b", {}, label), ...withCode(why && `: ${why}`));
     });
     for (let row = first; row <= Math.min(last, first + 40); row++) {
       parts.push(make("p", { class: "gd-says" }, ...app.sentenceOf(row)));

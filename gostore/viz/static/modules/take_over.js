@@ -10,16 +10,15 @@ const ADVICE = "Click a node to crash it, or a message to drop it.";
 export class TakeOver {
   /**
    * @param {HTMLElement} root the player
-   * @param {(message: Message) => void} send
+   * @param {(message: Message) => boolean} send returns whether there is a kernel to answer
    * @param {() => { frame: number, film: string | undefined }} halt stops the film in its cell, and returns its place
    */
   constructor(root, send, halt) {
     this.root = root;
     this.isAsking = false;
     this.button = button("gs-take-over", LABEL, () => {
-      this.isAsking = true;
-      say(this.button, "Opening…");
-      send({ type: "take_over", ...halt() });
+      this.isAsking = send({ type: "take_over", ...halt() });
+      if (this.isAsking) say(this.button, "Opening…");
     });
     this.back = button("gs-back-to-film", "Back to the film", () => {
       this.close();

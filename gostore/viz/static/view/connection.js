@@ -75,11 +75,43 @@ function hasNoKernel(proxy) {
 
 // Return what the user can do about a lost connection, or "" if it is not known to be lost. Silence proves nothing,
 // because the kernel may be busy.
-function remedyIfDisconnected(proxy) {
+function remedyIfDisconnected(proxy, element) {
   const model = CONNECTIONS.get(proxy.get("place"))?.model;
   if (!model) return proxy.remedy ?? "";
   const kernel = model.comm?.kernel;
-  if (hasNoKernel(proxy) || kernel?.isDisposed || model.comm?.jsServicesComm?.isDisposed) return "The kernel has ended; run the cells again.";
+  if (hasNoKernel(proxy) || kernel?.isDisposed || model.comm?.jsServicesComm?.isDisposed) return `The kernel has ended; run the cells again, down to ${cellOf(element)}.`;
   if (kernel?.connectionStatus && kernel.connectionStatus !== "connected") return "Check that Jupyter is running, and reload the page.";
   return "";
+}
+
+// Name the cell whose output has `element`. A docked view is far from its cell, so that is named by its last line.
+function cellOf(element) {
+  const lines = element?.querySelector(".gs-away") && element.closest(".jp-Cell")?.querySelectorAll(".cm-line");
+  const last = [...(lines || [])].map((line) => line.textContent.trim()).findLast(Boolean);
+  return last ? `the one that ends with “${last}”` : "this one";
+}
+
+// Return whether the kernel can be asked. If not, say so at the top of `root`. `home` is the widget's output.
+function reachesKernel(proxy, root, home = root) {
+  const remedy = remedyIfDisconnected(proxy, home);
+  root.querySelector(":scope > .gs-disconnected")?.remove();
+  if (!remedy) return true;
+  const notice = Object.assign(document.createElement("p"), { className: "gs-disconnected", role: "alert", textContent: remedy });
+  notice.style = "flex: none; position: sticky; top: 0; z-index: 9; margin: 0; padding: 4px 10px; color: #000; background: #ffe2a8; font-weight: 600";
+  root.prepend(notice);
+  return false;
+}
+
+// Call `action` when the kernel restarts or is shut down.
+function onKernelEnd(proxy, action) {
+  const model = CONNECTIONS.get(proxy.get("place"))?.model;
+  const later = () => setTimeout(action); // the kernel disposes of its comms after these signals
+  model?.on("comm_live_update", later);
+  model?.comm?.kernel?.disposed?.connect(later);
+}
+
+// Return a model whose `send` first asks `mayAsk`. A report of what is in sight needs no answer, and is just dropped.
+function withGuardedSend(proxy, mayAsk) {
+  const send = (message) => (message.type === "sight" ? !remedyIfDisconnected(proxy) : mayAsk()) && (proxy.send(message), true);
+  return new Proxy({}, { get: (_, name) => (name === "send" ? send : typeof proxy[name] === "function" ? proxy[name].bind(proxy) : proxy[name]) });
 }

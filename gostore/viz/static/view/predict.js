@@ -23,6 +23,7 @@ function draw(model, element) {
       button.dataset.mark = right === i ? "right" : "chosen";
     }
     button.addEventListener("click", () => {
+      if (!reachesKernel(model, element)) return;
       for (const one of list.children) one.disabled = true;
       button.append(" …");
       model.send({ type: "choose", choice });
