@@ -6,6 +6,7 @@ import functools
 import re
 import sys
 from collections.abc import Callable
+from html import escape
 from typing import Any, Final, TypeVar
 
 _Shown = TypeVar("_Shown")
@@ -20,9 +21,19 @@ def volatile(markup: str) -> str:
     return f"<!--gostore-volatile-->{inner}<!--/gostore-volatile-->"
 
 
+def with_code(text: str) -> str:
+    """Return a text as HTML, with the parts in backticks as code."""
+    return re.sub(r"`([^`\n]+)`", r"<code>\1</code>", escape(text))
+
+
 def running_shell() -> Any:
     """Return the IPython shell of this process, or None. This does not import IPython."""
     return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+
+
+def running_request() -> dict[str, Any]:
+    """Return the Jupyter message that this kernel is handling, or an empty dictionary outside a kernel."""
+    return getattr(getattr(running_shell(), "kernel", None), "get_parent", dict)() or {}
 
 
 def is_cell_running() -> bool:

@@ -51,9 +51,9 @@ class PolicySource:
     """A user's class in the form sent to nodes: its name, and source code that includes its dependencies.
 
     The other fields let errors name the line that the user sees. ``prelude`` is the number of source lines before the
-    class, and ``first_line`` the line in the user's cell or file where the class begins. For source collected from
-    several notebook cells, ``places`` has one (source line, cell number or 0, line in that cell) for the start of each
-    excerpt.
+    class, and ``first_line`` the line in the user's cell or file where the class begins, or 0 for generated source. For
+    source collected from several notebook cells, ``places`` has one (source line, cell number or 0, line in that cell)
+    for the start of each excerpt.
     """
 
     name: str

@@ -146,7 +146,7 @@ def _check_with_sandbox(
         subject.withhold_points(mismatch, NOT_REPLAYABLE)
         return
     if answers and result.never:
-        raise Wrong(result.never, hint=UNANSWERED)
+        raise _never_answered(subject, spec, result.never)
     if milestone and not result.unidentified:
         _require(subject, milestone)
     _account_for_gaps(subject, spec, result)
@@ -273,7 +273,8 @@ def _continued_failure(result: Exploration, start: Any) -> Wrong:
         start.events.append(event)
     start.events.states = continued.states
     if result.kind is FailureKind.LIVENESS:
-        return Wrong(result.violation, time_s=max([start.sim.now, *(one.time_s for one in continued.events)]))
+        end_s = max([start.sim.now, *(one.time_s for one in continued.events)])
+        return Wrong(result.violation, time_s=end_s, about=start.events.recent(1))
     point = result.turning_point(max_states=FUTURES_MAX, limit_s=UNLIMITED_S)
     return Wrong(
         f"{result.violation}, {plural(len(result.steps), 'step')} later", time_s=continued.about[-1].time_s,
@@ -288,17 +289,19 @@ def _replayed_failure(subject: ProtocolSubject, spec: Specification, result: Exp
     subject.searched = spec, str(result.token)
     subject.clusters.append(replay.cluster)
     if result.kind is FailureKind.LIVENESS:
-        return Wrong(result.violation, time_s=replay.cluster.sim.now)
+        return Wrong(result.violation, time_s=replay.cluster.sim.now, about=replay.cluster.events.recent(1))
     point = replay.turning_point(max_states=FUTURES_MAX, limit_s=UNLIMITED_S)
     about = replay.about
     if not about and isinstance(spec.check, Replied):  # a function names no facts, but it failed at the latest reply
         answered = [operation for operation in replay.cluster.history if operation.known]
         about = tuple(sorted(answered, key=lambda operation: operation.returned_s or 0.0)[-1:])
     hint = UNANSWERED if result.kind is FailureKind.DEADLOCK else ""
-    return Wrong(
+    wrong = Wrong(
         text, time_s=replay.cluster.sim.now, hint=hint, about=about,
         late=_describe_point(point), too_late=replay.event_of(point.marked_step or 0),
     )  # fmt: skip
+    wrong.is_found_by_checker = True
+    return wrong
 
 
 def _describe_point(point: TurningPoint) -> str:
@@ -317,6 +320,15 @@ def _table_of_steps(result: Exploration) -> str:
         for report in result.trace.log.reports
     ]
     return table_of(rows_of(reports))
+
+
+def _never_answered(subject: ProtocolSubject, spec: Specification, text: str) -> Wrong:
+    """Return the failure that no execution answers a request. It has no counterexample, because any run shows it."""
+    wrong = Wrong(text, hint=UNANSWERED)
+    if subject.minimizes:
+        kinds = _ask_all(subject, spec)
+        wrong.about = tuple(operation for operation in subject.clusters[-1].history if operation.kind in kinds)[:1]
+    return wrong
 
 
 def _ask_all(subject: ProtocolSubject, spec: Specification) -> list[str]:

@@ -56,6 +56,8 @@ class GradedCheck(Verdict):
     """What the nodes lost in the restarts before the failure, or an empty string."""
     exception: str = field(default="", compare=False)
     """The callback, the error and the line, if the failure is an exception of the student's class."""
+    metric: str = field(default="", compare=False)
+    """What ``value`` means, such as ``"messages per entry"``."""
 
     def __post_init__(self) -> None:
         if not self.title:
@@ -65,6 +67,14 @@ class GradedCheck(Verdict):
     def outcome(self) -> CheckOutcome:
         """One of "holds", "violated" and "inconclusive"."""
         return outcome_of(self.message and not self.reason, self.reason)
+
+    @property
+    def measurement(self) -> str:
+        """The ``value`` with its meaning, such as "8 messages per entry", or an empty string if there is none."""
+        if self.value is None:
+            return ""
+        number = f"{self.value:,.0f}" if abs(self.value) >= 100 else f"{self.value:.3g}"
+        return f"{number} {self.metric}" if self.metric else f"measured: {number}"
 
     @property
     def violation(self) -> str:

@@ -138,7 +138,8 @@ class GameJournal(StepEvents):
                 last = {event.node: event for event in self.events}
                 return now.wrong, [last[name] for name in game.guilty() if name in last] or self.latest[-1:]
             case "waits":
-                return now.wrong, [event for one in self._open.values() if (event := self._event_of(one))]
+                requests = [event for one in self._open.values() if (event := self._event_of(one))]
+                return now.wrong, [*requests, *self.latest[-1:]]  # the property fails in the stuck state
         return now.wrong, self.latest[-1:]
 
     def _event_of(self, fact: Any) -> Event | None:

@@ -170,6 +170,7 @@ def growing_cluster(ring, rng):
 @check(
     points=2,
     title="A join moves keys only to the new node",
+    metric="of the keys move",
     hint="Only keys that the new node takes over may move. Does a token's position depend on the number of nodes?",
     directed=growing_cluster,
 )
@@ -233,6 +234,7 @@ def every_node_owns_something(ring, rng):
 @check(
     points=1,
     title="The load is balanced",
+    metric="relative standard deviation",
     hint="Even shares need many tokens per node, and a hash range so large that tokens rarely collide.",
 )
 def virtual_nodes_even_the_load(ring, rng):

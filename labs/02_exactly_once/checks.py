@@ -525,6 +525,7 @@ def rests(post, rng, loss, hint="", texts=10):
 @check(
     points=1,
     title="A text costs at most two messages",
+    metric="messages per text",
     hint="Without loss, a text needs one message and one acknowledgement. What else do you send?",
     once=True,
     starter_passes=True,

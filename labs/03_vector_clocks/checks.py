@@ -372,6 +372,7 @@ def stays_small(clock):
 @check(
     points=1,
     title="A timestamp has at most one number per node",
+    metric="numbers per timestamp",
     hint="One counter per node is enough: the latest event of a node stands for all its earlier events.",
     once=True,
     starter_passes=True,

@@ -445,6 +445,7 @@ def busy(rumour, rng):
 @check(
     points=1,
     title="Fewer than 30 messages per text",
+    metric="messages per text",
     hint="Forwarding to every peer costs n * (n - 1) messages. Send to a few peers only.",
     once=True,
 )
@@ -470,6 +471,7 @@ def fewer_than_30_messages_per_text(rumour, rng):
 @check(
     points=1,
     title="Fewer than 20 messages per text",
+    metric="messages per text",
     hint="Several texts spread at the same time. Batch them into one message.",
     once=True,
 )
@@ -504,6 +506,7 @@ def known_texts_rest(rumour, rng):
 @check(
     points=1,
     title="At most 10,000 bytes per text",
+    metric="bytes per text",
     hint="How often does a node send each text? Compare summaries, and send only new or missing texts.",
     once=True,
 )
@@ -519,6 +522,7 @@ def bytes_per_message(rumour, rng):
 @check(
     points=1,
     title="Half of the nodes have a text within a second",
+    metric="seconds",
     hint="How long does a new text wait at each node before it is forwarded?",
     once=True,
 )

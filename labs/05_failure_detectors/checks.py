@@ -480,6 +480,7 @@ def rest(watch, rng):
 @check(
     points=1,
     title="The traffic per node does not grow with the cluster",
+    metric="bytes per node and second",
     hint="A node's message rate must not grow with the cluster. Probe a fixed number of peers per round.",
     once=True,
 )
@@ -501,6 +502,7 @@ def traffic_per_node(watch, rng):
 @check(
     points=1,
     title="The load is balanced",
+    metric="times the idlest node's bytes",
     hint="One node does most of the work. Spread the probes evenly over the nodes.",
     once=True,
     starter_passes=True,

@@ -478,6 +478,7 @@ def every_snapshot_is_right(bank, rng):
 @check(
     points=1,
     title="A snapshot needs few messages",
+    metric="messages per snapshot",
     hint="One marker per channel and one report per node are enough. What else do you send?",
     once=True,
     starter_passes=True,

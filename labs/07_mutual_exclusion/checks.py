@@ -23,7 +23,7 @@ LEFT = "A node has released the lock. Does it answer every request that it defer
 INSIDE = "A node that holds the lock must defer other requests until it releases it."
 EQUAL = "Two requests can have the same timestamp. Do all nodes break the tie in the same way?"
 WRAP = "This run has hundreds of lock requests and very late messages. Do your counters wrap around, or get reused?"
-BOTH = "Open the diagram. Which node granted both requests?"
+BOTH = "Open the diagram. Whose permissions did the second node need, and from which nodes had one arrived?"
 
 VISIT = ["enter", "leave"]
 SPECIFICATION = gs.Specification(nodes=3, ask={"n1": VISIT * 2, "n2": VISIT * 2, "n3": VISIT * 2}, check="lock")
@@ -399,6 +399,7 @@ def compete(turn_class, rng, nodes, total, earlier=0, inside_s=0.002):
 @check(
     points=1,
     title="An entry needs few messages",
+    metric="messages per entry",
     hint="Follow one entry in the diagram. One request and one reply per peer are enough.",
     once=True,
 )

@@ -673,6 +673,7 @@ def histories_are_linearizable(register, rng):
 @check(
     points=1,
     title="Few messages per operation",
+    metric="messages per operation",
     hint="Count the rounds in the diagram. How many does an operation need?",
     once=True,
 )

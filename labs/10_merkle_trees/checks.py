@@ -213,6 +213,7 @@ def measure(tree, mine, theirs, differences, enough, hint=""):
 @check(
     points=1,
     title="No difference costs at most 200 bytes",
+    metric="bytes",
     hint="If the replicas are equal, comparing the root digests is enough.",
     once=True,
 )
@@ -224,6 +225,7 @@ def bytes_for_no_difference(tree, rng):
 @check(
     points=1,
     title="One difference costs at most 5,000 bytes",
+    metric="bytes",
     hint="Descend only where digests differ. Are your leaves small, and chosen by a hash of the key?",
     once=True,
 )
@@ -240,6 +242,7 @@ def bytes_for_one_difference(tree, rng):
 @check(
     points=1,
     title="Ten differences cost at most 30,000 bytes",
+    metric="bytes",
     hint="Ten keys differ, so at most ten tree nodes differ on each level. Ask only for their children.",
     once=True,
 )
@@ -251,6 +254,7 @@ def bytes_for_ten_differences(tree, rng):
 @check(
     points=1,
     title="A hundred differences cost at most 150,000 bytes",
+    metric="bytes",
     hint="A hundred of 10,000 keys differ. How much do you send about the other keys?",
     once=True,
 )

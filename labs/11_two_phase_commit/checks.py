@@ -752,6 +752,7 @@ def calm(bank, rng, figure):
 @check(
     points=1,
     title="Few messages per transfer",
+    metric="messages per transfer",
     hint="Follow one transfer in the diagram. Who learns something new from each message?",
     once=True,
     starter_passes=True,
@@ -767,6 +768,7 @@ def messages_per_transfer(bank, rng):
 @check(
     points=1,
     title="Few saves per transfer",
+    metric="saves per transfer",
     hint="What would a crash lose without this save? If nothing, omit the save.",
     once=True,
     starter_passes=True,
@@ -782,6 +784,7 @@ def saves_per_transfer(bank, rng):
 @check(
     points=1,
     title="Participants unblock soon after the coordinator restarts",
+    metric="seconds in doubt",
     hint="The coordinator has restarted. How soon does n2 learn the outcome?",
     once=True,
     starter_passes=True,

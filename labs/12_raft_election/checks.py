@@ -32,8 +32,8 @@ TROUBLE = FaultModel(
 
 
 DEPOSED = "A leader learns of a later term. Does it become a follower that votes and times out again?"
-VOTED = "Open the diagram at this moment. Who voted for each of the two leaders?"
-TWO = "One term has two leaders, although no fault has occurred. Who voted for each of them?"
+VOTED = "Open the diagram at this moment. Which votes, if any, did each leader get?"
+TWO = "One term has two leaders, although no fault has occurred. Which votes, if any, did each get?"
 NOBODY = "No fault has occurred, and there is no leader. Who requested votes, and who granted them?"
 UNKNOWN = "No fault has occurred, and some nodes do not know the leader. How do they learn of it?"
 BELIEVED = "That node does not claim to lead this term. Which message made the other node report it as leader?"
@@ -820,6 +820,7 @@ def one_leader_per_term(leader, rng):
 @check(
     points=1,
     title="Few messages while idle",
+    metric="messages per second",
     hint="The cluster is idle. Which messages does it need, and how often?",
     once=True,
 )
@@ -843,6 +844,7 @@ def idle_messages_per_second(leader, rng):
 @check(
     points=1,
     title="Failover is fast",
+    metric="seconds without a leader",
     hint="Compare your election timeout with the interval between two heartbeats.",
     once=True,
 )

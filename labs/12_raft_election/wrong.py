@@ -33,7 +33,7 @@ MISTAKES = [
     Mistake(
         "the highest name that I see leads",
         "a_leader_within_three_seconds",
-        "One term has two leaders, although no fault has occurred. Who voted for each of them?",
+        "One term has two leaders, although no fault has occurred. Which votes, if any, did each get?",
         source=BULLY,
     ),
     Mistake(
@@ -156,7 +156,7 @@ MISTAKES = [
     Mistake(
         "answers before its vote is saved",
         "model_checking_finds_no_violation",
-        "Open the diagram at this moment. Who voted for each of the two leaders?",
+        "Open the diagram at this moment. Which votes, if any, did each leader get?",
         (
             "                self.set_term(term, sender)\n                self.me.send(sender, VoteGranted(term))\n",
             "                self.me.send(sender, VoteGranted(term))\n                self.set_term(term, sender)\n",
@@ -213,7 +213,7 @@ MISTAKES = [
     Mistake(
         "an old answer counts although the leader has called",
         "one_leader_per_term",
-        "Open the diagram at this moment. Who voted for each of the two leaders?",
+        "Open the diagram at this moment. Which votes, if any, did each leader get?",
         ("                self.leader = None  # a heartbeat may have arrived during the pre-vote\n", ""),
     ),
     Mistake(

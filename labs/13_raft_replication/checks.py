@@ -1008,6 +1008,7 @@ def all_logs_agree(log, rng):
 @check(
     points=1,
     title="Few messages per command",
+    metric="messages per command",
     stage=ROBUSTNESS,
     hint="Follow one command in the diagram. Which nodes must receive it, and which must reply?",
     once=True,
@@ -1033,6 +1034,7 @@ def messages_per_command(log, rng):
 @check(
     points=1,
     title="Few messages to catch up",
+    metric="messages",
     stage=ROBUSTNESS,
     hint="A follower lacks a hundred entries. Can one message carry several of them?",
     once=True,

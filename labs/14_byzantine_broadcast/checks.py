@@ -427,6 +427,7 @@ def agreement_under_random_attacks(say, rng):
 @check(
     points=1,
     title="Few messages per text",
+    metric="messages per text",
     hint="Follow one text in the diagram. How many messages must each node send for it?",
     once=True,
     starter_passes=True,

@@ -1236,6 +1236,7 @@ def exactly_once_under_random_faults(store, rng):
 @check(
     points=1,
     title="Few bytes per request",
+    metric="bytes per request",
     hint="Most followers lack only one entry. What do you send them?",
     once=True,
 )

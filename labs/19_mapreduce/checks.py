@@ -502,7 +502,7 @@ def tasks_run_in_parallel(solution, rng):
 
 
 @check(
-    points=1, title="Few calls are redundant", once=True,
+    points=1, title="Few calls are redundant", metric="calls per task", once=True,
     hint="No worker failed. Give each task to one worker, and repeat it only if it is overdue or the phase is ending.",
 )  # fmt: skip
 def few_calls_are_redundant(solution, rng):

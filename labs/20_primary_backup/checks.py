@@ -910,7 +910,13 @@ def no_stale_reads(cls, rng):
         play(cls, seed, view_service_crashes_as_it_replies, servers=2)
 
 
-@check(points=2, title="Operations involve only the client and two servers", hint=DELTA, once=True)
+@check(
+    points=2,
+    title="Operations involve only the client and two servers",
+    metric="messages per operation",
+    hint=DELTA,
+    once=True,
+)
 def only_two_servers_work(cls, rng):
     """The figure is the number of messages per operation."""
 

@@ -191,7 +191,7 @@ def decides_early(consensus, rng):
         run.check_deadline(len(run.crashed) + 2, EARLY)
 
 
-@check(points=1, title="A node sends one message per peer and round", hint=QUIET, once=True)
+@check(points=1, title="A node sends one message per peer and round", metric="messages", hint=QUIET, once=True)
 def one_message_per_round(consensus, rng):
     Run(consensus, rng, INPUTS, 3, chain(names(4), 2)).check_messages()
     return Run(consensus, rng, INPUTS, 3).check_messages()

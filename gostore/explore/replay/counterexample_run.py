@@ -225,7 +225,8 @@ class CounterexampleRun(SpecifiedRun):
         unanswered = tuple(operation for operation in self.cluster.history if not operation.finished)
         has_taken_all_steps = steps == len(self._token.steps)
         if self._token.kind == "waits" and has_taken_all_steps and unanswered:
-            self.fail("deadlock", self.spec.check_name, self._token.what, unanswered)
+            # The requests are the evidence. The property fails in the stuck state, which the last event stands for.
+            self.fail("deadlock", self.spec.check_name, self._token.what, (*unanswered, *self.cluster.events.recent(1)))
 
         if self.stalled is None or steps < self.stalled.stall.length:
             return

@@ -1,8 +1,7 @@
 """Minimizes the schedule of a failed episode by delta debugging, and tests which faults the failure needs.
 
 Every candidate is replayed on the student's class and judged by the lab, so a minimized run is a real failure. It
-counts only if it fails in the same way as the original, at the same place of the checks and with the same hint. For the
-student's diagram, another violation of safety from the same function counts too, because it often takes fewer steps.
+counts only if it fails in the same way as the original, at the same place of the checks and with the same hint.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from typing import Any, Final, NamedTuple, TypeGuard
 
 from gostore.lab.attacks import schedule as actions
 from gostore.lab.attacks.schedule import ActionSchedule, ScheduledAction
-from gostore.lab.checks import Inconclusive, Wrong
+from gostore.lab.checks import Inconclusive, Wrong, require
 
 PROMPT_S: Final = 0.002
 """The latency of the network without faults, with which a failure is compared."""
@@ -31,7 +30,7 @@ ACTIONS_PER_CALLBACK: Final = 4
 
 
 class Symptom(NamedTuple):
-    """The way in which a run has failed: the function that has raised, with the kind of failure, and the line."""
+    """The way in which a run has failed: the lab's function that has raised, the kind of failure, and the line."""
 
     origin: tuple[object, ...]
     line: int
@@ -52,7 +51,9 @@ class JudgedRun(NamedTuple):
             return Symptom((self.cluster.failures[0].callback,), self.cluster.failures[0].line)
         if self.wrong is None:
             return None
-        *_, (frame, line) = traceback.walk_tb(self.wrong.__traceback__)
+        # All properties that a lab passes to `require` raise in the same line, so its caller tells them apart.
+        places = traceback.walk_tb(self.wrong.__traceback__)
+        *_, (frame, line) = (place for place in places if place[0].f_code is not require.__code__)
         return Symptom((type(self.wrong), frame.f_code, self.wrong.hint), line)
 
     @property
@@ -237,13 +238,7 @@ class ScheduleMinimizer:
             chunk = min(chunk, count) // 2
 
     def _fails_alike(self, run: JudgedRun) -> bool:
-        symptom = run.symptom
-        if symptom is None or self._symptom is None:
-            return False
-        judges_only_safety = not (run.cluster.failures or actions.has_action(run.schedule, actions.CheckProgress))
-        if self._is_for_diagram and judges_only_safety:
-            return symptom.origin == self._symptom.origin
-        return symptom == self._symptom
+        return run.symptom is not None and run.symptom == self._symptom
 
     def _try(self, schedule: ActionSchedule) -> bool:
         if self._budget <= 0:

@@ -22,6 +22,8 @@ class FailedEpisode:
         self.runner = runner
         self.case = case
         self.run = run
+        self.keeps_symptom = False
+        """Whether only the same kind of failure may replace this one, as it must once a grade has named it."""
 
     def replay(self, schedule: ActionSchedule) -> JudgedRun:
         return self.runner.for_trials(self.run).replay(self.case, schedule)
@@ -40,7 +42,8 @@ class FailedEpisode:
         with ignoring_other_failures():
             run, _ = self.runner.for_trials(self.run).run(case)
             self.runner.protocol.clusters.pop()
-            if run.symptom == self.run.symptom or (run.is_violation and self.run.wrong is not None):
+            is_other_violation = run.is_violation and self.run.wrong is not None
+            if run.symptom == self.run.symptom or (is_other_violation and not self.keeps_symptom):
                 self.case = case
                 self.run = run
                 return True
@@ -53,21 +56,6 @@ class FailedEpisode:
         for tail in ((), (settling,), (calm, settling), (replace(calm, flushes=True), calm, settling)):
             if self.adopt(self.case._replace(plan=(*self.case.plan, *tail), ending=Ending.NONE)):
                 return True
-        return False
-
-    def find_unsafe(self, budget: float) -> bool:
-        """Search for a violation of safety. Unlike a lack of progress, it does not take until a deadline."""
-        runner = replace(self.runner.for_trials(self.run), ending=Ending.NONE)
-        rng = Random(self.case.seed)
-        searches = runner.systematic_episodes, runner.staged_episodes, runner.random_episodes
-        for search in searches:
-            with ignoring_other_failures():
-                for case, run in search(rng, budget / len(searches)):
-                    runner.protocol.clusters.pop()
-                    if run.is_violation:
-                        self.case = case
-                        self.run = run
-                        return True
         return False
 
     def find_shorter(self, budget: float) -> None:

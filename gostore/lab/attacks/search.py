@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import copy
-from itertools import chain
+from itertools import chain, pairwise
 from random import Random
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gostore.lab.attacks.case_runner import LONG_RUN, CaseRunner, EpisodeCase, Nodes
 from gostore.lab.attacks.minimizer import JudgedRun, ScheduleMinimizer
@@ -44,12 +44,6 @@ GRADING_BUDGET: Final = 5_000
 
 MINIMIZING_BUDGET: Final = 30_000
 """The most callbacks that are spent on minimizing a failure when the student opens it: 10 to 20 seconds."""
-
-READABLE_RUN: Final = 300
-"""If a lack of progress takes more callbacks, a violation of safety is sought to be shown instead."""
-
-SEARCH_BUDGET: Final = 9_000
-"""The callbacks of that search."""
 
 UNSAVED: Final = (
     "A node crashed at the instant at which it sent a message or a reply. Had it saved everything that this depends "
@@ -158,7 +152,12 @@ def _diagnose(failed: FailedEpisode, budget: float) -> JudgedRun:
         minimizer = ScheduleMinimizer(failed.run, failed.replay)
         minimizer.remove_faults(GRADING_BUDGET * protocol.attack_share)
         hint = _hint(failed.case, minimizer)
-        run = _minimize(failed, minimizer) if protocol.minimizes else minimizer.best
+        if protocol.minimizes:
+            faults = _kinds_of_faults(minimizer.best)
+            minimizer = _minimize(failed, minimizer)
+            if _kinds_of_faults(minimizer.best) != faults:  # the hint may name one that is gone
+                hint = _hint(failed.case, minimizer)
+        run = minimizer.best
     finally:
         protocol.shown = was_shown
     protocol.clusters[:] = [*earlier, run.cluster]
@@ -168,21 +167,47 @@ def _diagnose(failed: FailedEpisode, budget: float) -> JudgedRun:
     return run
 
 
-def _minimize(failed: FailedEpisode, minimizer: ScheduleMinimizer) -> JudgedRun:
-    """Return the run that a student sees. If possible, it ends before the check of progress, which cannot be cut."""
-    if has_action(minimizer.best.schedule, CheckProgress):
-        is_long = minimizer.best.cost > READABLE_RUN and minimizer.best.is_violation
-        if failed.steer_ending() or (is_long and failed.find_unsafe(SEARCH_BUDGET)):
-            failed.shrink()
-            minimizer = ScheduleMinimizer(failed.run, failed.replay)
+def _minimize(failed: FailedEpisode, minimizer: ScheduleMinimizer) -> ScheduleMinimizer:
+    """Find the run that a student sees. If possible, it ends before the check of progress, which cannot be cut."""
+    failed.keeps_symptom = True
+    if has_action(minimizer.best.schedule, CheckProgress) and failed.steer_ending():
+        failed.shrink()
+        minimizer = ScheduleMinimizer(failed.run, failed.replay)
     smallest = failed.runner.nodes[0]
     if failed.case.nodes is not smallest and minimizer.best.cost <= LONG_RUN:
         smaller = copy(failed)
-        if smaller.adopt(failed.case._replace(nodes=smallest)) and smaller.run.symptom == minimizer.best.symptom:
+        if smaller.adopt(failed.case._replace(nodes=smallest)):
             minimizer = ScheduleMinimizer(smaller.run, smaller.replay)
     if minimizer.best.cost <= LONG_RUN:
         minimizer.remove_steps(MINIMIZING_BUDGET)
-    return minimizer.best
+    return minimizer
+
+
+class _Faults(NamedTuple):
+    """Which of the faults that a hint can name are in a run."""
+
+    crashes: bool
+    restarts: bool
+    pauses: bool
+    has_copies: bool
+    stays_down: bool
+    is_loaded: bool
+    has_overlapping_requests: bool
+
+
+def _kinds_of_faults(run: JudgedRun) -> _Faults:
+    schedule = run.schedule
+    requests = sorted(run.cluster.history, key=lambda request: (request.argument["node"], request.invoked_s))
+    at_one_node = ((one, other) for one, other in pairwise(requests) if one.argument["node"] == other.argument["node"])
+    return _Faults(
+        has_action(schedule, CrashNode),
+        has_action(schedule, RestartNodes),
+        has_action(schedule, PauseNode),
+        any(isinstance(action, DeliverMessage) and action.is_copy for action in schedule),
+        any(isinstance(action, EndFaults) and action.down for action in schedule),
+        any(isinstance(action, CheckProgress) and action.loaded for action in schedule),
+        any(not one.known or other.invoked_s <= one.returned_s for one, other in at_one_node),
+    )
 
 
 def _hint(case: EpisodeCase, minimizer: ScheduleMinimizer) -> str:
@@ -192,17 +217,14 @@ def _hint(case: EpisodeCase, minimizer: ScheduleMinimizer) -> str:
     requests often only set the scene for each other, so a run with both gets both hints.
     """
     plan = case.plan
-    schedule = minimizer.best.schedule
+    crashes, restarts, pauses, has_copies, stays_down, is_loaded, overlaps = _kinds_of_faults(minimizer.best)
     wrong = minimizer.best.wrong
-    if any(isinstance(action, CheckProgress) and action.loaded for action in schedule):
+    if is_loaded:
         return LOADED
     if wrong is None or wrong.hint:
         return wrong.hint if wrong else ""
-    stays_down = any(isinstance(action, EndFaults) and action.down for action in schedule)
-    restarts = has_action(schedule, RestartNodes)
-    has_copies = any(isinstance(action, DeliverMessage) and action.is_copy for action in schedule)
     needs_network = minimizer.needs_network_faults()
-    is_concurrent = any(phase.concurrency > 1 or phase.stale_requests > 1 for phase in plan)
+    is_concurrent = overlaps and any(phase.concurrency > 1 or phase.stale_requests > 1 for phase in plan)
     hints = (
         (REPEATED, case.repeats_values),
         (WRAPPED, has_copies and any(phase.is_series for phase in plan)),
@@ -214,10 +236,10 @@ def _hint(case: EpisodeCase, minimizer: ScheduleMinimizer) -> str:
         (OVERTAKEN, needs_network and any(phase.resumes or phase.probes or phase.flushes for phase in plan)),
         (f"{RESTARTED} {CONCURRENT}", restarts and is_concurrent),
         (RESTARTED, restarts),
-        (STOPPED, has_action(schedule, CrashNode)),
+        (STOPPED, crashes),
         (CONCURRENT, is_concurrent),
         (LATE, needs_network and any(phase.hold or phase.release or phase.replays for phase in plan)),
-        (PAUSED, has_action(schedule, PauseNode)),
+        (PAUSED, pauses),
         (PARTITION, needs_network and any(phase.shape is not Shape.ALL for phase in plan)),
     )
     return next((hint for hint, applies in hints if applies), "")

@@ -10,6 +10,7 @@ from html import escape
 from pathlib import Path
 from typing import Final
 
+from gostore.core.notebook_markup import with_code
 from gostore.lab.gradebook.student_records import Row, StudentRecord, Submitter
 from gostore.lab.labs import Lab
 from gostore.lab.reports import feedback, glossary_pointer
@@ -140,5 +141,5 @@ def _failure_section(check: GradedCheck, row: Row) -> list[str]:
 
 def _table_row(check: GradedCheck) -> str:
     style = "lost" if check.missing else "kept"
-    text = f"<pre>{escape(feedback(check))}</pre>" if check.told else ""
+    text = f"<pre>{with_code(feedback(check))}</pre>" if check.told else ""
     return f'<tr class="{style}"><td>{check.points} of {check.points_max}</td><td>{escape(check.title)}{text}</td></tr>'

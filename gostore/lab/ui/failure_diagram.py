@@ -13,6 +13,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final
 
+from gostore.check.history import Operation
 from gostore.core.events import Event
 from gostore.core.plural import plural
 from gostore.lab.checks import Wrong
@@ -56,9 +57,19 @@ def draw_failure(cluster: Any, wrong: Wrong, *, is_excerpt: bool = False, **opti
         diagram = _draw_run(cluster, wrong, EXCERPT_ROWS_MAX if is_excerpt else WHOLE_ROWS_MAX, options)
     diagram = _with_states(cluster, diagram or cluster.explain(wrong.text, wrong.time_s, about=wrong.about, **options))
     diagram = replace(diagram, panels=_panels(cluster, diagram))
+    diagram.whole_run().unanswered = _unanswered_request(wrong, diagram)
     if "width_px" in options:
         return diagram
     return replace(diagram, width_px=min(width_for_labels(diagram), WIDTH_PX_MAX))
+
+
+def _unanswered_request(wrong: Wrong, diagram: SpaceTime) -> Event | None:
+    """Return the event of the request whose missing reply is the failure. A check names that request first."""
+    request = next(iter(wrong.about), None)
+    if wrong.is_found_by_checker or not isinstance(request, Operation) or request.known:
+        return None
+    events = (fact for fact in diagram.whole_run().facts if fact.kind == "request")
+    return next((event for event in events if event.data["operation"] == request.id), None)
 
 
 def failure_html(cluster: Any, wrong: Wrong) -> str:

@@ -7,22 +7,26 @@ const INCONCLUSIVE = "inconclusive";
 // Return the elements of a check's first line of feedback. An inconclusive outcome becomes a label.
 function summary(text) {
   const prefix = `${INCONCLUSIVE}: `;
-  if (!text.startsWith(prefix)) return [make("span", {}, text)];
+  if (!text.startsWith(prefix)) return [make("span", {}, ...withCode(text))];
   const title = "The check has not shown that the property holds, and has found no violation";
-  return [make("b", { class: "gs-outcome", title }, INCONCLUSIVE), " ", make("span", {}, text.slice(prefix.length))];
+  return [make("b", { class: "gs-outcome", title }, INCONCLUSIVE), " ", make("span", {}, ...withCode(text.slice(prefix.length)))];
+}
+
+function feedback([result, ...more]) {
+  return [...summary(result), ...more.map((part) => make("i", {}, ...withCode(part)))];
 }
 
 function show(model, element) {
   const root = make("div", { class: "gs-graded" }, make("p", {}, make("b", {}, model.get("head"))));
   const table = make("table", {});
-  const places = new Map(); // check name -> its buttons and the cell for its diagram
+  const places = new Map(); // check name -> its buttons, the cell for its diagram, and the function that writes its feedback
   for (const row of model.get("rows")) {
-    const [result, ...more] = row.told;
-    const told = make("td", {}, ...summary(result), ...more.map((part) => make("i", {}, part)));
+    const told = make("td", {}, ...feedback(row.told));
     if (row.call) {
       const place = make("td", { colspan: 3 });
       const buttons = new Map(); // type of request to the kernel -> its button
-      places.set(row.name, { buttons, place });
+      const tell = (lines) => told.replaceChildren(...feedback(lines?.length ? lines : row.told), ...buttons.values());
+      places.set(row.name, { buttons, place, tell });
       const open = [["see", "Show the failure", row.call]];
       if (model.get("plays")) open.push(["play", "Step through interactively", "Choose what happens next: from the start, or from a step of the recorded run"]);
       for (const [type, words, title] of open) {
@@ -31,7 +35,9 @@ function show(model, element) {
         buttons.set(type, button);
         button.addEventListener("click", () => {
           const hides = button.textContent === HIDE;
+          if (!hides && !reachesKernel(model, told)) return;
           place.replaceChildren();
+          tell();
           for (const other of buttons.values()) other.textContent = other.words;
           if (hides) return;
           for (const other of buttons.values()) other.disabled = true;
@@ -44,12 +50,13 @@ function show(model, element) {
     table.append(make("tr", { "data-passed": row.passed, "data-outcome": row.outcome }, make("td", {}, row.points), make("td", {}, row.words), told));
     if (row.call) table.append(make("tr", { class: "gs-shown" }, places.get(row.name).place));
   }
-  root.append(table, ...model.get("notes").map((note) => make("p", {}, note)));
+  root.append(table, ...model.get("notes").map((note) => make("p", {}, ...withCode(note))));
   element.replaceChildren(root);
   model.on("change:shown", () => {
-    const { check, what, html } = model.get("shown");
-    const { buttons, place } = places.get(check) ?? {};
+    const { check, what, html, told } = model.get("shown");
+    const { buttons, place, tell } = places.get(check) ?? {};
     if (!place) return;
+    tell(told); // a minimized run may have other nodes and values
     place.innerHTML = html; // trusted, like any other output of the kernel
     for (const button of buttons.values()) button.disabled = false;
     buttons.get(what).textContent = HIDE;

@@ -6,10 +6,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from html import escape
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import traitlets
 
+from gostore.core.notebook_markup import with_code
 from gostore.lab.grading.grader import GIVEN
 from gostore.lab.results import Grade, GradedCheck
 from gostore.viz.assets import build_widget_module
@@ -18,21 +19,24 @@ from gostore.viz.widget_base import FallbackWidget
 
 SAME: Final = "the same as above"
 
-Show = Callable[[GradedCheck], Any]
-"""A function that turns the run of a failed check into a diagram or a game."""
+
+class OpenedRun(NamedTuple):
+    """The debugger or game of a failed check, and the feedback on its run if that differs from the graded one."""
+
+    widget: Any
+    told: list[str]
 
 
 @dataclass(frozen=True, slots=True, repr=False, kw_only=True)
 class NotebookGrade(Grade):
     """A grade that displays itself as a table in a notebook.
 
-    ``show`` draws the run of a failed check, and ``play`` opens that run as an interactive game. ``call`` returns the
-    source of the corresponding ``show`` call, or an empty string if there is no run. ``more`` suggests what to do after
-    a full score.
+    ``open(check, is_game)`` opens the run of a failed check in the debugger or as a game. ``call`` returns the source
+    of the corresponding ``show`` call, or an empty string if there is no run. ``more`` suggests what to do after a full
+    score.
     """
 
-    show: Show = field(compare=False)
-    play: Show = field(compare=False)
+    open: Callable[[GradedCheck, bool], OpenedRun] = field(compare=False)
     call: Callable[[GradedCheck], str] = field(compare=False)
     more: str = ""
 
@@ -61,11 +65,10 @@ class NotebookGrade(Grade):
         above = None
         for check in self.checks:
             what = check.exception or check.message, check.hint  # ignore which node failed
-            metric = f" (metric: {check.value:g})" if check.value is not None else ""
             again = check.message not in ("", GIVEN) and what == above
-            figure = [f"metric: {check.value:g}"] if check.value is not None and not check.message else []
+            figure = [check.measurement] if check.value is not None and not check.message else []
             if check:
-                rows.append([f"passed{metric}"])
+                rows.append([f"passed ({check.measurement})" if figure else "passed"])
             elif again:
                 rows.append([SAME])
             else:
@@ -91,20 +94,22 @@ class Table(FallbackWidget):
     rows: Any = traitlets.List().tag(sync=True)
     notes: Any = traitlets.List(traitlets.Unicode()).tag(sync=True)
     shown = traitlets.Dict().tag(sync=True)
-    """The failure that was requested last, as ``{"check", "what", "html", "number"}``."""
+    """The failure that was requested last, as ``{"check", "what", "html", "told", "number"}``."""
     plays = traitlets.Bool().tag(sync=True)
     """Whether the front end can open a game inside the table."""
 
-    def __init__(self, grade: NotebookGrade) -> None:
+    def __init__(self, grade: NotebookGrade, opened: Mapping[str, list[str]] = {}) -> None:
+        """``opened`` has the feedback of the checks whose minimized runs stand beside the table, by their names."""
         self._grade = grade
         self._games: list[Any] = []
-        """The games opened so far. These references keep their widgets alive."""
+        """The debuggers and games opened so far. These references keep their widgets alive."""
         super().__init__(
             head=f"{grade.points} of {grade.points_max} points",
             rows=[
                 {
                     "name": check.name, "words": check.title, "points": f"{check.points} / {check.points_max}",
-                    "told": feedback, "call": "" if feedback == [SAME] else grade.way_to(check),
+                    "told": opened.get(check.name) or feedback,
+                    "call": "" if feedback == [SAME] else grade.way_to(check),
                     "passed": not check.missing, "outcome": check.outcome,
                 }
                 for check, feedback in zip(grade.checks, grade.rows(), strict=True)
@@ -121,21 +126,19 @@ class Table(FallbackWidget):
         if check is None:
             return
         try:
-            html = self._grade.show(check).debugger().still() if what == "see" else self._game(self._grade.play(check))
+            widget, told = self._grade.open(check, what == "play")
+            self._games.append(widget)
+            html = widget.still() if what == "see" else live(widget.place, "")
         except Exception as error:  # the student's class may raise anything
             html = f"<pre>{escape(str(error))}</pre>"
+            told = []
         number = self.shown.get("number", 0) + 1  # so that an identical reply still counts as a change
-        self.shown = {"check": check.name, "what": what, "html": html, "number": number}
-
-    def _game(self, game: Any) -> str:
-        """Return the placeholder HTML into which the page mounts the interactive widget ``game``, and keep it alive."""
-        self._games.append(game)
-        return live(game.place, "")
+        self.shown = {"check": check.name, "what": what, "html": html, "told": told, "number": number}
 
     def still(self) -> str:
         lines = []
         for row in self.rows:
-            result, *more = map(escape, row["told"])
+            result, *more = map(with_code, row["told"])
             feedback = "".join([result.replace("\n", "<br>"), *(f"<br><i>{part}</i>" for part in more)])
             call = f"<br><code>{escape(row['call'])}</code>" if row["call"] else ""
             cells = f"<td>{escape(row['points'])}</td><td>{escape(row['words'])}</td>"

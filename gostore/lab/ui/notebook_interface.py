@@ -7,19 +7,22 @@ from contextlib import closing
 from dataclasses import fields, replace
 from functools import partial
 from html import escape
+from itertools import chain
+from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Unpack, cast
 
+from gostore.check.history import Operation
 from gostore.core.errors import BadRequest, ErrorWithGlossary
 from gostore.core.notebook_markup import without_formulas
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.checks import Wrong
 from gostore.lab.class_under_test import Subject, subject_of
 from gostore.lab.grading.attribution import reference_subject
-from gostore.lab.grading.grader import grade, run_check, run_checks, seed_range, submitted_code
+from gostore.lab.grading.grader import failure, grade, run_check, run_checks, seed_range, submitted_code
 from gostore.lab.labs import Lab
 from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
-from gostore.lab.results import GradedCheck
+from gostore.lab.results import NOT_RUN, GradedCheck
 from gostore.lab.sandbox.client import ALONE
 from gostore.lab.submissions import file_named
 from gostore.lab.ui.saved_notebook import compare_with_saved, running_notebook
@@ -30,13 +33,15 @@ from gostore.usercode.runtime.silencing import quiet
 if TYPE_CHECKING:
     from gostore.check.result import MultilineText
     from gostore.lab.grading.break_it import Finding
-    from gostore.lab.ui.grade_table import NotebookGrade
+    from gostore.lab.ui.grade_table import NotebookGrade, OpenedRun
     from gostore.lab.ui.regrade_on_change import GradeWatcher
     from gostore.public_types import DiagramOptions, GameOrDebugger, SpaceTime
     from gostore.trace import Journal
 
 Solution = type | str | Path
 """A class, its source code, or the name of a notebook or Python file that defines it."""
+
+MINIMIZED: Final = "This is a smaller run with the same kind of failure. In the graded run:"
 
 STATES_MAX: Final = 5_000
 """The steps of an attack for which states are computed. A longer run is a livelock, whose states take minutes."""
@@ -58,14 +63,43 @@ def _keep_states(journal: Journal, *, is_minimized: bool) -> None:
         journal.states = lambda: history
 
 
+def _has_fact(cluster: Any, fact: Any) -> bool:
+    """Return whether an operation, a delivery or an event is of this cluster's run. Checkers copy operations."""
+    if isinstance(fact, Operation):
+        identify = attrgetter("id", "process", "kind", "invoked_s")
+        return identify(fact) in map(identify, cluster.history)
+    event = getattr(fact, "event", fact)
+    return any(event is other for other in cluster.events)
+
+
 def shown_cluster(subject: Subject, wrong: Wrong | None) -> Any:
-    """Return the cluster of a check that is worth a diagram, with its states: one whose node failed, or the last."""
-    cluster = next((cluster for cluster in subject.clusters if cluster.failures), subject.clusters[-1])
+    """Return the cluster of a check that is worth a diagram, with its states.
+
+    That is one whose node has failed, or else the last one that has the facts of the failure.
+    """
+    facts = () if wrong is None else wrong.about
+    with_facts = (cluster for cluster in reversed(subject.clusters) if all(_has_fact(cluster, fact) for fact in facts))
+    cluster = next(
+        chain((cluster for cluster in subject.clusters if cluster.failures), with_facts), subject.clusters[-1]
+    )
     is_minimized = cluster is subject.minimized
     _keep_states(cluster.events, is_minimized=is_minimized)
     if wrong is not None:
         wrong.is_minimized = is_minimized
     return cluster
+
+
+def _feedback_on(lab: Lab, failed: GradedCheck, wrong: Wrong | None) -> list[str]:
+    """Return the feedback on the run that is shown for a failed check, or ``[]`` if the check's own fits that run.
+
+    Raises :class:`BadRequest` if that run has passed.
+    """
+    if wrong is None:
+        raise BadRequest("the check passed when it ran again with the same seed")
+    shown = failure(lab.check(failed.name), wrong, failed.seed)
+    if shown.hint == NOT_RUN:
+        shown = replace(shown, hint=failed.hint)
+    return [] if shown.told == failed.told else [*shown.told, f"{MINIMIZED} {failed.message}"]
 
 
 def _as_written(solution: Solution, source: PolicySource) -> str:
@@ -169,6 +203,11 @@ class OpenLab:
         Raises:
             GraderError: The grader itself has failed.
         """
+        is_from_cell = isinstance(cls, type) and cls.__module__ == "__main__"
+        return self._grade(cls, seed, seeds, running_notebook() if is_from_cell else None)
+
+    def _grade(self, cls: Solution, seed: int, seeds: int | None, file: Path | None = None) -> NotebookGrade:
+        """Do the work of :meth:`grade`. ``file`` is the notebook with whose saved class ``cls`` is compared."""
         from gostore.lab.grading.student_game import has_game
         from gostore.lab.ui.grade_table import NotebookGrade
 
@@ -186,14 +225,13 @@ class OpenLab:
             remarks.append(f"{modules} will be missing when your class is graded: {ALONE}")
         if source.name != wanted:
             remarks.append(f"this class is named {source.name}; the one that you hand in must be named {wanted}")
-        elif isinstance(cls, type) and cls.__module__ == "__main__" and (file := running_notebook()):
+        elif file is not None:
             remarks += compare_with_saved(file, source, result, grade_own_work)
         return NotebookGrade(
             lab=result.lab,
             checks=tuple(self._drawable(check, cls) for check in result.checks),
             remarks=tuple(remarks),
-            show=lambda check: self.show(cls, check.name, check.seed),
-            play=lambda check: self.play(cls, check.name, check.seed),
+            open=partial(self._open, cls),
             call=lambda check: self._call(_as_written(cls, source), check.name, check.seed),
             more=f'Now expose planted bugs: gs.lab("{self.lab.number}").break_it()' if has_game(self.lab) else "",
         )
@@ -226,7 +264,8 @@ class OpenLab:
     def show(self, cls: Solution, check: str, seed: int = 1, **options: Unpack[DiagramOptions]) -> SpaceTime:
         """Return the space-time diagram of a check's run. If the check failed, it shows the events that led to that.
 
-        A failure that the adversary has found is minimized first, so its values may differ from those in the grade.
+        A failure that the adversary has found is minimized first, so it is of the same kind as in the grade, but
+        its nodes and values may differ. The title describes the run that is shown.
 
         Args:
             cls: Your class, or the name of a notebook or Python file that defines it.
@@ -237,10 +276,23 @@ class OpenLab:
                 ``title`` and ``width_px`` set the title and the width. :func:`gostore.viz.space_time` describes the
                 others.
         """
+        return self._draw(cls, *self._run(cls, check, seed, minimizes=True), **options)
+
+    def _open(self, cls: Solution, failed: GradedCheck, is_game: bool) -> OpenedRun:
+        """Run a failed check again, and return its debugger or its game, with the feedback that fits that run."""
+        from gostore.lab.ui.grade_table import OpenedRun
+        from gostore.lab.ui.play import open_run
+
+        run = self._run(cls, failed.name, failed.seed, minimizes=True)
+        told = _feedback_on(self.lab, failed, run[0])
+        return OpenedRun(
+            open_run(self.lab, self._source(cls), *run) if is_game else self._draw(cls, *run).debugger(), told
+        )
+
+    def _draw(self, cls: Solution, wrong: Wrong | None, cluster: Any, found: Any, **options: Any) -> SpaceTime:
         from gostore.lab.ui.failure_diagram import draw_failure
         from gostore.lab.ui.play import take_over
 
-        wrong, cluster, found = self._run(cls, check, seed, minimizes=True)
         options.setdefault("branch", partial(take_over, self.lab, self._source(cls), cluster, found))
         if wrong is None:
             return cast("SpaceTime", cluster.space_time(**options))
@@ -321,6 +373,6 @@ def redraw_failure(lab: Lab, file: Path, failed: GradedCheck) -> str:
     from gostore.lab.ui.failure_diagram import failure_html
 
     wrong, cluster, _ = OpenLab(lab)._run(file, failed.name, failed.seed, minimizes=True)
-    if wrong is None:
-        raise BadRequest("the check passed when it ran again with the same seed")
-    return failure_html(cluster, wrong)
+    told = "\n".join(_feedback_on(lab, failed, wrong))
+    assert wrong is not None
+    return (f"<pre>{escape(told)}</pre>" if told else "") + failure_html(cluster, wrong)

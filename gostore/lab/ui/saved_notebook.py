@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import ast
+import json
 import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
 
 from gostore.core.errors import GoStoreError
+from gostore.core.notebook_markup import running_request
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.results import Grade
 from gostore.lab.submissions import extract_class_source
@@ -16,13 +18,29 @@ from gostore.usercode.syntax_trees import parse, structure_of
 
 
 def running_notebook() -> Path | None:
-    """Return the file of this kernel's notebook, or None if neither Jupyter nor VS Code has named it."""
+    """Return the file of this kernel's notebook, or None if neither Jupyter nor VS Code has named it.
+
+    A kernel keeps the name with which it was started. After a renaming, the notebook is the one in the same folder that
+    has the running cell, and of several copies the one that was saved last.
+    """
     variables = vars(sys.modules["__main__"])
     name = variables.get("__vsc_ipynb_file__") or variables.get("__session__")
     if not isinstance(name, str) or not name.endswith(".ipynb"):
         return None
     # Some servers give the path from their own root. A kernel starts in its notebook's folder.
-    return Path(name if os.path.isabs(name) else os.path.basename(name))
+    file = Path(name if os.path.isabs(name) else os.path.basename(name))
+    cell = running_request().get("metadata", {}).get("cellId")
+    if file.exists() or not cell:
+        return file
+    renamed = (other for other in file.parent.glob("*.ipynb") if _has_cell(other, cell))
+    return max(renamed, key=os.path.getmtime, default=file)
+
+
+def _has_cell(file: Path, cell: str) -> bool:
+    try:
+        return any(one["id"] == cell for one in json.loads(file.read_bytes())["cells"])
+    except (OSError, ValueError, KeyError, TypeError):  # not a notebook that Jupyter has saved
+        return False
 
 
 def compare_with_saved(
@@ -32,6 +50,8 @@ def compare_with_saved(
 
     The file is graded only if it has the same class, but other code around it.
     """
+    if not file.exists():
+        return [f"{file.name} has been renamed or moved, so the saved class was not compared with this one"]
     try:
         saved = extract_class_source(file, source.name)
     except GoStoreError as error:

@@ -153,7 +153,7 @@ def describe_failure(error: BaseException, source: PolicySource) -> str:
     """Return a message, with the offending line, for an exception raised while loading or calling a user's class."""
     number, text = line_of(error, source)
     inner = line_below("", _line_in_module(error, source))
-    if not number:
+    if not number or not source.first_line:
         return f"{source.name}: {describe_user_error(error, source.source)}{inner}"
     text += inner
     location = source.place(number)

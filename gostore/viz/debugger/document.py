@@ -311,14 +311,17 @@ class Document:
 
     def _add_marks(self, run: Run, indexes: Sequence[int]) -> None:
         facts = sorted({max(indexes[run.row_of(event)], 0) for event in run.facts})
-        self.marks += [("fact", row, "Evidence") for row in facts[:-1]]
-        self.marks += [
-            ("violation", row, "Violation") if run.is_violation else ("event", row, "Event") for row in facts[-1:]
-        ]
-        if not facts:
+        turning = run.turning_row()
+        if facts:
+            marked = facts[-1] if run.unanswered is None else indexes[run.row_of(run.unanswered)]
+            if run.is_violation and turning is not None and marked < indexes[turning]:
+                marked = indexes[-1]  # The property could still hold after the facts, so it fails in the final state.
+            self.marks += [("fact", row, "Evidence") for row in facts if row != marked]
+            self.marks.append(("violation", marked, "Violation") if run.is_violation else ("event", marked, "Event"))
+        else:
             failures = (index for index, row in enumerate(run.rows) for e in row.events if e.kind == "node_failed")
             self.marks += [("violation", max(indexes[row], 0), "Exception") for row in islice(failures, 1)]
-        if (turning := run.turning_row()) is not None:
+        if turning is not None:
             self.marks.append(("turning", max(indexes[turning], 0), "Turning point"))
         self.marks += [("landmark", max(indexes[run.row_of(event)], 0), label) for event, label in run.landmarks]
         arrivals = {origin.value: origin.arrival for origin in run.origins if origin.is_certain}

@@ -6,8 +6,9 @@ earlier outputs are gone, so their debuggers are closed.
 
 from __future__ import annotations
 
-import sys
 from typing import Any, NamedTuple
+
+from gostore.core.notebook_markup import running_request
 
 
 class _Display(NamedTuple):
@@ -23,8 +24,7 @@ _displays: list[_Display] = []
 
 def open_debugger(diagram: Any) -> Any:
     """Return a new debugger for a diagram that is being displayed."""
-    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
-    request: dict[str, Any] = getattr(getattr(shell, "kernel", None), "get_parent", dict)() or {}
+    request = running_request()
     owner = request.get("content", {}).get("comm_id") or request.get("metadata", {}).get("cellId")
     execution = request.get("header", {}).get("msg_id")
     for earlier in _displays:

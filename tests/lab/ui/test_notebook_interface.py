@@ -14,7 +14,7 @@ from IPython.core.interactiveshell import InteractiveShell
 
 import gostore as gs
 from gostore.lab.ui.grade_table import SAME, NotebookGrade, Table
-from gostore.lab.ui.regrade_on_change import GradeWatcher
+from gostore.lab.ui.regrade_on_change import STOPPED, GradeWatcher
 from gostore.viz.spacetime.model import SpaceTime
 from tests.support.modules import load
 
@@ -97,7 +97,7 @@ def test_marks_are_a_table_with_a_way_to_each_failure() -> None:
     assert table.shown["check"] == failed[0].name
     assert "<img" in table.shown["html"]
     table._handle_custom_msg({"type": "play", "check": failed[0].name}, [])
-    assert f'data-view="{table._games[0].place}"' in table.shown["html"], "the game appears in the table"
+    assert f'data-view="{table._games[-1].place}"' in table.shown["html"], "the game appears in the table"
     assert "break_it" not in repr(marks)
 
 
@@ -128,10 +128,8 @@ class Turn:
 
 
 def test_marks_return_with_a_class_that_could_not_travel(monkeypatch: pytest.MonkeyPatch) -> None:
-    marks = NotebookGrade(
-        "07_mutual_exclusion", (), show=lambda check: None, play=lambda check: None, call=lambda check: ""
-    )
-    lab: Any = SimpleNamespace(lab=SimpleNamespace(name="none", seeds=1), grade=lambda cls, seeds: marks)
+    marks = NotebookGrade("07_mutual_exclusion", (), open=lambda check, is_game: None, call=lambda check: "")
+    lab: Any = SimpleNamespace(lab=SimpleNamespace(name="none", seeds=1), _grade=lambda cls, seed, seeds: marks)
     following = GradeWatcher(lab, Turn)
     with monkeypatch.context() as patch:
         patch.setattr(Turn, "handle", threading.Lock())
@@ -149,9 +147,6 @@ def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(InteractiveShell, "initialized", lambda: True)
     monkeypatch.setattr(InteractiveShell, "instance", lambda: shell)
     shown: list[str] = []
-    monkeypatch.setattr(
-        "gostore.viz.static_image.show", lambda data, place, *, update=False: shown.append(data["text/html"])
-    )
 
     def run_cell(name: str, text: str) -> None:
         path = tmp_path / f"{name}.py"
@@ -161,6 +156,7 @@ def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
 
     run_cell("half_right", POLITE_TO_ALL)
     following = gs.lab("07").watch(shell.user_ns["Turn"])
+    following.observe(lambda change: shown.append(change.new), "report")
     assert "both hold the lock" in repr(following)
     shell.events.trigger("post_run_cell", None)
     assert shown == []
@@ -169,4 +165,5 @@ def test_marks_follow_the_class(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     assert "13 of 13 points" in shown[0]
     following.close()
     run_cell("half_right_again", POLITE_TO_ALL)
-    assert len(shown) == 1
+    assert [STOPPED in report for report in shown] == [False, True]
+    assert "13 of 13 points" in shown[1]

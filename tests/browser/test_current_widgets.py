@@ -1,0 +1,184 @@
+"""In JupyterLab, a widget is current or says that it is not, and a lab's report shows the failure that it names."""
+
+from pathlib import Path
+
+import nbformat
+import pytest
+
+from tests.browser.test_a_lab_is_solved import WRITE
+from tests.browser.test_slow_loading import KINDS, OPEN, TEXT, WIDGETS, start
+from tests.lab.test_shown_failures import WITHOUT_TIE_BREAK
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+LABS = Path(__file__).parents[2] / "labs"
+REFERENCE = (LABS / "07_mutual_exclusion" / "reference.py").read_text(encoding="utf-8")
+RUDE = "class Turn:\n    def on_request(self, request):\n        request.reply()\n"
+REMEDY = "The kernel has ended; run the cells again, down to"
+
+CLICK = """
+const cell = jupyterapp.shell.currentWidget.content.widgets[arguments[0]].node;
+const output = cell.querySelectorAll(".jp-OutputArea-child:not(:has(.gostore-stand-in))")[arguments[1]];
+output?.scrollIntoView();
+const button = output?.querySelector(arguments[2]);
+const key = arguments[3];
+button?.dispatchEvent(key ? new KeyboardEvent("keydown", { key, bubbles: true }) : new MouseEvent("click"));
+return button ? output.textContent : "";
+"""
+
+
+@pytest.fixture
+def notebook(tools, lab, chromium):
+    def open_and_run(*cells):
+        chromium.set_window_size(1366, 768)
+        lab.write("current.ipynb", list(cells))
+        page = tools.Page(chromium, lab, "current.ipynb")
+        page.script("return jupyterapp.commands.execute('notebook:run-all-cells');")
+        return page
+
+    yield open_and_run
+    for session in lab.api("sessions"):
+        lab.end_kernel(session["kernel"]["id"])
+
+
+def run(tools, page, index):
+    page.script(
+        tools.CODE_CELLS + "notebook.activeCellIndex = arguments[0];"
+        "return jupyterapp.commands.execute('notebook:run-cell');",
+        index,
+    )
+
+
+def reload(page):
+    page.command("docmanager:save")
+    page.driver.refresh()
+    page.wait_idle()
+
+
+def restart(page):
+    page.script("return jupyterapp.shell.currentWidget.sessionContext.restartKernel()")
+
+
+def texts(page, query):
+    return page.script("return [...document.querySelectorAll(arguments[0])].map((one) => one.textContent)", query)
+
+
+def test_watch_goes_on_after_a_reload_and_says_when_it_has_stopped(tools, notebook):
+    page = notebook(REFERENCE, 'import gostore as gs\ngs.lab("07").watch(Turn)')
+    tools.wait_for("full marks", lambda: "13 of 13" in "".join(texts(page, ".gs-graded")))
+    assert "saved" not in page.output(1)
+    reload(page)
+    page.script(WRITE, 0, RUDE)
+    run(tools, page, 0)
+    tools.wait_for("no marks", lambda: "0 of 13" in "".join(texts(page, ".gs-graded")))
+    assert "no longer follows" not in page.output(1)
+    restart(page)
+    tools.wait_for("the remedy", lambda: REMEDY in "".join(texts(page, ".gs-disconnected")))
+    reload(page)
+    page.expect_output(1, "no longer follows")
+
+
+def test_the_opened_row_and_its_marks_describe_one_run(tools, lab, notebook, tmp_path):
+    starter = "gs.lab('02').lab.folder / '02_exactly_once.ipynb'"
+    page = notebook(
+        "import gostore as gs\n" + WITHOUT_TIE_BREAK, "gs.lab('07').grade(Turn, seeds=1)",
+        f"gs.lab('02').grade({starter}, seeds=1)",
+    )  # fmt: skip
+
+    def show(index, words):
+        row = f"//tr[contains(., {words!r})]//button[1]"
+        tools.wait_for(
+            "the row", lambda: [page.click(one) for one in page.cell(index).find_elements("xpath", f".{row}")[:1]]
+        )
+        tools.wait_for("the debugger", lambda: page.cell(index).find_elements("css selector", ".gd-banner"))
+        return page.cell(index).find_element("css selector", ".gd")
+
+    debugger = show(1, "can never be answered")
+    assert debugger.find_element("css selector", ".gd-title code").text == "enter"
+    chips = [
+        debugger.find_element("css selector", f"button[data-kind={kind}]").text for kind in ("violation", "turning")
+    ]
+    assert chips == ["Violation 8", "Turning point 5"]
+    page.driver.save_screenshot(str(tmp_path / "deadlock.png"))
+
+    title = show(2, "2 texts").find_element("css selector", ".gd-title").text
+    opened = page.cell(2).find_element("xpath", ".//tr[contains(., 'In the graded run')]")
+    assert title in opened.text.partition("In the graded run")[0]
+    page.click(opened)
+    page.driver.save_screenshot(str(tmp_path / "opened.png"))
+    opened.find_element("xpath", ".//button[.='Hide']").click()
+    assert "In the graded run" not in page.output(2)
+
+    page.command("docmanager:save")
+    page.script("return jupyterapp.shell.currentWidget.context.rename('renamed.ipynb')")
+    run(tools, page, 1)
+    page.expect_output(1, "of 13 points")
+    assert ".ipynb" not in page.output(1)
+    page.script(WRITE, 0, RUDE)
+    run(tools, page, 0)
+    run(tools, page, 1)
+    page.expect_output(1, "in the saved renamed.ipynb differs")
+
+
+def test_debuggers_that_look_alike_keep_their_own_classes(tools, notebook):
+    show = "gs.explore({}, 2, ask={{'n1': ['enter'], 'n2': ['enter']}}, check='lock').space_time()"
+    page = notebook(f"import gostore as gs\n{RUDE}{RUDE.replace('Turn', 'Copy')}", *map(show.format, ["Turn", "Copy"]))
+    tools.wait_for("two debuggers", lambda: len(page.find(".gd .gd-row")) and len(page.find(".gd")) == 2)
+    tools.wait_for("the button", lambda: page.script(CLICK, 1, 0, "[data-act=take-over]"))
+    tools.wait_for("the game", lambda: page.find(".gd[data-mode=game]"))
+    assert [one.get_attribute("data-mode") for one in page.find(".gd")] == ["game", "run"]
+    for index, name in enumerate(["Turn", "Copy"], 1):
+        page.click(page.cell(index).find_element("xpath", ".//button[.='Code']"))
+        page.expect_output(index, f"class {name}")
+
+
+BUTTONS = {
+    "store": ".gs-close-view", "box": ".gs-close-view", "protocol": ".gs-close-view", "film": ".gs-take-over",
+    "live graph": ".gs-close-view", "graph": ".gs-close-view", "game": "[data-act=save]", "question": "button",
+    "bars": "[data-focus]", "grade": "button", "situations": "button", "board": ".gs-close-view",
+    "debugger": "[data-act=take-over]",
+}  # fmt: skip
+
+
+def test_without_its_kernel_every_kind_says_which_cell_to_run(tools, notebook, tmp_path):
+    page = notebook(WIDGETS, OPEN.replace("block()", "display(cluster.space_time())").replace('change("alpha")', ""))
+    kinds = (*KINDS, "debugger")
+    assert set(kinds) == set(BUTTONS)
+
+    def wait_until_drawn():
+        for index, kind in enumerate(kinds):
+            tools.wait_for(f"the {kind}", lambda index=index: page.script(TEXT, index))
+
+    wait_until_drawn()
+    page.script(tools.CODE_CELLS + "for (const cell of cells) cell.model.trusted = true;")  # as an HBox needs
+    reload(page)
+    wait_until_drawn()
+    restart(page)
+    for index, kind in enumerate(kinds):
+        page.script("document.querySelectorAll('.gs-disconnected').forEach((notice) => notice.remove())")
+        answer = page.script(CLICK, 1, index, BUTTONS[kind], "ArrowRight" if kind == "bars" else "")
+        assert f"{REMEDY} this one" in answer, kind
+        assert "…" not in "".join(texts(page, ".gs-graded button, .gs-take-over, .gs-predict button, .gd-note")), kind
+        page.driver.save_screenshot(str(tmp_path / f"{kind}.png"))
+
+
+@pytest.mark.processes
+def test_the_ring_of_lab_01_says_that_its_cluster_has_stopped_and_can_be_closed(tools, notebook, tmp_path):
+    book = nbformat.read(LABS / "01_consistent_hashing" / "01_consistent_hashing.ipynb", as_version=4)
+    starter, launch, *_ = (cell.source for cell in book.cells if cell.cell_type == "code")
+    page = notebook(f"{starter}\n{launch}", "")
+    docked = ".gs-view[data-layout=beside]"
+    tools.wait_for("the dock", lambda: page.find(f"{docked} .gs-sketch svg"))
+    page.script(WRITE, 1, "await cluster.stop()")
+    start(tools, page, 1)
+    tools.wait_for("the status", lambda: texts(page, f"{docked} .gs-status") == ["stopped"])
+    page.driver.save_screenshot(str(tmp_path / "stopped.png"))
+    assert page.find(f"{docked} .gs-status")[0].is_displayed()
+    reload(page)
+    tools.wait_for("the dock again", lambda: page.find(f"{docked} .gs-sketch svg"))
+    page.driver.save_screenshot(str(tmp_path / "reloaded.png"))
+    page.find(f"{docked} .gs-close-view")[0].click()
+    tools.wait_for("the picture in its cell", lambda: not page.find(".gs-view"))
+    reload(page)
+    run(tools, page, 1)
+    assert not page.find(docked)
