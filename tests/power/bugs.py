@@ -143,7 +143,7 @@ def ack_before_sync() -> Any:
 @bug("storage.wal", "the torn tail of the log is not cut off, and new records follow it", dense("power_cut"))
 def torn_tail_stays() -> Any:
     async def end_tail(self: wal.Wal) -> None:
-        self._current.size = self._synced_size = self._current_file().size()
+        self._current.size = self._synced_size = self._filler_start = self._current_file().size()
         self._noted = True
 
     return patch.object(wal.Wal, "_end_tail", end_tail)

@@ -91,7 +91,7 @@ class LiveViewServer:
 
     async def __aenter__(self) -> Self:
         self._loop = asyncio.get_running_loop()
-        await add_subscription(self._source, SEEN)
+        await asyncio.to_thread(self._source.run, add_subscription(self._source, SEEN))  # on the cluster's own loop
         self._view = await asyncio.to_thread(
             PageController, self._source, self._publish, show_values=self._shows_values
         )

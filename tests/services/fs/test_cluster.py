@@ -179,7 +179,7 @@ def test_a_full_cluster_lives_and_can_delete() -> None:
         for size in (MIB // 2, MIB // 16, MIB // 128, 300):  # what is left after each would take some of the next
             with pytest.raises(Unavailable, match=r"the disk of n\d is full"):
                 await fill(size)
-            await cluster.wait_settled()  # what was stored of the last one is collected
+            await cluster.fs.collect()  # what was stored of the last one; a copy may be missing for lack of room
         assert len(await cluster.fs.list(f"/{MIB // 2}")) >= 5
         await cluster.fs.delete(f"/{MIB // 2}/0")
         await cluster.wait_settled()
