@@ -76,9 +76,12 @@ def _misfit(picture: Picture) -> float:
 def _pictures_in(book: dict[str, Any]) -> Iterator[Picture]:
     outputs = [output.get("data", {}) for cell in book["cells"] for output in cell.get("outputs", ())]
     for output in outputs:
-        if "image/png" in output:
+        if "image/png" in output and "image/svg+xml" not in output:
             png = base64.b64decode("".join(output["image/png"]))
             yield Picture(png, ".png", _ratio(*Image.open(io.BytesIO(png)).size))
+        elif "image/png" in output:  # a still
+            svg = "".join(output["image/svg+xml"]).encode()
+            yield Picture(svg, ".svg", _ratio(*_SVG_SIZE.search(svg).groups()))
         elif embedded := _EMBEDDED_SVG.search("".join(output.get("text/html", ""))):
             # Without its animation, a view's picture shows its last frame.
             svg = _ANIMATION.sub(b"", base64.b64decode(embedded[1]))

@@ -27,10 +27,16 @@ class LinkRule(Mapping[tuple[str, str], LinkFault]):
         self.nodes = nodes
         self._groups = groups
         self._joins = joins
+        self._unnamed = OTHERS
+
+    def put_new_nodes_with(self, neighbour: str) -> None:
+        """Let the nodes that the injector adds from now on be in the group of this one."""
+        self._groups = dict.fromkeys(self.nodes, self._unnamed) | dict(self._groups)
+        self._unnamed = self._groups.get(neighbour, self._unnamed)
 
     def group_of(self, node: str) -> int | None:
         """Return the group of a node, or None if the rule does not apply to it."""
-        return self._groups.get(node, OTHERS) if node in self.nodes else None
+        return self._groups.get(node, self._unnamed) if node in self.nodes else None
 
     def covers(self, source: str, target: str) -> bool:
         """Return whether the fault affects messages from ``source`` to ``target``."""
@@ -44,7 +50,7 @@ class LinkRule(Mapping[tuple[str, str], LinkFault]):
         """Yield the members of the sending and of the receiving group, for each pair of groups that the rule covers."""
         members: dict[int, list[str]] = {}
         for node in self.nodes:
-            members.setdefault(self._groups.get(node, OTHERS), []).append(node)
+            members.setdefault(self._groups.get(node, self._unnamed), []).append(node)
         for sending, receiving in product(members, repeat=2):
             if self._joins(sending, receiving):
                 yield members[sending], members[receiving]

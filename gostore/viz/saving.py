@@ -7,6 +7,7 @@ embeds its own TrueType fonts.
 
 from __future__ import annotations
 
+import io
 import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -29,6 +30,8 @@ KINDS: Final = (".pdf", ".png", ".svg")
 _IMAGE: Final = FileKind("a PDF, PNG or SVG file", rb"%PDF|\x89PNG|.*<svg")
 PX_PER_INCH: Final = 96
 PNG_DPI: Final = 2 * PX_PER_INCH
+NOTEBOOK_DPI: Final = 1.5 * PX_PER_INCH
+NOTEBOOK_COLORS: Final = 128
 SVG: Final = "{http://www.w3.org/2000/svg}"
 INHERITED: Final = ("fill", "stroke", "stroke-width", "font-size", "font-weight", "text-anchor")
 
@@ -53,6 +56,17 @@ def save(svg: str, path: str | Path) -> Path:
     refuse_without("matplotlib", f"A {path.suffix} file", f'use save("{path.stem}.svg") here')
     write_figure(figure_of(svg).savefig, path, dpi=PNG_DPI, facecolor=PAPER)
     return path
+
+
+def png_of(svg: str) -> tuple[bytes, int]:
+    """Return an SVG document as a PNG image that is small enough for a notebook, and the width at which to show it."""
+    from PIL import Image
+
+    figure = figure_of(svg)
+    drawn, packed = io.BytesIO(), io.BytesIO()
+    figure.savefig(drawn, format="png", dpi=NOTEBOOK_DPI, facecolor=PAPER, bbox_inches=figure.bbox_inches)
+    Image.open(drawn).convert("RGB").quantize(NOTEBOOK_COLORS, Image.Quantize.FASTOCTREE).save(packed, "png")
+    return packed.getvalue(), round(figure.get_figwidth() * PX_PER_INCH)
 
 
 def figure_of(svg: str, dpi: int = 100) -> Figure:

@@ -4,6 +4,11 @@ JupyterLab shows a widget only while its kernel is alive, and inline SVG only in
 HTML image, and so do notebook converters. In JupyterLab, the live view replaces the image on screen
 (``static/view/places.js``). Other front ends load a widget's model only when the widget itself is displayed, so they
 get the widget directly.
+
+JupyterLab's export to HTML sanitizes by default: it takes the HTML of an output whenever there is one, and prints its
+``img`` and ``details`` as text. A picture that never changes therefore has only SVG and PNG (:func:`picture_bundle`).
+A widget needs HTML, which alone can hold its placeholder, and its film in an untrusted notebook. A second output has
+its picture as SVG, and exactly one of the two is displayed (:func:`with_exported_copy`).
 """
 
 from __future__ import annotations
@@ -13,7 +18,9 @@ import os
 from html import escape
 from typing import Any, Final
 
-from gostore.core.notebook_markup import running_shell, without_formulas
+from gostore.core.notebook_markup import running_shell, volatile, without_formulas
+from gostore.system.browser import IN_TAB
+from gostore.viz.saving import png_of
 
 COLAB: Final = "COLAB_RELEASE_TAG"
 WIDGETS_ONLY: Final = ("VSCODE_", COLAB)
@@ -23,12 +30,37 @@ itself is displayed.
 VS Code sets different variables on the desktop, over SSH, in WSL and in containers, hence the prefix. A JupyterLab that
 is started from its terminal inherits them and gets the widget directly, which also works.
 """
+_UNEXPORTED: Final = "jp-FileSize-hidden"
+"""A class that does nothing but hide an element, also in nbconvert's page."""
+_HIDE_COPY: Final = (
+    "<style>.jp-OutputArea-child:has(.gostore-copied) + :has(> .jp-RenderedSVG),"  # JupyterLab and nbconvert
+    ".output:has(.gostore-copied) + img { display: none !important }</style>"  # MyST-NB
+)
 
 
 def image(svg: str, about: str) -> str:
     """Embed an SVG document in an HTML ``img`` element, with ``about`` as its alternative text."""
     data = base64.b64encode(svg.encode()).decode()
     return f'<img alt="{escape(about)}" style="max-width:100%" src="data:image/svg+xml;base64,{data}">'
+
+
+def picture_bundle(svg: str) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the data and metadata of a picture's output. An untrusted notebook shows no SVG, so it gets a PNG."""
+    if IN_TAB:  # It would have to download matplotlib.
+        return {"image/svg+xml": volatile(svg)}, {}
+    png, width_px = png_of(svg)
+    data = {"image/svg+xml": volatile(svg), "image/png": base64.b64encode(png).decode()}
+    return data, {"image/png": {"width": width_px}}
+
+
+def with_exported_copy(html: str) -> str:
+    """Wrap the HTML of an output that is followed by an output with only its picture as SVG.
+
+    Wherever this HTML is trusted, its style sheet hides that copy, and an untrusted notebook shows no SVG. A sanitized
+    export has neither that sheet nor inline styles, so it shows the copy, and its own rule for the class hides this.
+    """
+    start = f'<div class="{_UNEXPORTED} gostore-copied" style="display:block">{_HIDE_COPY}'
+    return volatile(start) + html + volatile("</div>")
 
 
 def live(place: str, body: str) -> str:

@@ -186,7 +186,7 @@ def test_a_board_is_operated_by_mouse_and_keyboard_and_rewinds(tools, chromium, 
             save_screenshot(chromium, "board_group")
             chromium.switch_to.active_element.send_keys("c")
             page.expect(".gs-story", "Network partition")
-            assert cluster.faults.active[0].arguments["groups"][1] == ["n4", "n5"]
+            assert cluster.faults.active[0].arguments["groups"][0] == ["n4", "n5"]
             page.click(".gs-clock-step")
             page.click(".gs-to-vertices")
             page.expect(".gs-sketch", "160 vertices")

@@ -23,7 +23,6 @@ from tests.support.sketch_oracle import NAME, NAMES, SHARE, check_words, is_shar
 TOKENS_PER_NODE = 32
 REPLICAS = 3
 BLUE = OKABE_ITO[0]
-LIGHT_BLUE = OKABE_ITO[4]
 SEVERAL = rf"{NAME} or {NAME}|one of \d+ nodes|zone \w+"
 WHO = rf"{SEVERAL}|{NAME}"
 
@@ -107,8 +106,7 @@ class Expected:
         elif self.joined:
             self.subjects = self.joined | left
             self.marked = [one for one in ranges if set(one.old) != set(one.new)]
-            first = [one for one in ranges if one.new[0] in self.joined]
-            self.colors = {BLUE: self.marked} if left else {BLUE: first, LIGHT_BLUE: self.marked}
+            self.colors = {BLUE: self.marked}
         else:
             self.subjects = {max(self.owned, key=self.owned.get)}
             self.marked = [one for one in ranges if one.new[0] in self.subjects]
@@ -126,7 +124,7 @@ def check_arcs(reading, expected):
     x = float(band.get("x")) + radius
     y = float(band.get("y")) + radius
     pixel = 1 / (math.tau * radius)
-    for color in (DROP, BLUE, LIGHT_BLUE):
+    for color in (DROP, BLUE):
         drawn = []
         for element in reading.elements:
             if element.tag == "path" and (element.get("stroke"), element.get("stroke-width")) == (color, "11"):
@@ -221,11 +219,7 @@ def check_ring(reading, now, before):
         rf"({NAMES}|\d+ nodes) (?:is|are) not on the ring": lambda who: (
             names_in(who) == away or who == f"{len(away)} nodes"
         ),
-        rf"({SHARE}) of (?:the ring has a new first owner|first copies move to ({WHO}))": lambda share, who: (
-            is_share(share, expected.share_where(lambda one: one.old[0] != one.new[0]))
-            and (not who or are_subjects(who))
-        ),
-        rf"({SHARE}) of the keys(?: get one on ({WHO}))?": lambda share, who: (
+        rf"({SHARE}) of the keys(?: get a copy on ({WHO}))?": lambda share, who: (
             is_share(share, marked) and (not who or are_subjects(who))
         ),
         rf"For ({SHARE}), that is more than one": lambda share: is_share(
@@ -233,9 +227,6 @@ def check_ring(reading, now, before):
         ),
         rf"For ({SHARE}), that is every copy": lambda share: is_share(
             share, expected.share_where(lambda one: count_lost(one) == len(one.old))
-        ),
-        rf"({SHARE}) of all copies": lambda share: is_share(
-            share, sum(expected.held[name] for name in expected.joined) / copies
         ),
         "All have got it": lambda: all(len(now.holders(chunk)) >= copies for _, chunk in now.rows.values()),
         "No other key moves": lambda: all(
@@ -246,7 +237,7 @@ def check_ring(reading, now, before):
             int(count) == copies and total in (None, f"{copies}00")
         ),
         rf"even share(?::| is) (\d+)/(\d+) = ({SHARE})": lambda part, whole, share: (
-            (int(part), int(whole)) == (len(expected.joined) or 1, len(expected.members))
+            (int(part), int(whole)) == (copies if expected.joined else 1, len(expected.members))
             and is_share(share, int(part) / int(whole))
         ),
         r"The ring has (\d+) arcs": lambda count: int(count) == TOKENS_PER_NODE * len(expected.members),

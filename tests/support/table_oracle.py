@@ -16,7 +16,7 @@ from itertools import pairwise
 import gostore as gs
 from gostore.viz.palette import DROP, INK, MUTED, ON_MARKER, PAPER
 from gostore.viz.svg_text import TROUBLE
-from tests.support.sketch_oracle import NAME, NAMES, check_words, names_in
+from tests.support.sketch_oracle import CHUNK_BYTES, NAME, NAMES, check_words, names_in
 
 PATH = r"[/…][\w/…]*"
 SUBJECT = rf"{PATH}|\d+ files"
@@ -50,6 +50,11 @@ def check_reads(cluster, now, claims, contents, short_s):
     async def try_read(name, node):
         try:
             async with asyncio.timeout(PATIENT_S if (name, node) in claims.can else short_s):
+                if name.startswith("/") and name not in contents:  # one chunk of several
+                    path, _, number = name.partition(" chunk ")
+                    start = (int(number) - 1) * CHUNK_BYTES
+                    part = await cluster.fs.read(path, start, CHUNK_BYTES, via=node)
+                    return part == contents[path][start : start + CHUNK_BYTES]
                 if name.startswith("/"):
                     return await cluster.fs.read(name, via=node) == contents[name]
                 return await cluster.db.get("probes", contents[name], via=node) == contents[name]
@@ -59,12 +64,12 @@ def check_reads(cluster, now, claims, contents, short_s):
     async def try_all():
         return await asyncio.gather(*(try_read(*pair) for pair in pairs))
 
-    everywhere = {(name, node) for name in (*now.files, *claims.counted) for node in now.members}
+    everywhere = {(name, node) for name in (*now.files, *now.rows, *claims.counted) for node in now.members}
     pairs = sorted(everywhere | claims.can | claims.cannot)
     done = {pair for pair, has_read in zip(pairs, cluster.run(try_all()), strict=True) if has_read}
     assert not claims.can - done, f"wrong side: promised, but failed: {sorted(claims.can - done)}"
     assert not claims.cannot & done, f"wrong side: denied, but succeeded: {sorted(claims.cannot & done)}"
-    readers = {name: {node for other, node in done if other == name} for name in contents}
+    readers = {name: {node for other, node in done if other == name} for name in (*contents, *now.rows)}
     for words, is_true in claims.tests.items():
         assert is_true(readers), f"wrong side: {words!r}, but the readers are {readers}"
     claims.counts.update({"promised reads": len(claims.can), "denied reads": len(claims.cannot)})
@@ -107,7 +112,7 @@ class Table:
             self.check_file(text)
         self.check_change()
         if not self.is_limited:
-            self.claims.can |= {(path, node) for path in self.now.files for node in self.now.members}
+            self.claims.can |= {(name, node) for name in (*self.now.files, *self.now.rows) for node in self.now.members}
             worst = self.now.greatest_lag()
             assert max(self.lags.values(), default=0) >= worst, f"wrong lag: {worst} is not drawn"
         folded = self.now.rows.keys() - self.shown
@@ -197,7 +202,7 @@ class Table:
                 assert source in self.before.stored_on(chunk) - self.stored[label], label
         held = len(self.holders[label])
         if self.is_limited:
-            self.claim(path, end)
+            self.claim(label, end)
         elif not (now.change and (path, end) == now.change[:2]):
             assert end == (f"{held} of {now.wanted}" if held <= now.wanted else str(held)), label
 
@@ -287,7 +292,7 @@ class Table:
     def read_words(self, folded):
         """Return the patterns of the sentences on reading. Each notes a test, which needs the reads' results."""
         now = self.now
-        folded_paths = [now.rows[label][0] for label in folded]
+        folded_paths = sorted(folded)
 
         def expect(subject, readers, *, is_open=False, paths=tuple(now.files)):
             count = int(subject.split()[0]) if subject[0].isdigit() else 1

@@ -7,7 +7,7 @@ from typing import Final, Protocol
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.graphs.gossip import GossipPicture
 from gostore.viz.graphs.replicas import ReplicasPicture
-from gostore.viz.graphs.ring import RingPicture
+from gostore.viz.graphs.ring import EmptyRingPicture, RingPicture
 from gostore.viz.graphs.scene import Scene
 from gostore.viz.graphs.sketch import Sketch
 from gostore.viz.graphs.suspicions import SuspicionsPicture
@@ -36,7 +36,7 @@ class Drawing(PaneDrawing, Protocol):
 def drawing_of(scene: Scene) -> Drawing:
     match scene.graph.graph["store_graph"]:
         case "ring":
-            return RingPicture(scene)
+            return RingPicture(scene) if scene.graph else EmptyRingPicture(scene)
         case "replicas":
             return ReplicasPicture(scene)
     if scene.rumour is None or len(scene.graph) == 1:

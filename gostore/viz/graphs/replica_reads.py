@@ -49,6 +49,10 @@ class ReadReport:
     def access(self, name: str) -> Access:
         return self._scene.access.get(name) or Access()
 
+    def access_of(self, row: Row) -> Access:
+        """Return the access of a row. A chunk may be readable although its file is not."""
+        return self._scene.chunk_access[row.name][row.part - 1] if row.part else self.access(row.name)
+
     def _find_blockers(self) -> list[Blocker]:
         """Return the shards that limit reads, the most harmful first."""
         directories: dict[int, set[str]] = {}
@@ -73,23 +77,23 @@ class ReadReport:
             for shard in sorted(paths, key=rank)
         ]
 
-    def read_via(self, name: str) -> list[str]:
+    def read_via(self, row: Row) -> list[str]:
         """Return the words for a row's readers, from the most explicit to the shortest."""
-        access = self.access(name)
+        access = self.access_of(row)
         if access.is_universal or not access.is_possible:
             return ["any node" if access.is_universal else "no node"]
         unsure = [f"perhaps {' '.join(in_order(access.unsure))}"] if 0 < len(access.unsure) <= NAMED_MAX else []
         if not access.readers:
             side = [f"{side_name(access.unsure)}?"] if self._is_side(access.unsure) else []
-            return [*unsure, *(f"{' '.join(in_order(access.unsure))}?" for _ in unsure), *side, "perhaps"]
+            return [*unsure, *(f"{'? '.join(in_order(access.unsure))}?" for _ in unsure), *side, "perhaps"]
         certain = list(self._names_for(access))
         if not access.unsure:
             return certain
         return [*(f"{certain[0]}, {words}" for words in unsure), *(f"{words} {MORE_NODES}" for words in certain)]
 
-    def count_limits(self, names: Sequence[str]) -> dict[str, int]:
-        """Count the rows with these names by what limits their reads."""
-        accesses = [self._troubled[name] for name in names if name in self._troubled]
+    def count_limits(self, rows: Sequence[Row]) -> dict[str, int]:
+        """Count these rows by what limits their reads."""
+        accesses = [access for access in map(self.access_of, rows) if not access.is_universal]
         partial = [access for access in accesses if access.readers]
         is_alike = len({(access.readers, access.unsure) for access in partial}) == 1 and not partial[0].unsure
         return {

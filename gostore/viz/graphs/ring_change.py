@@ -26,15 +26,14 @@ class RingChange:
     """Its ``kind`` is "loss" or "join" if only the copies of the ``subjects`` are concerned, "mixed", or "" at rest."""
 
     def __init__(self, scene: Scene, tokens: Sequence[Token]) -> None:
-        old = tokens_of(scene.before)
+        old = tokens_of(scene.before) or tokens  # After an outage, there is no earlier ring to compare with.
         self.shares = _shares_of(tokens, scene.cluster)
-        members = _shares_of(old, scene.earlier).keys()
+        members = _shares_of(old, scene.earlier if scene.before else scene.cluster).keys()
         self.joined = in_order(self.shares.keys() - members)
         self.left = in_order(members - self.shares.keys())
         self.failing = in_order(self.shares.keys() & outages(scene.cluster).keys())
         """The faulty nodes that are still on the ring."""
         stretches = _overlay(old, tokens) if old != tokens or self.failing else []
-        self.reowned = [one for one in stretches if one.old[0] != one.new[0]]
         moved = [one for one in stretches if set(one.old) != set(one.new)]
         self.gains: dict[str, float] = defaultdict(float)
         """The share of the keys of which each node has gained a copy, less that of which it has lost one."""
@@ -44,7 +43,7 @@ class RingChange:
         takers = {name for one in moved for name in one.new if name not in one.old}
         givers = {name for one in moved for name in one.old if name not in one.new}
         self.has_other_moves = bool(takers - set(self.joined)) and bool(givers - set(self.left))
-        self.kind = "mixed" if moved or self.reowned else ""
+        self.kind = "mixed" if moved else ""
         self.subjects = self.joined + self.left if self.kind else []
         self.marked = moved
         if self.failing or (moved and self.left and not self.joined and not self.has_other_moves):

@@ -88,15 +88,15 @@ def slow(*values):
 
 
 @pytest.mark.parametrize("nodes", [3, slow(2), slow(5), slow(12), slow(30)])
-def test_a_join_leads_with_its_share_beside_an_even_one_and_then_counts_copies(start, nodes):
+def test_a_join_states_the_share_of_its_bar_beside_an_even_one(start, nodes):
     ring = start(nodes)
     assert "owns the most" in ring.check()
     ring.cluster.add_node_sync()
     name = f"n{nodes + 1}"
     story = ring.check(1)
-    assert re.match(rf"{name} has joined, so \S+ % of the ring has a new first owner. ", story)
-    assert f"An even share is 1/{nodes + 1} = " in story
-    assert "Each key has 3 copies, so" in story
+    share = re.match(rf"{name} has joined, so (\S+ %) of the keys get a copy on {name}. ", story)[1]
+    assert f"Each key has 3 copies, so an even share is 3/{nodes + 1} = " in story
+    assert share in ring.readings()[0].words, "the new node's bar has the headline's figure"
     texts = ring.readings()[0].texts
     losses = [tenths(text.words) for text in texts if text.words.startswith(("−", "sum −"))]
     assert -sum(losses) == tenths(re.search(r"(\S+ %) of the keys", story)[1]) * (nodes >= 3)
@@ -146,7 +146,7 @@ def test_copies_behind_a_partition_are_not_called_lost(start):
     ring = start(5)
     ring.harm(["n4", "n5"], "cut off")
     story = ring.check(5)
-    assert re.match(r"n4 and n5 are cut off, so \S+ % of the keys have a copy on the minority's side.", story)
+    assert re.match(r"n4 and n5 are cut off, so \S+ % of the keys have a copy on the side that is cut off.", story)
 
 
 def test_the_ring_promises_nothing_without_a_master(start):

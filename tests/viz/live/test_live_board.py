@@ -1,5 +1,6 @@
 """The board: several graphs of one cluster in one view."""
 
+import random
 import re
 from contextlib import ExitStack, closing
 from itertools import permutations
@@ -11,6 +12,8 @@ import gostore as gs
 from gostore.core.errors import BadRequest, NotSupported
 from gostore.viz.cluster.store_graphs import KINDS
 from gostore.viz.film.frames import Frame
+from gostore.viz.graphs.replica_rows import ReplicaRows
+from gostore.viz.graphs.ring import RingPicture
 from gostore.viz.live.recorded_view import LATER, _Output
 from gostore.viz.palette import MARKER
 from tests.support.sketch_reader import Reading
@@ -201,13 +204,11 @@ def test_the_buttons_work_for_a_protocol_on_a_graph(labels, shown, show):
 
 def test_several_selected_nodes_are_isolated_as_one_side(cluster, show):
     view = show(cluster)
-    pick(view, "n2")
-    for name in ("n3", "n5", "n3"):
-        pick(view, name, adds=True)
+    view._receive({"type": "choose", "nodes": ["n5", "n2"], "id": 1})
     assert set(view.picture["can"]) == {"cut", "add"}
     press(view, "cut")
     (fault,) = cluster.faults.active
-    assert fault.arguments["groups"] == [["n1", "n3", "n4"], ["n2", "n5"]]
+    assert fault.arguments["groups"] == [["n2", "n5"], ["n1", "n3", "n4"]]
     pick(view, "n1")
     assert view.picture["chosen"]["names"] == ["n1"]
 
@@ -308,6 +309,79 @@ def test_a_function_that_fails_spoils_only_its_pane(cluster, show):
     sizes[0] = 4
     view.refresh()
     assert (view.error, len(view.graph)) == (None, 4)
+
+
+@pytest.mark.parametrize("method", ["__init__", "draw"])
+def test_a_picture_that_fails_spoils_only_its_pane_until_the_next_good_update(cluster, show, monkeypatch, method):
+    view = show(cluster)
+    with monkeypatch.context() as patch:
+        patch.setattr(RingPicture, method, lambda *_: 1 / 0)
+        cluster.faults.kill_sync("n4")
+        pick(view, "n1")
+        assert isinstance(view.error, ZeroDivisionError)
+        assert (view.picture["status"], view.picture["story"]["head"]) == ("1 pane not updated", "n4 is down.")
+        assert {"2 of 3", "Not updated."} <= set(words(view))
+        assert view.picture["chosen"]["names"] == ["n1"]
+    view.refresh()
+    assert (view.error, view.picture["status"]) == (None, "paused")
+
+
+def test_an_outage_is_drawn_without_figures_or_advice_that_do_not_apply(cluster, show):
+    view = show(cluster)
+    cluster.faults.kill_sync(list(cluster.nodes))
+    view.refresh()
+    assert view.error is None
+    assert {"The ring is unknown.", "No node is running."} <= set(words(view))
+    assert not re.search("its 0|placement", " ".join(words(view)))
+    assert view.picture["ticker"][0]["mark"] == "kill n1, n2, n3 and 2 more"
+
+
+def test_a_second_crash_brings_back_no_cross_for_a_copy_that_was_replaced(cluster, show):
+    view = show(cluster)
+    first, second, _ = cluster.locate_file_sync("/map")["chunks"][0]["held"]
+    cluster.faults.kill_sync(first)
+    cluster.wait_settled_sync()
+    view.refresh()
+    cluster.faults.kill_sync(second)
+    for board in (view, show(cluster)):
+        board.refresh()
+        rows = ReplicaRows(board._scene_of("replicas", *board._episode_of("replicas"))).files
+        assert [row.nodes_with("down") for row in rows if row.name == "/map"] == [[second]]
+
+
+def test_the_folded_line_leads_through_all_chunks_and_each_has_its_own_readers(show):
+    with gs.simulate(5, seed=1, db={"shards": 1}, ring={"replicas": 1}, fs={"chunk_size_bytes": 8192}) as cluster:
+        cluster.fs.write_sync("/table", random.Random(1).randbytes(35 * 8192))
+        view = show(cluster, ["replicas"])
+        cluster.faults.kill_sync(min({"n2", "n3"} - {cluster.locate_file_sync("/table")["leader"]}))
+        cluster.sleep_sync(5)
+        view.refresh()
+        ends = {}
+        for _ in range(10):
+            reading = Reading(view, "narrow")
+            ends |= {row.words: reading.take_line(row.y)[-1].words for row in reading.take_matching("/table chunk.*")}
+            pick(view, next(name for kind, name, *_ in reading.layout["targets"] if kind == "rows"), "rows")
+        chunks = enumerate(cluster.locate_file_sync("/table")["chunks"], 1)
+        assert ends == {f"/table chunk {number}": "any node" if one["held"] else "no node" for number, one in chunks}
+
+
+def test_a_node_that_bridges_a_partition_does_not_hide_it(cluster, show):
+    view = show(cluster)
+    cluster.faults.partition_sync(["n1", "n2", "n3"], ["n4", "n5"])
+    cluster.add_node_sync()
+    view.refresh()
+    assert view.picture["story"]["head"] == "Partial network partition: n1, n2 and n3 | n4 and n5."
+
+
+@pytest.mark.parametrize("read_quorum", [2, 3])
+def test_the_headline_of_a_leaderless_store_tells_whether_reads_fail(show, read_quorum):
+    with gs.simulate(3, seed=1, db={"shards": 2, "replication": "quorum", "read_quorum": read_quorum}) as cluster:
+        view = show(cluster, ["ring"])
+        cluster.faults.kill_sync("n2")
+        cluster.wait_state_sync("n2", "offline")
+        view.refresh()
+        more = view.picture["story"]["more"]
+        assert ("Reads of all shards fail" in more, "Failover" in more) == (read_quorum == 3, False)
 
 
 def test_boards_of_two_clusters_keep_apart_even_if_a_pane_reads_the_other(cluster, show):

@@ -35,7 +35,11 @@ class Notebook:
 
     def _publish(self, data, transient=None, **_):
         if threading.current_thread() is threading.main_thread() and (transient or WIDGET not in data):
-            self._outputs[(transient or {}).get("display_id") or object()] = data
+            key = (transient or {}).get("display_id") or object()
+            if set(data) == {"image/svg+xml"}:  # The copy for an export counts as a part of the output before it.
+                self._outputs[key.removesuffix("-copy")] |= data
+            else:
+                self._outputs[key] = data
 
     @property
     def outputs(self):
@@ -186,7 +190,8 @@ def test_an_executed_notebook_shows_the_kill_of_its_last_cell():
     ]
     saved = nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, cells)))
     NotebookClient(saved, timeout=300).execute()
-    assert ["n2 is down" in part for part in parts(saved.cells[0].outputs[-1].data)] == [False, True]
+    *_, output, copy = saved.cells[0].outputs
+    assert ["n2 is down" in part for part in parts(output.data | copy.data)] == [False, True]
 
 
 # stop()

@@ -117,15 +117,16 @@ def test_a_cells_output_is_a_picture_that_needs_no_kernel_and_is_written_anew(
     )
     view._ipython_display_()
     data, update = shown[0]
-    assert sorted(data) == ["image/svg+xml", "text/html", "text/plain"], "a widget without its kernel is an error"
+    assert list(shown[1][0]) == ["image/svg+xml"], "the copy for an export"
+    assert sorted(data) == ["text/html", "text/plain"], "a widget without its kernel is an error"
     assert f'data-view="{view.place}"' in data["text/html"]
     encoded = data["text/html"].split("base64,")[1].split('"')[0]
     assert b"n5" in base64.b64decode(encoded)
     assert not update
     cluster.found = feed.snapshot(5, gone=("n4",), time_s=140.0)
     view._snapshots.nudge()
-    Watch(view).until(lambda: len(shown) > 1)
-    assert shown[1][1], "it replaces the first"
+    Watch(view).until(lambda: len(shown) > 2)
+    assert shown[2][1], "it replaces the first"
     monkeypatch.setenv("VSCODE_CWD", "/home/user")  # all that is set over SSH
     view._ipython_display_()
     assert "application/vnd.jupyter.widget-view+json" in shown[-1][0]

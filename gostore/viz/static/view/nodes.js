@@ -26,7 +26,7 @@ extend(
       const node = { data, parts, x: 0, y: 0, r: 20 };
       this.nodes.set(data.id, node);
       this.layers.nodes.append(parts.group);
-      parts.group.addEventListener("click", () => this.onSelect(this.selected === data.id ? null : data.id));
+      parts.group.addEventListener("click", (event) => event.detail > 1 || this.onSelect(this.selected === data.id ? null : data.id));
       parts.group.addEventListener("pointerenter", () => this.hover(data.id));
       parts.group.addEventListener("pointerleave", () => this.hover(null));
       parts.group.addEventListener("focus", () => this.hover(data.id));

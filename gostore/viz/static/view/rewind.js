@@ -14,6 +14,7 @@ const FILM_SPEEDS = [1, 2, 4, 16, 0.5];
 const PACES = [0.1, 0.2, 0.5, 1];
 const RESUME_S = 0.4; // a caption that the reader has read lasts this much longer
 const MARKS_MAX = 40; // maximum number of event markers on the bar
+const UNRECORDED_S = 2.5; // an event whose next picture comes later than this has no picture
 const AFTER_MS = 2000; // playback ends this long after the last marked event
 
 class Film {
@@ -42,6 +43,24 @@ class Film {
     if (line.mark) this.marks.set(line.id, { t, timeS: line.t, mark: line.mark, text: line.text, tag: line.is_cause ? "fault" : line.tag });
   }
 
+  // Take the marks of a picture. A graph changes only with its pictures, so an event's marker stands at the first picture
+  // that has followed it. If that is much later, the marker stays, and the time until `shownS` has no picture.
+  noteAll({ mode, ticker, time_s: shownS }) {
+    const startS = this.frames.length ? this.start : shownS;
+    for (const line of ticker) {
+      if (mode !== "graph" || line.t < startS) this.note(line);
+      else if (!(this.marks.get(line.id)?.shownS < shownS)) {
+        this.note(line, shownS - line.t > UNRECORDED_S ? line.t : shownS);
+        this.marks.get(line.id).shownS = shownS;
+      }
+    }
+  }
+
+  // Return whether an event precedes the time t, but no picture of it does.
+  isUnrecorded(t) {
+    return [...this.marks.values()].some((mark) => this.start <= mark.t && mark.t <= t && t < mark.shownS);
+  }
+
   // Take the frames of a recorded film.
   load(frames) {
     this.frames = frames;
@@ -52,11 +71,11 @@ class Film {
   // Take frames that this page has missed, in the place of those that it has of their time.
   merge(frames) {
     const [first, last] = [frames[0].t, frames.at(-1).t];
+    this.frames = [...this.frames.filter(({ t }) => t < first), ...frames, ...this.frames.filter(({ t }) => t > last)];
     for (const frame of frames) {
       frame.motion = frame.picture.motion;
-      for (const line of frame.picture.ticker) this.note(line);
+      this.noteAll(frame.picture);
     }
-    this.frames = [...this.frames.filter(({ t }) => t < first), ...frames, ...this.frames.filter(({ t }) => t > last)];
   }
 
   // Forget what follows the time t, from which another run continues.
@@ -229,7 +248,7 @@ class TimeBar {
     // Each message plays at its own time, which is slightly earlier than that of the frame that reports it.
     const near = this.film.frames.slice(before, this.film.at(this.t + 1.2) + 1);
     const pulses = near.flatMap((frame) => frame.pulses ?? []).filter((pulse) => pulse[4] > from && pulse[4] <= this.t);
-    const changed = frames.some((frame) => frame.picture || frame.ring || frame.motion);
+    const changed = this.film.isUnrecorded(from) !== this.isUnrecorded || frames.some((frame) => frame.picture || frame.ring || frame.motion);
     if (changed || pulses.length || this.recorded)
       this.show(changed ? this.film.last(this.index, "picture") : null, changed ? this.film.last(this.index, "ring") : null, pulses, this.pace < 1);
     if (this.t < Math.min(this.film.end, this.until)) return this.draw();
@@ -237,9 +256,13 @@ class TimeBar {
     else this.live();
   }
 
+  get isUnrecorded() {
+    return this.t !== null && this.film.isUnrecorded(this.t);
+  }
+
   // Describe the last marked event before the displayed time, with its delay since the latest fault.
   told() {
-    const marks = [...this.film.marks.values()].filter((mark) => mark.t <= this.t + 0.05).sort((a, b) => a.t - b.t);
+    const marks = [...this.film.marks.values()].filter((mark) => mark.t <= this.t + ("shownS" in mark ? 0 : 0.05)).sort((a, b) => a.t - b.t || a.timeS - b.timeS);
     const last = marks[marks.length - 1];
     if (!last || last.t < this.film.start) return "";
     const fault = marks.filter((mark) => mark.tag === "fault").pop();
