@@ -11,14 +11,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from math import hypot
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from xml.sax.saxutils import escape, quoteattr
 
 from gostore.check.consistency.result import show_keyed
 from gostore.check.history import Operation
 from gostore.check.txn.transactions import show_transaction
 from gostore.check.violation_summary import Link
-from gostore.core.notebook_markup import html_output
 from gostore.viz.svg_colors import FONT, dark_style_sheet, ink, printable
 
 OPERATIONS_MAX: Final = 30
@@ -121,11 +120,10 @@ class HistoryDiagram:
 
         return save(self.svg(), path)
 
-    @html_output
-    def _repr_html_(self) -> str:
-        from gostore.viz.static_image import image
+    def _repr_mimebundle_(self, **_: object) -> tuple[dict[str, Any], dict[str, Any]]:
+        from gostore.viz.static_image import picture_bundle
 
-        return image(self.svg(), self.title)
+        return picture_bundle(self.svg())
 
     def __repr__(self) -> str:
         return f"<diagram of {len(self.operations)} operations: {self.title}>"

@@ -26,9 +26,9 @@ class RingChange:
     """Its ``kind`` is "loss" or "join" if only the copies of the ``subjects`` are concerned, "mixed", or "" at rest."""
 
     def __init__(self, scene: Scene, tokens: Sequence[Token]) -> None:
-        old = tokens_of(scene.before) or tokens  # After an outage, there is no earlier ring to compare with.
+        old = tokens_of(scene.before)
         self.shares = _shares_of(tokens, scene.cluster)
-        members = _shares_of(old, scene.earlier if scene.before else scene.cluster).keys()
+        members = _shares_of(old, scene.earlier).keys()
         self.joined = in_order(self.shares.keys() - members)
         self.left = in_order(members - self.shares.keys())
         self.failing = in_order(self.shares.keys() & outages(scene.cluster).keys())
