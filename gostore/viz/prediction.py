@@ -20,7 +20,7 @@ from gostore.core.errors import BadRequest
 from gostore.core.usage_hints import needs_await, suggests_keywords
 from gostore.viz.assets import HOME, build_widget_module
 from gostore.viz.live.cell_tracker import CellTracker
-from gostore.viz.static_image import live
+from gostore.viz.static_image import image, live
 from gostore.viz.widget_base import FallbackWidget
 
 CHOICES_MAX: Final = 12
@@ -178,5 +178,8 @@ def _shown(result: Any) -> str:
     text = html() if callable(html) else None
     if text:
         return str(text)
+    bundle = getattr(result, "_repr_mimebundle_", lambda **_: None)(include=None, exclude=None)
+    if svg := ((bundle[0] if isinstance(bundle, tuple) else bundle) or {}).get("image/svg+xml"):
+        return image(svg, repr(result))
     plain = str(result) if isinstance(result, str) else repr(result)
     return f"<pre>{escape(plain)}</pre>"

@@ -174,11 +174,19 @@ def test_the_pictures_say_what_is_unknown_when_no_node_answers(start):
     cluster, ring, replicas, gossip = start(3, files=2)
     for name in cluster.nodes:
         cluster.faults.kill_sync(name)
-    ring.refresh()
-    assert isinstance(ring.error, Unavailable)
-    assert "The ring cannot be read now. The picture shows its last known state." in Reading(ring).story
+    assert read(ring).story == "n1, n2 and n3 are down. The ring is unknown. No node is running."
+    with pytest.raises(Unavailable, match=r"; start a node$"):
+        cluster.graph("ring")
     assert all(words in read(replicas).story for words in ("2 files cannot be read", "Some files may be missing"))
     assert "What the nodes believe is unknown." in read(gossip).story
+
+
+def test_a_picture_that_could_not_be_updated_says_so_and_is_not_live(start, monkeypatch):
+    cluster, ring, *_ = start(3)
+    monkeypatch.setattr(cluster, "_ask_inventories", lambda *_: {})
+    ring.refresh()
+    assert (type(ring.error), ring.picture["status"]) == (Unavailable, "not updated")
+    assert "The ring cannot be read now. The picture shows its last known state." in Reading(ring).story
 
 
 def test_a_full_disk_message_loss_and_the_clusters_name_are_shown(start):
