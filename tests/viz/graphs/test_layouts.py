@@ -175,7 +175,7 @@ def test_the_pictures_say_what_is_unknown_when_no_node_answers(start):
     for name in cluster.nodes:
         cluster.faults.kill_sync(name)
     assert read(ring).story == "n1, n2 and n3 are down. The ring is unknown. No node is running."
-    with pytest.raises(Unavailable, match=r"; start a node$"):
+    with pytest.raises(Unavailable, match="ring; start a node"):
         cluster.graph("ring")
     assert all(words in read(replicas).story for words in ("2 files cannot be read", "Some files may be missing"))
     assert "What the nodes believe is unknown." in read(gossip).story
