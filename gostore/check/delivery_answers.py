@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from itertools import accumulate
-from typing import Any
+from typing import Any, Final
 
 from gostore.check.broadcasts import BroadcastRun, unchecked_part
 from gostore.check.consistency.hierarchy import CAUSAL
@@ -28,6 +28,10 @@ from gostore.check.result import CheckResult, inconclusive
 from gostore.check.specification import Specification
 from gostore.core.errors import BadRequest
 from gostore.core.verdict import CheckCoverage
+
+NO_ORDERED_PAIR: Final = (
+    "no delivered value had to follow another, so the order of delivery was not tested; let one node broadcast twice"
+)
 
 
 def check_deliveries(given: Iterable[Any], run: Any, spec: Specification, *, ended: bool = False) -> CheckResult:
@@ -102,14 +106,9 @@ def _check_broadcasts(
         return _answer(name, violation, seen, unchecked)
     if name in (FIFO, CAUSAL_ORDER):
         seen["ordered_pairs"] = broadcasts.ordered_pairs(name)
-        return _answer(
-            name,
-            None,
-            seen,
-            ""
-            if seen["ordered_pairs"]
-            else "no delivered value had to follow another, so the order of delivery was not tested",
-        )
+        if not (seen["ordered_pairs"] or spec.reads_nodes):  # No other property has tested anything either.
+            return inconclusive(NO_ORDERED_PAIR, seen)
+        return _answer(name, None, seen, "" if seen["ordered_pairs"] else NO_ORDERED_PAIR)
     if broadcasts.submissions:
         return _answer(name, None, seen, unchecked)
     fate = "is left to the invariants" if spec.invariants else "was not checked"

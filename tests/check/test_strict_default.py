@@ -75,3 +75,12 @@ class Local:
 def test_a_search_in_which_no_client_has_an_order_holds_only_if_it_is_linearizable(reader, outcome):
     found = gs.explore(Local, 2, ask={"n1": [("write", 1)], reader: ["read"]}, check="register", consistency="causal")
     assert found.outcome == outcome
+
+
+def test_an_order_of_deliveries_that_no_pair_has_tested_is_inconclusive():
+    with gs.simulate(gs.algorithms.FifoBroadcast, 2) as cluster:
+        for value, outcome in (("a", "inconclusive"), ("b", "holds")):
+            cluster.ask_sync("n1", "broadcast", value)
+            cluster.sleep_sync(1)
+            assert gs.check(cluster.deliveries, "fifo").outcome == outcome
+    assert gs.run(gs.algorithms.FifoBroadcast, 3, ask={"n1": [("broadcast", "a")]}), "its problem has other properties"

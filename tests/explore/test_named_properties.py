@@ -106,7 +106,7 @@ def test_a_search_continues_the_broadcasts_of_a_simulation():
 def test_a_search_says_what_it_could_not_check():
     repeated = gs.explore(BestEffort, 2, ask={"n1": [("broadcast", "a")] * 2}, check="fifo")
     assert "is in several requests" in repeated.reason
-    assert "no delivered value had to follow another" in gs.explore(Fifo, 2, ask=ONE, check="fifo").sentence
+    assert "no delivered value had to follow another" in gs.explore(Fifo, 2, ask=ONE, check="fifo").reason
     with pytest.raises(ConfigError, match="a search checks one consistency model"):
         gs.explore(Replica, ask=DEKKER, **register("strongest"))
     with pytest.raises(ConfigError, match="needs a model of the requests"):

@@ -37,6 +37,8 @@ class Cause(StrEnum):
     """A property was never evaluated on anything that could violate it."""
     UNEVALUATED = "unevaluated"
     """A part of a property was skipped, or the whole property in some states or executions."""
+    ORDER = "order"
+    """The only property is an order of deliveries, and no delivered value had to follow another."""
     ENDING = "ending"
     """It was not checked, at the end of every execution, whether a reply or a delivery is missing."""
     UNDECIDED = "undecided"

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from gostore.check.broadcasts import BroadcastRun, Restart, Submission, unchecked_part
 from gostore.check.deliveries import CAUSAL_ORDER, FIFO, RELIABLE_CHECKS
+from gostore.check.delivery_answers import NO_ORDERED_PAIR
 from gostore.check.planned_requests import PlannedRequest
 from gostore.explore.model.approximations import Cause
 from gostore.explore.model.monitors import DeliveredValue, DeliveryMonitor, Rejection
@@ -167,6 +168,6 @@ class BroadcastMonitor(DeliveryMonitor):
         if self.observed.related:
             return ""
         if self._is_ordered:
-            return "no delivered value had to follow another"
+            return NO_ORDERED_PAIR
         fate = "is left to the invariants" if self.has_invariants else "was not checked"
         return f"validity {fate}, as no request proposes a value"

@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 from gostore.check.api import CheckResult
 from gostore.check.api import check as check_run
 from gostore.check.deliveries import Delivered
-from gostore.check.delivery_answers import check_deliveries
+from gostore.check.delivery_answers import NO_ORDERED_PAIR, check_deliveries
 from gostore.check.history import Outcome
 from gostore.check.messages_in_flight import MessageInFlight
 from gostore.check.node_globals import NodeGlobals
@@ -72,6 +72,8 @@ class PropertyChecks:
             answer = check_deliveries(cluster.deliveries, run, spec, ended=True)
         else:
             answer = check_run(cluster, spec.check, **spec.check_options)
+            if answer.reason == NO_ORDERED_PAIR:  # The other properties of the specification may have tested the run.
+                answer = check_deliveries(cluster.deliveries, cluster, spec)
         self.latest = answer
         if answer.outcome != VIOLATED:
             return None

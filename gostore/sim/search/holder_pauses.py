@@ -1,4 +1,4 @@
-"""Chooses the moments at which ``expiry=True`` pauses the whole node of a service that holds a lease.
+"""Chooses the moments at which a fault search pauses the whole node of a service that holds a lease.
 
 A delayed call holds only one task, so a task in ``wait_lost()`` would still stop the holder's work in time. The node
 fault ``pause`` holds all its tasks. On waking, the work may then run before the holder notices its loss.
