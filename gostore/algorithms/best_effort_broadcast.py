@@ -51,4 +51,4 @@ class BestEffortBroadcast(Broadcast):
     def example(cls) -> gs.Specification:
         """Three nodes on lossy channels, two of which broadcast."""
         ask = {"n1": [("broadcast", "a")], "n2": [("broadcast", "b")]}
-        return gs.problems.specify(cls, 3, ask=ask, timers=1, check="reliable-broadcast")
+        return gs.problems.specify(cls, 3, ask=ask, timers=1, crashes=0, check="reliable-broadcast")

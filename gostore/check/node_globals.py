@@ -161,6 +161,11 @@ class NodeGlobals:
     def __bool__(self) -> bool:
         return bool(self._watched)
 
+    @property
+    def are_likely_constants(self) -> bool:
+        """Whether the nodes' code visibly changes none of the watched variables."""
+        return not any(one.is_written for one in self._watched.values())
+
     def begin_run(self) -> None:
         """Forget the nodes of the previous run, but not what they have changed."""
         self._copies.clear()

@@ -388,6 +388,8 @@ def _faults_among(problem: Problem, rng: Random, protocol: Any, names: list[str]
     if problem.is_about_crashes() and all(model.faults is None for model in models):
         return {"crashes": min(max(assumed.faulty_max(len(names)), 1), BUDGET_MAX), "restarts": False}
     faulty = min(0 if model.faults is None else model.faulty_max(len(names)) for model in models)
+    if not faulty and all(model.faults == "crash-recovery" for model in models):
+        return {}  # No node can be spared, but a search may crash one that restarts.
     if assumed.faults != "byzantine":
         return {"crashes": min(faulty, BUDGET_MAX)}
     # The first nodes usually lead, and so can do the most harm.

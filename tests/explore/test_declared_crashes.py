@@ -98,3 +98,10 @@ MISTAKES = [mistake.cls for entry in ENTRIES for mistake in gs.rules(entry.cls).
 def test_no_classic_mistake_holds_if_crashes_is_left_out(mistake):
     spec = mistake.example().replace(crashes=DEFAULT_CRASHES, retries=0)
     assert gs.explore(spec, max_states=20_000, limit_s=10).outcome != "holds"
+
+
+@pytest.mark.slow
+def test_find_bugs_restarts_a_node_of_a_class_that_can_spare_none():
+    mistake = gs.rules(gs.algorithms.Paxos).mistakes["NeverSaves"].cls
+    found = gs.find_bugs(mistake, nodes=2, runs=2_000, jobs=1)
+    assert (found.outcome, found.spec.crash_budget) == ("violated", 1)

@@ -131,7 +131,7 @@ def test_a_run_and_its_recording_show_a_violation_of_causal_order(start):
         answer = gs.check(cluster.deliveries, "causal")
         assert answer.sentence == 'n3 delivered "answer" before "question", although n2 had delivered "question" first'
         assert "answer" in answer.space_time().svg()
-        assert gs.check(cluster, "fifo")
+        assert gs.check(cluster, "fifo").outcome == "inconclusive", "no node has broadcast twice"
         assert gs.check(cluster.deliveries, lambda values: len(values) == 3)
         assert not gs.check(cluster.history, lambda history: len(history) == 1)
         recording = cluster.recording_sync()

@@ -79,6 +79,7 @@ class ClusterRun(SpecifiedRun):
     later runs adapt their delays to them.
     """
 
+    watches_globals = False
     respected_fields = (*CLOCK_FIELDS, "max_delay_s", "restarts")
 
     def __init__(self, config: Setup, goal: Predicate | None, seed: int, durations_s: set[float]) -> None:

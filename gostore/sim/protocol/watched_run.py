@@ -86,6 +86,8 @@ class WatchedRun:
     runner: ClassVar[str] = "a simulation"
     """The name of the runner in an error."""
     respected_fields: ClassVar[tuple[str, ...]] = ()
+    watches_globals: ClassVar[bool] = True
+    """False for a run of a search, which itself watches the variables that its properties read."""
     observed_predicates: ClassVar[tuple[str, ...]] = ("sometimes",)
     """The fields whose predicates are evaluated in every state."""
 
@@ -94,7 +96,8 @@ class WatchedRun:
         self.spec = spec
         self.cluster = cluster
         self.checks = PropertyChecks(spec, cluster.nodes if names is None else names)
-        self.checks.variables = cluster.watch_globals(spec.judges)
+        if self.watches_globals:
+            self.checks.variables = cluster.watch_globals(spec.judges)
         self.violation: RunViolation | None = None
         self.error: Exception | None = None
         """An exception of the user's property, which has ended the run."""

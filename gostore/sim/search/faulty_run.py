@@ -38,6 +38,7 @@ class FaultyRun(SpecifiedRun):
     """A run whose clients pause at random, and whose properties apply to the nodes that are running."""
 
     runner = "search_faults"
+    watches_globals = False
     respected_fields = ("max_delay_s", "restarts")  # The search refuses the faults that would break them.
 
     def __init__(self, spec: Specification, cluster: SimProtocolCluster) -> None:

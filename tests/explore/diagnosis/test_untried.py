@@ -28,7 +28,7 @@ class Register:
         request.reply(self.value)
 
 
-SPEC = gs.Specification(Register, 1, ask={"n1": [("write", 1), "read"]}, check="register")
+SPEC = gs.Specification(Register, 1, ask={"n1": [("write", 1), "read"]}, crashes=0, check="register")
 
 
 @pytest.mark.parametrize("options", MODES, ids=str)
