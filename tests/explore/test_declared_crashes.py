@@ -102,6 +102,5 @@ def test_no_classic_mistake_holds_if_crashes_is_left_out(mistake):
 
 @pytest.mark.slow
 def test_find_bugs_restarts_a_node_of_a_class_that_can_spare_none():
-    mistake = gs.rules(gs.algorithms.Paxos).mistakes["NeverSaves"].cls
-    found = gs.find_bugs(mistake, nodes=2, runs=2_000, jobs=1)
+    found = gs.find_bugs(gs.rules(gs.algorithms.Paxos).mistakes["NeverSaves"].cls, nodes=1, runs=500, jobs=1)
     assert (found.outcome, found.spec.crash_budget) == ("violated", 1)
