@@ -430,6 +430,7 @@ def merge_order_does_not_matter(cart, rng):
 @check(
     points=2,
     title="The state stays small",
+    metric="bytes",
     hint="Do you keep a tombstone for each removed addition? One counter per cart can stand for all of them.",
     once=True,
     starter_passes=True,
