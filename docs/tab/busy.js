@@ -99,22 +99,7 @@ async function openCorrected() {
   commands.execute("docmanager:open", { path });
 }
 
-// A link to a notebook's released path opens the student's own copy if this browser has one, and else the renamed notebook.
-let linkedPath = new URLSearchParams(location.search).get("path");
-
-async function followRename() {
-  const contents = window.jupyterapp?.serviceManager.contents;
-  const path = linkedPath;
-  if (!contents || !path) return;
-  linkedPath = null;
-  const moved = await (await fetch(new URL("moved.json", import.meta.url))).json();
-  if (!Object.hasOwn(moved, path)) return;
-  await window.jupyterapp.started;
-  await contents.get(path, { content: false }).catch(() => location.replace(`index.html?path=${moved[path]}`));
-}
-
 setInterval(() => {
-  followRename();
   for (const widget of window.jupyterapp?.shell.widgets("main") ?? []) saveInOrder(widget.context);
   observe(session());
   const status = session()?.session?.kernel?.status;

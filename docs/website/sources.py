@@ -22,7 +22,6 @@ from docs.website.gallery.cards import SCRIPTS, read_cards
 from docs.website.gallery.products import products_of
 from docs.website.navigation import FOLDER, overview_pages
 from docs.website.previews import Preview, card_grid, preview_of_notebook
-from docs.website.redirects import redirect_pages
 from gostore.system.materials import OF_TEACHER, manual_pages
 from gostore.viz.debugger.widget import Debugger
 
@@ -153,8 +152,6 @@ def write_sources(_app: Any, config: Any) -> None:
     files |= gallery_files()
     files |= {DOCS / f"{name}.md": text for name, text in overviews.items()}
     files[COPIES / "extra" / "counterexample.html"] = Debugger(diagram, start=first_step).html()
-    addresses = [page.relative_to(DOCS).with_suffix(".html").as_posix() for page in (*MATERIALS.values(), *PAGES)]
-    files |= {COPIES / "extra" / address: page for address, page in redirect_pages(addresses).items()}
     files[COPIES / "buttons.inc"] = (
         f'<p class="buttons"><a class="button primary" href="{start}">Start the course in your browser</a>\n'
         '<a class="button" href="start/quickstart.html">Install GoStore</a>\n'

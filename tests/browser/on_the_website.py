@@ -282,21 +282,6 @@ def test_a_page_fits_a_phone(chromium: Any, page: str) -> None:
     assert chromium.execute_script("return document.documentElement.scrollWidth") <= phone["width"]
 
 
-@pytest.mark.parametrize(
-    ("released", "present"),
-    [
-        ("explore.html#an-anchor", "protocols/explore.html#an-anchor"),
-        ("copies/notebooks/12_every_order.html#an-anchor", "copies/notebooks/12_model_checking.html#an-anchor"),
-        ("copies/labs/07_turns/README.html", "copies/labs/07_mutual_exclusion/README.html"),
-        ("copies/labs/07_turns/07_turns.html", "copies/labs/07_mutual_exclusion/07_mutual_exclusion.html"),
-    ],
-)
-def test_a_released_address_redirects(tools: ModuleType, chromium: Any, released: str, present: str) -> None:
-    site = SITE.as_uri()
-    chromium.get(f"{site}/{released}")
-    tools.wait_for("the present address", lambda: chromium.current_url == f"{site}/{present}")
-
-
 def test_the_search_finds_each_topic_among_its_first_three_results(tools: ModuleType, chromium: Any) -> None:
     chromium.get(f"{(SITE / 'search.html').as_uri()}?q={quote('vector clock')}")
     first = tools.wait_for("the results", lambda: chromium.find_elements("css selector", "ul.search li a"), 120)[0]
