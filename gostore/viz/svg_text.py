@@ -14,7 +14,7 @@ TROUBLE: Final = "#b34e00"
 """The text colour for unhealthy states: a vermilion that is dark enough to read."""
 PARAGRAPH_LINES_MAX: Final = 3
 
-_WIDTHS: Final = {ascii_uppercase: 0.75, "ijl.,:;'|/ ": 0.32, "frt()[]-!": 0.4, "w=+<>#&~": 0.84, "mMW@%": 1.0}
+_WIDTHS: Final = {ascii_uppercase: 0.75, "ijl.,:;'|/ ": 0.32, "frt()[]⟨⟩-!": 0.4, "w=+<>#&~": 0.84, "mMW@%": 1.0}
 _EMS: Final = {letter: ems for letters, ems in _WIDTHS.items() for letter in letters}
 
 
@@ -37,10 +37,17 @@ def text_at(
     return f'{below if halo else ""}<text {attributes} fill="{color}">{escape(text)}</text>'
 
 
-def text_px(text: str, size: int = 11, weight: int = 400) -> float:
+def text_px(text: str, size: float = 11, weight: int = 400) -> float:
     """Estimate the width of a text in DejaVu Sans, the widest of the usual fonts."""
-    ems = sum(_EMS.get(letter, 0.63 if letter < "\u0400" else 1.0) for letter in text)
-    return ems * size * (1.14 if weight > 400 else 1)
+    return sum(map(_ems_of, text)) * size * (1.14 if weight > 400 else 1)
+
+
+def _ems_of(letter: str) -> float:
+    if letter in _EMS:
+        return _EMS[letter]
+    if letter >= "\u0530":  # the scripts and symbols after Latin, Greek and Cyrillic
+        return 1.0
+    return 0.77 if letter.isupper() else 0.63 if letter < "\u0400" else 0.69
 
 
 def wrap_text(text: str, width_px: float, size: int = 11, weight: int = 400) -> list[str]:

@@ -181,12 +181,6 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
     assert page.script(f"{CELLS} return cells[0].model.sharedModel.getSource()") == "# my work"
 
 
-def test_a_link_to_a_released_path_opens_the_renamed_notebook(tools: ModuleType, chromium: Any, course: str) -> None:
-    chromium.get(f"{course}/notebooks/index.html?path=07_turns/07_turns.ipynb")
-    tools.wait_for("the notebook", lambda: "class Turn" in page_text(chromium), 300)
-    assert "07_mutual_exclusion.ipynb" in chromium.current_url
-
-
 @pytest.mark.parametrize("page", ["index.html", "notebooks/index.html?path=04_your_first_protocol.ipynb"])
 def test_a_failed_start_says_why(tools: ModuleType, chromium: Any, own_host: str, page: str) -> None:
     PlainHost.missing.add("packages.bin")

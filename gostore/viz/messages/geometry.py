@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import unicodedata
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -11,6 +10,7 @@ from gostore.viz.messages.columns import Columns
 from gostore.viz.messages.headings import Heading
 from gostore.viz.messages.selection import Selection
 from gostore.viz.messages.steps import NO_LANE, Arrow, Kind, Step
+from gostore.viz.svg_text import text_px
 
 TITLE_SIZE: Final = 13
 TEXT_SIZE: Final = 11
@@ -43,24 +43,6 @@ class Geometry:
     """The left edge of each column, and the right edge of the last."""
     of_step: dict[Step, float] = field(default_factory=dict)
     departures: dict[Arrow, float] = field(default_factory=dict)
-
-
-def text_width(text: str, size: float = TEXT_SIZE, *, is_bold: bool = False) -> float:
-    """Estimate the width of a text in DejaVu Sans, which is among the widest of the usual fonts.
-
-    :func:`gostore.viz.svg_text.text_px` has other widths for some letters. The two stay apart, because each decides the
-    column widths and line breaks of released pictures: this one those of the message diagrams.
-    """
-    ems = sum(_ems_of(character) for character in text)
-    return ems * size * (1.12 if is_bold else 1.0)
-
-
-def _ems_of(character: str) -> float:
-    if unicodedata.east_asian_width(character) in "WF" or character in "mwMW…→@%":
-        return 1.0
-    if character in " .,:;()[]⟨⟩fijlrt":
-        return 0.36
-    return 0.72 if character.isupper() or character in "=<>+#" else 0.63
 
 
 def measure(selection: Selection, columns: Columns, headings: Sequence[Heading]) -> Geometry:
@@ -96,8 +78,8 @@ def measure(selection: Selection, columns: Columns, headings: Sequence[Heading])
 def _least_width(heading: Heading) -> float:
     if not heading.label:
         return EXPLAINED_PX if heading.reasons else EMPTY_PX
-    widths = [text_width(heading.title[:TITLE_CHARACTERS_MAX], TITLE_SIZE, is_bold=True)]
-    widths += [text_width(text[:FIELD_CHARACTERS_MAX]) for text in heading.fields]
+    widths = [text_px(heading.title[:TITLE_CHARACTERS_MAX], TITLE_SIZE, 700)]
+    widths += [text_px(text[:FIELD_CHARACTERS_MAX]) for text in heading.fields]
     return max(max(widths) + 12, EXPLAINED_PX if heading.reasons else PHASE_PX)
 
 

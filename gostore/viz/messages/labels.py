@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from gostore.viz.messages.geometry import TEXT_SIZE, text_width
+from gostore.viz.messages.geometry import TEXT_SIZE
+from gostore.viz.svg_text import text_px
 
 LINE_PX: Final = 14
 ABOVE_PX: Final = -9
@@ -64,12 +65,12 @@ def wrap(text: str, width: float, size: float = TEXT_SIZE) -> list[str]:
     """Break a text into lines that fit into ``width`` pixels. A longer word is broken too."""
     lines: list[str] = []
     for word in text.split():
-        if lines and text_width(f"{lines[-1]} {word}", size) <= width:
+        if lines and text_px(f"{lines[-1]} {word}", size) <= width:
             lines[-1] += f" {word}"
             continue
         lines.append("")
         for character in word:
-            if lines[-1] and text_width(lines[-1] + character, size) > width:
+            if lines[-1] and text_px(lines[-1] + character, size) > width:
                 lines.append("")
             lines[-1] += character
     return lines

@@ -26,7 +26,6 @@ from gostore.viz.messages.geometry import (
     TITLE_CHARACTERS_MAX,
     TITLE_SIZE,
     Geometry,
-    text_width,
 )
 from gostore.viz.messages.headings import Wording
 from gostore.viz.messages.labels import ABOVE_PX, BELOW_PX, LINE_PX, LabelPlacer, wrap
@@ -36,6 +35,7 @@ from gostore.viz.messages.steps import NO_LANE, Arrow, Kind, Step
 from gostore.viz.palette import TYPE_COLORS
 from gostore.viz.spacetime.labels import describe_loss
 from gostore.viz.svg_colors import ink
+from gostore.viz.svg_text import text_px
 
 MARGIN_PX: Final = 12
 INDENT_PX: Final = 10
@@ -81,7 +81,7 @@ class Drawing:
     def names_px(self) -> float:
         """The width of the lanes' names."""
         widths = (
-            text_width(name) if lane in self.clients else text_width(name, TITLE_SIZE, is_bold=True)
+            text_px(name) if lane in self.clients else text_px(name, TITLE_SIZE, 700)
             for lane, name in self.lanes.items()
         )
         return MARGIN_PX + max(widths, default=0)
@@ -223,9 +223,9 @@ class RowPainter:
                 continue
             x = self._x(step)
             text = short(step.text, FAULT_CHARACTERS_MAX)
-            left = max(min(x - 2, self._width - text_width(text) - 2), 0)
+            left = max(min(x - 2, self._width - text_px(text) - 2), 0)
             row = next((row for row, end in enumerate(row_ends) if end < left), len(row_ends))
-            row_ends[row : row + 1] = [left + text_width(text) + 8]
+            row_ends[row : row + 1] = [left + text_px(text) + 8]
             y = top_y + LINE_PX * row
             line = _line(x, self._first_y - 14, x, y - TEXT_SIZE, ink("s-fault dash"))
             parts.append(self._timed(step.time_s, line + text_element(left, y, text, ink("fault"))))
@@ -333,14 +333,14 @@ class RowPainter:
             if len(texts) > 1:  # the receivers get different values, so each is written near its receiver
                 self._label(time_s, *end, text, fill, is_above=start[1] > end[1])
             elif arrow is next(one for one in siblings if one.label == arrow.label):
-                self._label(time_s, start[0] + text_width(text) / 2, start[1], text, fill, is_above=start[1] <= end[1])
+                self._label(time_s, start[0] + text_px(text) / 2, start[1], text, fill, is_above=start[1] <= end[1])
 
     def _label(
         self, time_s: float, x: float, y: float, text: str, style: str, *, is_above: bool, is_needed: bool = False
     ) -> None:
         """Write a text beside a point of a lane. Without room there, it is left out or, if it ``is_needed``, moved."""
         text = short(text, LABEL_CHARACTERS_MAX)
-        width = text_width(text, is_bold="font-weight" in style)
+        width = text_px(text, weight=700 if "font-weight" in style else 400)
         place = self._placer.place(x, y, width, is_above=is_above, is_needed=is_needed)
         if place is not None:
             left, baseline = place

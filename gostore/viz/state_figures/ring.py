@@ -9,6 +9,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from gostore.figures import Ring
+from gostore.viz.graphs.dial import Dial
 from gostore.viz.state_figures.shapes import LINE_PX, Drawing, Part
 
 RADIUS_PX: Final = 68
@@ -34,9 +35,10 @@ def draw_ring(drawing: Drawing, parts: Sequence[Part[Ring]], labels: Mapping[str
     visited = {node for part in lookups for node in (part.node, *part.element.path)}
     half_height = RADIUS_PX + 2.5 * LINE_PX
     centre = complex(drawing.width / 2, drawing.bottom + half_height)
-    points = {node: _point(centre, turn) for node, (turn, _) in places.items()}
+    dial = Dial(centre, RADIUS_PX)
+    points = {node: dial.at(turn) for node, (turn, _) in places.items()}
     drawing.circle(centre, RADIUS_PX, "line")
-    drawing.line([_point(centre, 0, -4), _point(centre, 0, 4)])
+    drawing.line([dial.at(0, -4), dial.at(0, 4)])
     for node, ring, _ in lookups:
         for target in filter(points.__contains__, ring.links):
             drawing.line([points[node], points[target]])
@@ -50,19 +52,15 @@ def draw_ring(drawing: Drawing, parts: Sequence[Part[Ring]], labels: Mapping[str
             text = f"{labels.get(node, node)} {'down' if is_down else ring.place[1]}"
             names.append(Label(ring.place[0], text, "ink" if node in visited or not visited else "muted"))
     for turn, _ in keys.values():
-        drawing.line([_point(centre, turn) + 5 * 1j**corner for corner in range(4)], "bar", is_closed=True)
+        drawing.line([dial.at(turn) + 5 * 1j**corner for corner in range(4)], "bar", is_closed=True)
     for _, ring, _ in lookups:
         _draw_path(drawing, [points[node] for node in ring.path if node in points], centre)
         if ring.path:
             drawing.sentences.append(f"path {', '.join(labels.get(node, node) for node in ring.path)}")
-    _draw_labels(drawing, names[:NAMED_MAX], centre)
+    _draw_labels(drawing, names[:NAMED_MAX], dial)
     drawing.bottom += 2 * half_height
     if stride > 1:
         drawing.paragraph(f"one in {stride:,} nodes is drawn", "muted")
-
-
-def _point(centre: complex, turn: float, outside_px: float = 0) -> complex:
-    return centre + cmath.rect(RADIUS_PX + outside_px, math.tau * (turn - 0.25))
 
 
 def _draw_path(drawing: Drawing, points: Iterable[complex], centre: complex) -> None:
@@ -73,15 +71,16 @@ def _draw_path(drawing: Drawing, points: Iterable[complex], centre: complex) -> 
         drawing.text(middle + inwards + 4j, str(number), "accent", "middle")
 
 
-def _draw_labels(drawing: Drawing, names: Sequence[Label], centre: complex) -> None:
+def _draw_labels(drawing: Drawing, names: Sequence[Label], dial: Dial) -> None:
     """Write the names in a column on each side of the ring, each with a line to its position."""
+    centre = dial.centre
     for side in (1, -1):
         own = [name for name in names if (name.turn < 0.5) == (side == 1)]
         own.sort(key=lambda name: side * name.turn)
-        wanted = [_point(centre, name.turn, 12).imag for name in own]
+        wanted = [dial.at(name.turn, 12).imag for name in own]
         reach = RADIUS_PX + 2 * LINE_PX
         for name, y in zip(own, _spread(wanted, centre.imag - reach, centre.imag + reach), strict=True):
-            on_ring = _point(centre, name.turn, 4)
+            on_ring = dial.at(name.turn, 4)
             aside = math.sqrt(max((RADIUS_PX + 9) ** 2 - (y - centre.imag) ** 2, 0))
             x = centre.real + side * max(aside, abs(on_ring.real - centre.real) + 4)
             drawing.line([on_ring, complex(x, y)])

@@ -6,7 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from gostore.figures import Row, Tally
-from gostore.viz.state_figures.shapes import BOX_PX, LETTER_PX, LINE_PX, ROWS_MAX, Drawing, Part
+from gostore.viz.state_figures.shapes import BOX_PX, LINE_PX, ROWS_MAX, Drawing, Part
+from gostore.viz.svg_text import text_px
 
 NAME_SHARE_MAX: Final = 1 / 3
 COUNT_PX: Final = 62
@@ -25,8 +26,8 @@ def draw_tallies(drawing: Drawing, parts: Sequence[Part[Tally]], labels: Mapping
     for name, (_, tally, _) in zip(names, parts, strict=False):
         top = drawing.bottom + 3
         room = drawing.width - left - COUNT_PX
-        letters = max((len(text) for vote in tally.votes.items() for text in vote), default=0)
-        pitch = min(room / max(tally.among, 1), max(VOTE_PX[1], LETTER_PX * letters + 8))
+        longest_px = max((text_px(text) for vote in tally.votes.items() for text in vote), default=0)
+        pitch = min(room / max(tally.among, 1), max(VOTE_PX[1], longest_px + 8))
         has_boxes = pitch >= VOTE_PX[0]
         height = BOX_PX + LINE_PX * (has_boxes and any(tally.votes.values()))
         if has_boxes:
@@ -106,7 +107,7 @@ def _words_of(row: Row) -> str:
 
 
 def _width_of_names(drawing: Drawing, names: Sequence[str]) -> float:
-    return min(LETTER_PX * max(map(len, names)) + 8, NAME_SHARE_MAX * drawing.width)
+    return min(max(map(text_px, names)) + 8, NAME_SHARE_MAX * drawing.width)
 
 
 def _wanted_widths(rows: Sequence[Row], *, has_headings: bool) -> dict[str, float]:
@@ -118,7 +119,7 @@ def _wanted_widths(rows: Sequence[Row], *, has_headings: bool) -> dict[str, floa
     widths = {}
     for heading in headings:
         texts = [heading * has_headings, *(row.cells.get(heading) or "" for row in rows)]
-        widths[heading] = max(LETTER_PX * max(map(len, texts)) + 10, CELL_PX_MIN)
+        widths[heading] = max(max(map(text_px, texts)) + 10, CELL_PX_MIN)
     return widths
 
 

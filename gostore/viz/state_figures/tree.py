@@ -6,7 +6,8 @@ from collections.abc import Hashable, Mapping, Sequence
 from typing import Final
 
 from gostore.figures import Tree
-from gostore.viz.state_figures.shapes import BOX_PX, LETTER_PX, LINE_PX, Drawing, Part
+from gostore.viz.state_figures.shapes import BOX_PX, LINE_PX, Drawing, Part
+from gostore.viz.svg_text import text_px
 
 LEVELS_MAX: Final = 10
 LANES_MAX: Final = 4
@@ -51,7 +52,7 @@ def draw_tree(drawing: Drawing, parts: Sequence[Part[Tree]], labels: Mapping[str
 
 def _names(nodes: Sequence[str], width: float) -> str:
     text = f"▲ {' '.join(nodes)}"
-    return text if len(text) * LETTER_PX <= width or len(nodes) == 1 else f"▲ {len(nodes):,} nodes"
+    return text if text_px(text) <= width or len(nodes) == 1 else f"▲ {len(nodes):,} nodes"
 
 
 def _levels_of(
