@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, Unpack
 from gostore.core.assertion_report import with_assertion_report
 from gostore.core.errors import BadRequest
 from gostore.core.member_guesses import VERDICT_RECIPES
+from gostore.core.plural import enumeration
 from gostore.core.tab_completion import hidden_members
 from gostore.core.usage_hints import FinishedResult, suggests_save
 
@@ -206,8 +207,7 @@ def consistency_term(name: str) -> str:
 
 def join_properties(properties: Iterable[str]) -> str:
     """Return the standard terms of the properties as one phrase: "a, b and c"."""
-    names = list(dict.fromkeys(map(property_term, properties)))
-    return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+    return enumeration(list(dict.fromkeys(map(property_term, properties))))
 
 
 def verdict_line(outcome: CheckOutcome, properties: str | Iterable[str], detail: str = "") -> str:

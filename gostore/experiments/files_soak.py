@@ -5,11 +5,12 @@ python -m gostore.experiments.files_soak --seeds 1000 --faults disks --tally .so
 
 from __future__ import annotations
 
-import argparse
 import sys
 import time
 from pathlib import Path
 from typing import Final, NamedTuple
+
+import click
 
 from gostore.experiments.code_version import code_hash, new_seeds
 from gostore.experiments.files_workload import run_files
@@ -77,32 +78,25 @@ def _print_failure(row: Row) -> None:
         print(f"seed {row['seed']}, faults {row['faults']}: {'; '.join(row['wrong'])}", flush=True)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--first", type=int, default=1, help="the first seed")
-    parser.add_argument(
-        "--new", action="store_true", help="derive the first seed from the Git commit, instead of using --first"
-    )
-    parser.add_argument("--seeds", type=int, default=100)
-    parser.add_argument("--seconds", type=float, default=3.0, help="virtual seconds per run")
-    parser.add_argument(
-        "--faults",
-        choices=["power", *generators.PROFILES],
-        help="the fault profile; by default, seeds alternate between two profiles",
-    )
-    parser.add_argument("--jobs", type=int, default=1, help="processes")
-    parser.add_argument("--tally", type=Path, default=Path(".soak/files.jsonl"))
-    options = parser.parse_args()
-    first = new_seeds(options.seeds).start if options.new else options.first
-    rows = soak_files(first, options.seeds, options.seconds, options.tally, options.jobs, options.faults or "")
+@click.command()
+@click.option("--first", default=1, help="The first seed.")
+@click.option("--new", is_flag=True, help="Derive the first seed from the Git commit, instead of using --first.")
+@click.option("--seeds", default=100)
+@click.option("--seconds", default=3.0, help="Virtual seconds per run.")
+@click.option("--faults", type=click.Choice(["power", *generators.PROFILES]), help="By default, two alternate.")
+@click.option("--jobs", default=1, help="The number of processes.")
+@click.option("--tally", type=Path, default=".soak/files.jsonl")
+def main(*, first: int, new: bool, seeds: int, seconds: float, faults: str | None, jobs: int, tally: Path) -> None:
+    """Run the file system's workload for many seeds."""
+    rows = soak_files(new_seeds(seeds).start if new else first, seeds, seconds, tally, jobs, faults or "")
     total = total_of(row["done"] for row in rows)
     failed = [row["seed"] for row in rows if row["wrong"]]
     print(", ".join(f"{what} {count:,}" for what, count in sorted(total.items())))
     print(f"{len(rows):,} seeds, {len(failed)} with a violation{': ' if failed else ''}{failed or ''}")
-    return bool(failed)
+    sys.exit(bool(failed))
 
 
 if __name__ == "__main__":
     from gostore.experiments import files_soak  # noqa: PLW0406 - worker processes import it by this name
 
-    sys.exit(files_soak.main())
+    files_soak.main()

@@ -39,6 +39,7 @@ from gostore.check.linearizability.search import (
     open_classes,
 )
 from gostore.check.models import Model, show_operation, show_value
+from gostore.check.shrinking import minimal_subset
 from gostore.core.plural import plural
 from gostore.system.files.input_limits import deep_values
 
@@ -216,26 +217,19 @@ def _lift(problem: Problem, cut: int, starts: Sequence[Configuration], left: Bud
     window = problem.items[cut:]
     lifted = [_lifted(problem.model, item) for item in window]
     starts = [(first - cut, mask, state, used) for first, mask, state, used in starts]
-    kept = list(range(len(window)))
-    minimal = True
-    size = len(kept)
-    while size:
-        at = 0
-        while at < len(kept):
-            if left.steps <= 0:
-                return [cut + i for i in kept], False
-            trial = kept[:at] + kept[at + size :]
-            items = lifted.copy()
-            for index in trial:
-                items[index] = window[index]
-            result = _probe(Problem(problem.model, items, problem.open), starts, len(window), left)
-            if result is SearchOutcome.NONE:
-                kept = trial
-            else:
-                minimal = minimal and (size > 1 or result is SearchOutcome.ORDER)
-                at += size
-        size //= 2
-    return [cut + i for i in kept], minimal
+
+    def fails(kept: list[int]) -> bool | None:
+        if left.steps <= 0:
+            return None
+        items = lifted.copy()
+        for index in kept:
+            items[index] = window[index]
+        result = _probe(Problem(problem.model, items, problem.open), starts, len(window), left)
+        return {SearchOutcome.NONE: True, SearchOutcome.ORDER: False}.get(result)
+
+    # Latest first, so that the earliest operations are the first to be lifted.
+    kept, is_minimal = minimal_subset(range(len(window))[::-1], fails)
+    return [cut + index for index in reversed(kept)], is_minimal
 
 
 def _lifted(model: Model, item: Item) -> Item:

@@ -40,46 +40,14 @@ def edges_of(graph: Graph, inside: Set[int], kind: str) -> Iterator[Edge]:
 
 
 def components(graph: Graph, kinds: Sequence[str]) -> list[frozenset[int]]:
-    """Return the strongly connected components with more than one node, using only edges of the given kinds.
+    """Return the strongly connected components with more than one node, using only edges of the given kinds."""
+    import networkx as nx
 
-    This is an iterative form of Tarjan, "Depth-first search and linear graph algorithms", SIAM J. Comput. 1972.
-    """
-    number: dict[int, int] = {}
-    low: dict[int, int] = {}
-    pending: dict[int, None] = {}
-    result: list[frozenset[int]] = []
-
-    def enter(node: int) -> tuple[int, Iterator[int]]:
-        number[node] = low[node] = len(number)
-        pending[node] = None
-        return node, (t for t, edges in graph.get(node, {}).items() if any(kind in edges for kind in kinds))
-
-    for root in graph:
-        stack = [] if root in number else [enter(root)]
-        while stack:
-            node, targets = stack[-1]
-            target = next(targets, None)
-            if target is None:
-                stack.pop()
-                if stack:
-                    low[stack[-1][0]] = min(low[stack[-1][0]], low[node])
-                if low[node] == number[node]:
-                    members = _pop_from(pending, node)
-                    if len(members) > 1:
-                        result.append(members)
-            elif target not in number:
-                stack.append(enter(target))
-            elif target in pending:
-                low[node] = min(low[node], number[target])
-    return result
-
-
-def _pop_from(pending: dict[int, None], node: int) -> frozenset[int]:
-    """Pop ``node`` and all nodes above it from the stack of Tarjan's algorithm, and return them as one component."""
-    members: list[int] = []
-    while not members or members[-1] != node:
-        members.append(pending.popitem()[0])
-    return frozenset(members)
+    chosen = {
+        source: [target for target, edges in targets.items() if not edges.keys().isdisjoint(kinds)]
+        for source, targets in graph.items()
+    }
+    return [frozenset(nodes) for nodes in nx.strongly_connected_components(nx.DiGraph(chosen)) if len(nodes) > 1]
 
 
 def shortest_path(

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
+from gostore.core.plural import enumeration
 from gostore.explore.model.global_state import GlobalState, Rules, Step, ViolationFound
 from gostore.explore.model.step import StepKind
 from gostore.explore.model.transitions import Outcome
@@ -223,7 +224,7 @@ def _reaction(rules: Rules, step: Step, outcome: Outcome) -> str:
     ]
     parts += [f"delivers {short(unpack(data), SAID_CHARACTERS)}" for data in outcome.visible.delivered]
     parts += ["replies to its client" for _ in outcome.visible.replies[:1]]
-    return " and ".join([", ".join(parts[:-1]), parts[-1]] if len(parts) > 1 else parts)
+    return enumeration(parts)
 
 
 def _forgotten(rules: Rules, state: GlobalState, step: Step) -> str:
