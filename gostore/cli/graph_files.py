@@ -138,10 +138,24 @@ def _simple_graph(parsed: nx.Graph, *, has_node_order: bool) -> nx.Graph:
     graph.graph.update(parsed.graph)
     node_default, edge_default = (parsed.graph.get(f"{part}_default") or {} for part in ("node", "edge"))
     graph.add_nodes_from((labels[node], node_default | parsed.nodes[node]) for node in nodes)
-    graph.add_edges_from((labels[a], labels[b], edge_default | data) for a, b, data in parsed.edges(data=True))
+    for source, target, data in parsed.edges(data=True):
+        ends = labels[source], labels[target]
+        attributes = edge_default | data
+        if graph.has_edge(*ends) and _without_id(graph.edges[ends]) != _without_id(attributes):
+            raise ValueError(
+                f"it has parallel edges between {ends[0]!r} and {ends[1]!r} whose attributes differ "
+                f"({graph.edges[ends]!r:.80} and {attributes!r:.80}), but a network has one link there; keep one of "
+                f"them{'' if graph.is_directed() else ', or pass --directed if they are the two directions'}"
+            )
+        graph.add_edges_from([(*ends, attributes)])
     if merged := len(parsed.edges) - len(graph.edges):
-        click.echo(f"Merged {plural(merged, 'parallel edge')}; the attributes of the last one apply.", err=True)
+        click.echo(f"Merged {plural(merged, 'parallel edge')} with equal attributes.", err=True)
     return graph
+
+
+def _without_id(attributes: dict[Any, Any]) -> dict[Any, Any]:
+    """Return an edge's attributes without the ``id`` by which GraphML, GEXF and Gephi's tables number their edges."""
+    return {name: value for name, value in attributes.items() if name not in ("id", "Id")}
 
 
 def _describe(graph: nx.Graph) -> str:

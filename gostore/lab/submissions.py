@@ -8,27 +8,28 @@ cluster, draws a plot or deletes a file is therefore never run.
 from __future__ import annotations
 
 import ast
-import io
 import json
 import os
 import re
 import sys
-import tokenize
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path, PurePath, PurePosixPath
 from typing import Any, Final
 
-from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest, GoStoreError, NotFound
 from gostore.core.policy_slots import PolicySource
 from gostore.lab.archives import Member, archive_of, has_archive_suffix, is_archive, open_archive
 from gostore.lab.lms.canvas_names import is_download, parse_name
 from gostore.lab.sandbox.helper_modules import ArchivedCells, with_helper_modules
 from gostore.lab.sandbox.library_stand_ins import DISPLAY_HELPERS, DRAWING_LIBRARIES
+from gostore.system.files.user_text import decode_text
 from gostore.usercode.capture.from_text import Cell, source_in_text
 from gostore.usercode.module_bundle import read
 from gostore.usercode.syntax_trees import parse
+
+_CODING_LINE: Final = re.compile(rb"\A(?:.*\n)??[ \t]*#.*?coding[:=][ \t]*([-\w.]+)")
 
 SIZE_BYTES_MAX: Final = 32 << 20
 """The maximum size of a submitted file, in bytes. It is generous because images make notebooks large."""
@@ -83,7 +84,7 @@ def read_submission(path: Path) -> Submission:
 
 
 def _cells_in(data: bytes, path: Path) -> list[Cell]:
-    text = decoded(data)
+    text = _code_in(data, path)
     if "\0" in text or text.startswith("%PDF"):
         raise BadRequest(f"{path}: neither a notebook (.ipynb) nor a Python file (.py)")
     notebook = path.suffix.lower() == ".ipynb" or text.lstrip()[:1] == "{"
@@ -126,9 +127,14 @@ def _unpacked(data: bytes, path: Path, wanted: Path) -> ArchivedCells:
 
 
 def _python_files(members: Mapping[PurePosixPath, Member]) -> dict[PurePosixPath, str]:
-    """Return the texts of an archive's Python files. A file that exceeds the limit on code counts as missing."""
+    """Return the texts of an archive's Python files. A binary or too large file counts as missing."""
     names = [name for name in members if name.suffix == ".py" and members[name].size_bytes <= CODE_BYTES_MAX]
-    return {name: decoded(members[name].read()) for name in names[:MEMBERS_MAX]}
+    texts = {}
+    for name in names[:MEMBERS_MAX]:
+        data = members[name].read()
+        with suppress(BadRequest):
+            texts[name] = _code_in(data, name)
+    return texts
 
 
 def _is_whole_class(names: Collection[PurePath]) -> bool:
@@ -170,22 +176,12 @@ def is_typed(path: Path) -> bool:
     return path.name.endswith(_TYPED)
 
 
-def decoded(data: bytes) -> str:
-    """Decode a file's bytes and normalize its line endings.
-
-    A byte-order mark, null bytes or a coding line determine the encoding. The default is UTF-8, and the fallback is
-    Windows-1252.
-    """
-    encoding = encoding_of(data)
-    if encoding is None:
-        try:
-            encoding = tokenize.detect_encoding(io.BytesIO(data).readline)[0]
-        except SyntaxError:
-            encoding = "utf-8"
+def _code_in(data: bytes, path: PurePath) -> str:
+    """Return the text of a notebook or a Python file, with Unix line endings. Raises :class:`BadRequest`."""
     try:
-        text = data.decode(encoding)
-    except (UnicodeError, LookupError):  # a coding line may also name a codec that is not for text
-        text = data.decode("cp1252", errors="replace")
+        text = decode_text(data, *map(bytes.decode, _CODING_LINE.findall(data))).text
+    except ValueError as error:
+        raise BadRequest(f"{path}: neither a notebook (.ipynb) nor a Python file (.py): {error}") from None
     return _with_unix_newlines(text)
 
 

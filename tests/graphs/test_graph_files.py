@@ -388,7 +388,7 @@ def test_reading_stops_at_the_limit_of_nodes_before_a_later_defect(tmp_path, nam
 
 
 def test_many_rows_between_few_nodes_are_within_the_limit(tmp_path):
-    rows = "".join(f"{row},{row % 4},{(row + 1) % 4}\n" for row in range(1500))
+    rows = "".join(f"{row % 4},{row % 4},{(row + 1) % 4}\n" for row in range(1500))
     assert len(read(tmp_path, f"time,source,target\n{rows}", nodes_max=4)) == 4
 
 
@@ -412,3 +412,9 @@ def test_a_bracket_outside_the_columns_of_the_nodes_is_text(tmp_path):
 @pytest.mark.parametrize("node", ["na", "none"])
 def test_a_node_is_not_taken_for_a_missing_number(tmp_path, node):
     assert read(tmp_path, f"hub,{node},5\n1,{node},3\n2,{node},3\n").degree[node] == 3
+
+
+def test_parallel_edges_are_refused_only_if_their_attributes_differ(tmp_path):
+    assert list(read(tmp_path, "0 1 5\n1 0 5\n1 2 7\n").edges(data="weight")) == [(0, 1, 5), (1, 2, 7)]
+    with pytest.raises(gs.BadRequest, match="parallel edges between 0 and 1"):
+        read(tmp_path, "0 1 5\n1 0 9\n1 2 7\n")

@@ -1,4 +1,4 @@
-"""Turns a graph's file into text: undoes its compression, and detects its encoding."""
+"""Turns a graph's file into text: undoes its compression, and decodes it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from io import BytesIO
 from pathlib import Path, PurePath
 from typing import IO, Any, Final, NamedTuple
 
-from gostore.core.encoding_detection import encoding_of
+from gostore.system.files.user_text import UNICODE, decode_text
 
 SIZE_BYTES_MAX: Final = 4 << 20
 """The limit on a file's size. The model checker takes only small graphs, and networkx reads about 1 MB in a second."""
@@ -24,6 +24,7 @@ _DECOMPRESSORS: Final[dict[bytes, Callable[[IO[bytes]], Any]]] = {
     b"\xfd7zXZ": lzma.open,
 }
 _COMPRESSED_SUFFIXES: Final = (".gz", ".gzip", ".bz2", ".xz", ".zip")
+_XML_ENCODING: Final = re.compile(rb"""\A\s*<\?xml[^>]*encoding=["']([\w-]+)""")
 _CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0b\x0e-\x1f\x7f]")
 
 
@@ -50,8 +51,9 @@ def read_text(path: Path) -> FileText:
                 data = _read_limited(open_compressed(BytesIO(data)))
     except (OSError, EOFError, RuntimeError, zlib.error, lzma.LZMAError, zipfile.BadZipFile) as error:
         raise ValueError(f"it cannot be decompressed: {error}") from None
-    notes: list[str] = []
-    text = _decode(data, notes).removesuffix("\x1a")  # DOS ends a file with this character
+    data = data.removesuffix(b"\x1a")  # DOS ends a file with this character
+    text, encoding = decode_text(data, *map(bytes.decode, _XML_ENCODING.findall(data)))
+    notes = [] if encoding in UNICODE else [f"encoded as {encoding}"]
     if _CONTROL_CHARACTER.search(text):
         raise ValueError("it is a binary file, not text")
     return FileText(re.sub(r"\r+\n?", "\n", text), name.suffix.lower(), notes)
@@ -72,18 +74,3 @@ def _only_member(data: bytes) -> tuple[PurePath, bytes]:
             raise ValueError(f"it is a workbook or an archive of {len(names)} files; save one table as CSV")
         with archive.open(names[0]) as member:
             return PurePath(names[0]), _read_limited(member)
-
-
-def _decode(data: bytes, notes: list[str]) -> str:
-    declared = re.match(rb"""\s*<\?xml[^>]*encoding=["']([\w-]+)""", data)
-    encodings = [encoding_of(data) or "utf-8", *([declared[1].decode()] if declared else []), "cp1252"]
-    for encoding in encodings:
-        try:
-            text = data.decode(encoding)
-        except (UnicodeDecodeError, LookupError):
-            continue
-        if encoding != encodings[0]:
-            notes.append(f"encoded as {encoding}")
-        return text
-    notes.append("encoded as Latin-1")
-    return data.decode("latin-1")  # the encoding of the GML standard, in which every byte is valid

@@ -8,9 +8,11 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from gostore.system.files import user_text
+
 SPACE: Final = " "
-SEPARATORS: Final = {"\t": "tabs", ";": "semicolons", ",": "commas", "|": "bars", SPACE: "spaces"}
-"""In the order in which they are tried. A file with semicolons may have decimal commas, but not the reverse."""
+SEPARATORS: Final = user_text.SEPARATORS | {SPACE: "spaces"}
+"""In the order in which they are tried."""
 
 _DICTIONARY: Final = re.compile(r"""[\s,;|]"?(\{(?:\s*\}|\s*['"\d].*\}))"?[\s,;]*$""")
 _TUPLE: Final = re.compile(r"(?:^|(?<=[\s,;|]))\((?:[^()]|\([^()]*\))*,(?:[^()]|\([^()]*\))*\)(?=$|[\s,;|])")
@@ -118,13 +120,10 @@ def _trimmed(cells: list[str]) -> list[str]:
 
 
 def _rows_of(lines: dict[int, tuple[str, dict[Any, Any] | None]], separator: str) -> list[Row]:
-    numbers = list(lines)
-    texts = (_normalized(line, separator) + "\n" for line, _ in lines.values())
-    reader = csv.reader(texts, delimiter=separator, skipinitialspace=True)
+    texts = [_normalized(line, separator) + "\n" for line, _ in lines.values()]
     rows = []
-    for cells in reader:  # a quoted cell may continue on the next line
-        number = numbers[reader.line_num - 1]
+    for number, cells in user_text.read_cells(texts, list(lines), separator):
         if any(cell.endswith("\n") for cell in cells):
-            raise ValueError("a quotation mark is opened, but not closed")
+            raise user_text.UnclosedQuote(number)
         rows.append(Row(number, _trimmed(cells), lines[number][1]))
     return [row for row in rows if row.cells]

@@ -22,7 +22,7 @@ from gostore.lab.gradebook.roster import Student
 from gostore.lab.gradebook.student_records import Submitter
 from gostore.lab.lms.submitter_identity import platform_key
 from gostore.lab.lms.submitters import canvas_names_of, submitters_of
-from gostore.lab.submissions import decoded
+from gostore.system.files.user_text import decode_text
 
 FORMAT: Final = "gostore-exam-answers"
 VERSION: Final = 1
@@ -218,7 +218,10 @@ def _unpack(archive: _File, folder: Path) -> list[str]:
 
 def _content_of(path: Path) -> Mapping[str, Any]:
     """Return the fields of a saved file, whose types are checked. Raises :class:`BadRequest`."""
-    text = decoded(_read(path, SIZE_BYTES_MAX)).removeprefix("\ufeff")
+    try:
+        text = decode_text(_read(path, SIZE_BYTES_MAX)).text
+    except ValueError:
+        text = ""
     if not text.lstrip().startswith("{"):
         raise BadRequest("this is not a file of answers; expected the .json file from the page's button Save answers")
     try:

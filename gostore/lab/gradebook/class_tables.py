@@ -7,14 +7,12 @@ import io
 import itertools
 import re
 import unicodedata
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from gostore.core.errors import BadRequest
-from gostore.lab.submissions import decoded
-
-SEPARATORS: Final = ",;\t|"
+from gostore.system.files.user_text import SEPARATORS, Text, UnclosedQuote, decode_text, read_cells
 
 ROWS_ABOVE_MAX: Final = 20
 """The number of rows searched for the header. People add a title above it, and spreadsheets a separator line."""
@@ -38,9 +36,11 @@ class Table(NamedTuple):
     headings: list[str]
     header_line: int
     rows: dict[int, list[str]]
+    separator: str
+    encoding: str
 
 
-def table_text(file: Path, what: str, encoding: str | None = None) -> str:
+def _text_of(file: Path, what: str, encoding: str | None) -> Text:
     """Return the text of a CSV file. ``what`` names it in an error, as in "the roster". Raises :class:`BadRequest`."""
     with file.open("rb") as source:
         data = source.read(SIZE_BYTES_MAX + 1)
@@ -49,10 +49,10 @@ def table_text(file: Path, what: str, encoding: str | None = None) -> str:
     if data.startswith(_WORKBOOKS):
         raise BadRequest(f"{file}: this is a spreadsheet program's own format. Save {what} as CSV, in UTF-8")
     try:
-        text = decoded(data) if encoding is None else data.decode(encoding)
-    except (UnicodeError, LookupError) as error:
-        raise BadRequest(f"{file} cannot be read as {encoding} ({error}); name its encoding, such as cp1250") from None
-    return text.removeprefix("\ufeff")
+        return Text(data.decode(encoding).removeprefix("\ufeff"), encoding) if encoding else decode_text(data)
+    except (ValueError, LookupError) as error:
+        remedy = "name its encoding, such as cp1250" if encoding else f"save {what} as CSV, in UTF-8"
+        raise BadRequest(f"{file} cannot be read as {encoding or 'text'} ({error}); {remedy}") from None
 
 
 def read_rows(file: Path, what: str, is_header: Callable[[Collection[str]], bool]) -> dict[int, Cells] | None:
@@ -65,13 +65,20 @@ def read_rows(file: Path, what: str, is_header: Callable[[Collection[str]], bool
 
 
 def read_table(
-    file: Path, what: str, score: Callable[[Collection[str]], int], encoding: str | None = None
+    file: Path,
+    what: str,
+    score: Callable[[Collection[str]], int],
+    encoding: str | None = None,
+    *,
+    is_width_strict: bool = False,
 ) -> Table | None:
     """Return the table below the first row with the highest ``score``, or None if all have 0.
 
-    ``score`` receives the :func:`plain` forms of a row's cells. Raises :class:`BadRequest` for a malformed file.
+    ``score`` receives the :func:`plain` forms of a row's cells. A row may end in surplus empty cells, unless
+    ``is_width_strict``. Raises :class:`BadRequest` for a malformed file.
     """
-    lines = io.StringIO(table_text(file, what, encoding), newline="").readlines()
+    text, encoding = _text_of(file, what, encoding)
+    lines = io.StringIO(text, newline=None).readlines()
     headers = []
     try:
         for separator in SEPARATORS:
@@ -79,37 +86,27 @@ def read_table(
             rows = itertools.islice(reader, ROWS_ABOVE_MAX)
             scored = [(score(list(map(plain, row))), row, reader.line_num, separator) for row in rows]
             headers.append(max(scored, key=lambda one: one[0], default=(0, [], 0, separator)))
-        # The right separator gives the most columns.
-        best, headings, header_line, separator = max(headers, key=lambda one: (one[0], len(one[1])))
+        # The right separator gives the most columns. A single column is read with commas.
+        best, headings, header_line, separator = max(headers, key=lambda one: (one[0], len(one[1]), one[3] == ","))
         if not best:
             return None
-        below = dict(_rows_below(file, lines, header_line, separator, len(headings)))
+        below = list(read_cells(lines[header_line:], range(header_line + 1, len(lines) + 1), separator))
+    except UnclosedQuote as error:
+        raise BadRequest(f"{file}, {error}") from None
     except csv.Error as error:
         raise BadRequest(f"{file}: expected {what} as CSV: {error}") from None
-    return Table(file, list(map(str.strip, headings)), header_line, below)
-
-
-def _rows_below(
-    file: Path, lines: list[str], header_line: int, separator: str, width: int
-) -> Iterator[tuple[int, list[str]]]:
-    reader = csv.reader(lines[header_line:], delimiter=separator, skipinitialspace=True)
-    line = header_line
-    for row in reader:
-        start, line = line, header_line + reader.line_num
-        if line > start + 1:  # A cell may have several lines, but then its quotation marks must be in order.
-            try:
-                list(csv.reader(lines[start:line], delimiter=separator, skipinitialspace=True, strict=True))
-            except csv.Error:
-                raise BadRequest(
-                    f"{file}, line {start + 1}: a quotation mark is not closed, and hides the next rows; close it"
-                ) from None
-        if any(cell.strip() for cell in row[width:]):
+    width = len(headings)
+    filled = {}
+    for line, row in below:
+        cells = [cell.strip() for cell in row]
+        if any(cells[width:]) or (is_width_strict and len(cells) > width and any(cells)):
             raise BadRequest(
                 f"{file}, line {line}: expected {width} cells, as in the header, and found {len(row)}. Put a "
                 "text that contains the separator between quotation marks"
             )
-        if plain("".join(row)):
-            yield line, [cell.strip() for cell in row[:width]] + [""] * (width - len(row))
+        if plain("".join(cells)):
+            filled[line] = cells[:width] + [""] * (width - len(cells))
+    return Table(file, list(map(str.strip, headings)), header_line, filled, separator, encoding)
 
 
 def plain(text: str) -> str:

@@ -11,11 +11,11 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest
 from gostore.core.plural import plural
 from gostore.lab.gradebook.class_tables import Table, plain, read_table
 from gostore.lab.gradebook.roster_columns import OPTION, Columns, columns_of, filled, header_score, parse_named_columns
+from gostore.system.files.user_text import UNICODE
 
 _NOT_WESTERN: Final = re.compile(
     r"[^\x00-\x7f]{4}|\b[À-ÿ]{2,}\b|[a-z][À-Þ](?![a-zß-ÿ])|[a-z][ŠŽŸŒ]|[^\x00-\x7fÀ-ÖØ-öø-ÿŠšŽžŒœŸªº\xa0´·‘’“”–]"
@@ -125,7 +125,8 @@ def read_roster(file: Path, named_columns: Sequence[str] = (), encoding: str | N
     roster = Roster(file, students, is_from_canvas=is_export and columns["id"][:1] == [headings.index("id")])
     roster.table = table
     roster.test_ids = test_ids
-    doubts = [*_doubts_about(students, table, columns), *([] if encoding else _check_encoding(file, students))]
+    is_certain = encoding is not None or table.encoding in UNICODE
+    doubts = [*_doubts_about(students, table, columns), *([] if is_certain else _check_encoding(file, students))]
     roster.notes = [_summary(roster, table, columns), *(f"warning: {file}: {doubt}" for doubt in doubts)]
     return roster
 
@@ -204,10 +205,8 @@ def _doubts_about(students: Sequence[Student], table: Table, columns: Columns) -
 
 def _check_encoding(file: Path, students: Sequence[Student]) -> list[str]:
     """Return a doubt if names were read as Windows-1252. Raises :class:`BadRequest` if they cannot be meant so."""
-    data = file.read_bytes()
     texts = [student.described for student in students if not student.described.isascii()]
-    is_utf8 = data.decode(errors="ignore").encode() == data
-    if not texts or is_utf8 or encoding_of(data):
+    if not texts:
         return []
     remedy = "save it as CSV in UTF-8, or name its encoding, as in --roster-encoding cp1251"
     if garbled := next(filter(_NOT_WESTERN.search, texts), None):

@@ -5,18 +5,17 @@ from __future__ import annotations
 import csv
 import html
 import io
-import itertools
 import re
 import unicodedata
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 from gostore.core.errors import BadRequest
 from gostore.core.spreadsheet_cells import as_text
-from gostore.lab.gradebook.class_tables import ROWS_ABOVE_MAX, SEPARATORS, number_in, table_text
+from gostore.lab.gradebook.class_tables import number_in, plain, read_table
 from gostore.lab.gradebook.student_records import Row
 from gostore.lab.lms.submitter_identity import in_file_names, moodle_folder
 from gostore.lab.reports import feedback, glossary_pointer, replace_table
@@ -81,7 +80,7 @@ def read_moodle(file: Path) -> MoodleSheet:
     Rows above the header are dropped, because Moodle rejects them. Raises :class:`BadRequest` if the file is another
     kind of table, or lacks a required column such as the maximum grade.
     """
-    sheet = _table(file, table_text(file, "the worksheet"))
+    sheet = _table(file)
     if not sheet.column("Maximum grade"):
         if sheet.column("Scale"):
             raise BadRequest(
@@ -110,32 +109,24 @@ def read_moodle(file: Path) -> MoodleSheet:
     return sheet
 
 
-def _table(file: Path, text: str) -> MoodleSheet:
-    """Find the column headings of a Moodle worksheet, and parse the rows below them.
+def _table(file: Path) -> MoodleSheet:
+    """Return the rows below a worksheet's headings. Raises :class:`BadRequest` for any other table."""
 
-    Raises :class:`BadRequest` if the headings are missing or a row is too long.
-    """
-    for separator in SEPARATORS:
-        table = csv.reader(io.StringIO(text, newline=""), delimiter=separator, skipinitialspace=True)
-        for header in itertools.islice(table, ROWS_ABOVE_MAX):
-            columns = tuple(next((name for name in _UPLOADED if _same(column, name)), column) for column in header)
-            if {"Identifier", "Grade"} <= set(columns):
-                below = [(table.line_num, row) for row in table if any(row)]
-                people = tuple(_person(file, line, columns, row) for line, row in below)
-                return MoodleSheet(file, separator, columns, people, tuple(line for line, _ in below))
-            for name, reason in _OTHER_TABLES.items():
-                if any(_same(column, name) for column in columns):
-                    raise BadRequest(f"{file}: expected Moodle's grading worksheet; this is {reason}")
-    raise BadRequest(f"{file}: expected the columns Identifier and Grade. {_DOWNLOAD}")
+    def is_header(cells: Collection[str]) -> bool:
+        is_worksheet = "identifier" in cells and "grade" in cells
+        for name, reason in _OTHER_TABLES.items():
+            if plain(name) in cells and not is_worksheet:
+                raise BadRequest(f"{file}: expected Moodle's grading worksheet; this is {reason}")
+        return is_worksheet
 
-
-def _person(file: Path, line: int, columns: Sequence[str], row: Sequence[str]) -> Person:
-    if len(row) > len(columns):  # an unquoted "1,000.00" would be read as a maximum of 1
-        raise BadRequest(
-            f"{file}, line {line}: expected {len(columns)} cells, as in the header, and found {len(row)}. Put a text "
-            "that contains the separator between quotation marks"
-        )
-    return dict(itertools.zip_longest(columns, row, fillvalue=""))
+    # An unquoted "1,000.00" shifts the cells, and the last ones are empty. It would be read as a maximum of 1.
+    table = read_table(file, "the worksheet", is_header, is_width_strict=True)
+    if table is None:
+        raise BadRequest(f"{file}: expected the columns Identifier and Grade. {_DOWNLOAD}")
+    spellings = {plain(name): name for name in _UPLOADED}
+    columns = tuple(spellings.get(plain(column), column) for column in table.headings)
+    people = tuple(dict(zip(columns, row, strict=True)) for row in table.rows.values())
+    return MoodleSheet(file, table.separator, columns, people, tuple(table.rows))
 
 
 def _same(column: str, name: str) -> bool:

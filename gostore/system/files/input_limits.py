@@ -25,7 +25,6 @@ from pathlib import Path
 from types import TracebackType
 from typing import IO, Any, Final, Self
 
-from gostore.core.encoding_detection import encoding_of
 from gostore.core.errors import BadRequest
 from gostore.system.recursion import RecursionRoom
 
@@ -119,7 +118,7 @@ class LimitedInput:
         self._line -= 1
 
     def _decoded(self, chunks: Iterator[str | bytes]) -> Iterator[str]:
-        """Decode bytes, detecting the encoding from a byte-order mark or from zero bytes. The default is UTF-8."""
+        """Decode a stream of bytes in any of the encodings that ``json.loads`` accepts."""
         decoder: codecs.IncrementalDecoder | None = None
         head = b""
         try:
@@ -129,9 +128,9 @@ class LimitedInput:
                 elif decoder is not None:
                     yield decoder.decode(chunk)
                 elif len(head := head + chunk) >= 4:
-                    decoder = codecs.getincrementaldecoder(encoding_of(head) or "utf-8")()
+                    decoder = codecs.getincrementaldecoder(json.detect_encoding(head))()
                     yield decoder.decode(head)
-            yield head.decode(encoding_of(head) or "utf-8") if decoder is None else decoder.decode(b"", final=True)
+            yield head.decode(json.detect_encoding(head)) if decoder is None else decoder.decode(b"", final=True)
         except UnicodeDecodeError as error:
             line = self._line + error.object[: error.start].decode(error.encoding, "replace").count("\n")
             found = error.object[error.start : error.start + 20]
