@@ -13,6 +13,10 @@ from sphinx.pycode import ModuleAnalyzer
 import gostore as gs
 from gostore.system.help_text import grouped
 
+PUBLIC_PACKAGES = {"gs.": gs} | {
+    f"gs.{name}.": getattr(gs, name) for name in ("algorithms", "check", "figures", "lab", "problems")
+}
+
 
 def skip_blocking_method(_app: Any, _what: str, name: str, _member: Any, _skip: bool, _options: Any) -> bool | None:
     return True if name.endswith("_sync") else None
@@ -43,19 +47,35 @@ def mention_blocking_method(_app: Any, what: str, name: str, _member: Any, _opti
         lines += ["", f"Blocking version: ``{method}_sync``.", ""]
 
 
-def shorten_name(_app: Any, domain: str, _kind: str, content: Any) -> None:
-    """Show ``gs.explore`` for ``gostore.explore.explore``, and add this name to the index that the search uses."""
+def typed_prefix(module: str, name: str) -> str | None:
+    """Return what users type before a name, such as ``gs.`` or ``gs.lab.``, or None if it has no short form."""
+    member = pkgutil.resolve_name(f"{module}:{name}")
+    for prefix, package in PUBLIC_PACKAGES.items():
+        found = getattr(package, name, None)
+        if found is member or (inspect.ismodule(found) and found.__name__ == module):  # as for `gs.launch`
+            return prefix
+    return None
+
+
+def shorten_name(_app: Any, domain: str, kind: str, content: Any) -> None:
+    """Show ``gs.explore`` for ``gostore.explore.explore``, and add this name to the index that the search uses.
+
+    A class that users only receive, such as a result, is shown without its module.
+    """
     for signature in content.parent.findall(addnodes.desc_signature):
         if domain != "py" or signature.parent is not content.parent or signature.get("class"):
             continue
-        module, name = signature.get("module") or "", signature.get("fullname", "")
-        if name not in gs.__all__ or module not in ("gostore", f"gostore.{name}", getattr(gs, name).__module__):
+        module, name = signature.get("module"), signature.get("fullname", "")
+        if not module:
             continue
-        for prefix in list(signature.findall(addnodes.desc_addname)):
-            prefix.replace_self(addnodes.desc_addname("", "gs."))
-        content.extend(
-            addnodes.index(entries=[("single", f"gs.{name}", key, "main", None)]) for key in signature["ids"]
-        )
+        prefix = typed_prefix(module, name)
+        if prefix is None and kind not in ("class", "method"):
+            continue
+        for shown in list(signature.findall(addnodes.desc_addname)):
+            shown.replace_self(addnodes.desc_addname("", prefix or ""))
+        if prefix:
+            entries = [[("single", prefix + name, key, "main", None)] for key in signature["ids"]]
+            content.extend(addnodes.index(entries=one) for one in entries)
 
 
 def hide_overloads(_app: Any) -> None:

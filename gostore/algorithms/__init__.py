@@ -104,6 +104,22 @@ if TYPE_CHECKING:
     from gostore.algorithms.chord import Chord as Chord
     from gostore.algorithms.kademlia import Kademlia as Kademlia
 
+    # Parts
+    from gostore.algorithms.replica import Replica as Replica
+    from gostore.algorithms.replicated_data_type import OperationBasedCRDT as OperationBasedCRDT
+    from gostore.algorithms.shards import Shards as Shards
+    from gostore.algorithms.spanner import TrueTime as TrueTime
+    from gostore.algorithms.spanner import values_in as values_in
+    from gostore.algorithms.tablet import Tablet as Tablet
+    from gostore.algorithms.tablet import Attempt as Attempt
+    from gostore.algorithms.transactions import steps_of as steps_of
+    from gostore.algorithms.transactions import run_steps as run_steps
+    from gostore.algorithms.conflicts import uses_keys as uses_keys
+    from gostore.algorithms.view_service import ViewService as ViewService
+    from gostore.algorithms.state_machines import Command as Command
+    from gostore.algorithms.batches import commands_in as commands_in
+    from gostore.algorithms.raft_snapshots import Restored as Restored
+
     # isort: on
 
 # The module of each entry. tests/algorithms/entries/ has the data with which it is tested and listed in the manual.
@@ -196,6 +212,24 @@ MODULES: dict[str, str] = {
 STAND_INS: tuple[str, ...] = ("DirectLinks", "PerfectDetector")
 """The classes that only stand in for a layer. They have no rules, and are tested with the entries that use them."""
 
+_PARTS: dict[str, str] = {
+    "Replica": "replica",
+    "OperationBasedCRDT": "replicated_data_type",
+    "Shards": "shards",
+    "TrueTime": "spanner",
+    "values_in": "spanner",
+    "Tablet": "tablet",
+    "Attempt": "tablet",
+    "steps_of": "transactions",
+    "run_steps": "transactions",
+    "uses_keys": "conflicts",
+    "ViewService": "view_service",
+    "Command": "state_machines",
+    "commands_in": "batches",
+    "Restored": "raft_snapshots",
+}
+"""The module of each base class, state machine and function from which users build their own entries."""
+
 __all__ = list(MODULES)
 
-__getattr__, __dir__ = lazy(__name__, {name: f"{__name__}.{module}" for name, module in MODULES.items()})
+__getattr__, __dir__ = lazy(__name__, {name: f"{__name__}.{module}" for name, module in (MODULES | _PARTS).items()})

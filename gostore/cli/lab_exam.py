@@ -50,7 +50,7 @@ def lab_exam() -> None:
 )  # fmt: skip
 @click.option(
     "--edition", type=click.IntRange(1, 2),
-    help="The set of questions. 1 gives the sheets of releases up to 0.3.0.post3022.  [default: 2]",
+    help="The set of questions. The same secret gives other sheets in each edition.  [default: 2]",
 )  # fmt: skip
 @command
 def exam_create(
@@ -100,7 +100,7 @@ def _names_in(options: Sequence[str]) -> list[str]:
 @click.option("--feedback", metavar="DIR", type=FOLDER, help="Write a marked copy for each student into this folder.")
 @click.option(
     "--all-or-nothing", is_flag=True,
-    help="Give no partial credit for an execution, as GoStore 0.3.0.post3022 and earlier did.",
+    help="Give no partial credit for an execution.",
 )  # fmt: skip
 @checking_command
 def exam_mark(
@@ -162,7 +162,7 @@ def _exam_to_mark(folder: Path, all_or_nothing: bool) -> ExamKeys:
         exam = exam.without_partial_credit()
     elif exam.version == 1:
         say(
-            "This exam is from GoStore 0.3.0.post3022 or earlier, which gave each part all of its points or none. "
-            "Partial credit for an execution is new; for the former marks, pass --all-or-nothing."
+            "This exam was set with the rule that each part earns all of its points or none. These marks include "
+            "partial credit for an execution; for that rule, pass --all-or-nothing."
         )
     return exam

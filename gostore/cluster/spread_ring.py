@@ -18,6 +18,11 @@ class SpreadRing(HashRing):
 
     A few hashed tokens may crowd together, whereas these gaps differ by a factor of 2.62 at most. No node moves when
     another joins or leaves. Further tokens, and those of nodes with other names than ``n1``, ``n2``, ..., are hashed.
+
+    Args:
+        nodes: The weight of each node, by name.
+        replicas: The number of owners of each key.
+        tokens_per_node: The number of tokens of a node with weight 1.
     """
 
     def __init__(self, nodes: Mapping[str, float], replicas: int, tokens_per_node: int) -> None:

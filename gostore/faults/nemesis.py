@@ -40,9 +40,13 @@ _SLOWING: Final = ("slow_disk", "busy")
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One fault of a schedule. It begins at ``at_s`` and is undone at ``until_s``, in seconds from the start.
+    """One fault of a schedule.
 
-    ``word`` is the kind of fault, such as ``"kill"``. Its argument ``node`` may be a list of nodes that fail together.
+    Args:
+        at_s: When the fault begins, in seconds from the start.
+        until_s: When the fault is undone.
+        word: The kind of fault, such as ``"kill"``.
+        arguments: The fault's arguments. ``node`` may be a list of nodes that fail together.
     """
 
     at_s: float

@@ -41,85 +41,76 @@ from gostore.core.usage_hints import suggests_keywords
 from gostore.system.lazy import callable_package, lazy
 
 if TYPE_CHECKING:
-    from gostore.lab.checks import (
-        Check,
-        Inconclusive,
-        Wrong,
-        asked,
-        check,
-        last_fault,
-        last_message,
-        request_events,
-        require,
-        simplest,
-    )
-    from gostore.lab.errors import GraderError
-    from gostore.lab.exam.practice import Practice, practice
-    from gostore.lab.grading.grader import grade
-    from gostore.lab.labs import Lab, find_labs, labs_folder, load_lab
-    from gostore.lab.proof import prove
-    from gostore.lab.results import Grade, GradedCheck
-    from gostore.lab.submissions import read_submission
-    from gostore.lab.ui.history_editor import bars
-    from gostore.lab.ui.notebook_interface import OpenLab
+    from gostore.lab.adversary import CLOCKS_S as CLOCKS_S
+    from gostore.lab.adversary import LATE as LATE
+    from gostore.lab.adversary import Adversary as Adversary
+    from gostore.lab.adversary import DelayedLink as DelayedLink
+    from gostore.lab.adversary import FaultModel as FaultModel
+    from gostore.lab.adversary import SkewedClocks as SkewedClocks
+    from gostore.lab.adversary import Target as Target
+    from gostore.lab.adversary import attack as attack
+    from gostore.lab.adversary import competing_candidates as competing_candidates
+    from gostore.lab.adversary import crash_after_vote as crash_after_vote
+    from gostore.lab.adversary import crash_in_round as crash_in_round
+    from gostore.lab.adversary import hold_back_vote as hold_back_vote
+    from gostore.lab.adversary import restart_around as restart_around
+    from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts as ScriptedTimeouts
+    from gostore.lab.checks import Check as Check
+    from gostore.lab.checks import Inconclusive as Inconclusive
+    from gostore.lab.checks import Wrong as Wrong
+    from gostore.lab.checks import asked as asked
+    from gostore.lab.checks import check as check
+    from gostore.lab.checks import last_fault as last_fault
+    from gostore.lab.checks import last_message as last_message
+    from gostore.lab.checks import request_events as request_events
+    from gostore.lab.checks import require as require
+    from gostore.lab.checks import simplest as simplest
+    from gostore.lab.class_under_test import ClassSubject as ClassSubject
+    from gostore.lab.class_under_test import ProtocolSubject as ProtocolSubject
+    from gostore.lab.errors import GraderError as GraderError
+    from gostore.lab.exam.practice import Practice as Practice
+    from gostore.lab.exam.practice import practice as practice
+    from gostore.lab.grading.grader import grade as grade
+    from gostore.lab.handout import skeleton as skeleton
+    from gostore.lab.labs import Lab as Lab
+    from gostore.lab.labs import find_labs as find_labs
+    from gostore.lab.labs import labs_folder as labs_folder
+    from gostore.lab.labs import load_lab as load_lab
+    from gostore.lab.proof import Mistake as Mistake
+    from gostore.lab.proof import prove as prove
+    from gostore.lab.reports import grade_files as grade_files
+    from gostore.lab.results import Grade as Grade
+    from gostore.lab.results import GradedCheck as GradedCheck
+    from gostore.lab.scripted_network import ScriptedNetwork as ScriptedNetwork
+    from gostore.lab.submissions import read_submission as read_submission
+    from gostore.lab.ui.history_editor import bars as bars
+    from gostore.lab.ui.notebook_interface import OpenLab as OpenLab
 
-__all__ = [
-    "Check",
-    "Grade",
-    "GradedCheck",
-    "GraderError",
-    "Inconclusive",
-    "Lab",
-    "OpenLab",
-    "Practice",
-    "Wrong",
-    "asked",
-    "bars",
-    "check",
-    "find_labs",
-    "grade",
-    "labs_folder",
-    "last_fault",
-    "last_message",
-    "load_lab",
-    "practice",
-    "prove",
-    "read_submission",
-    "request_events",
-    "require",
-    "simplest",
-]  # fmt: skip
+_NAMES = {
+    "adversary": "Adversary FaultModel Target attack competing_candidates crash_after_vote crash_in_round "
+    "hold_back_vote restart_around CLOCKS_S LATE DelayedLink SkewedClocks",
+    "attacks.scripted_timeouts": "ScriptedTimeouts",
+    "checks": "Check Inconclusive Wrong asked check last_fault last_message request_events require simplest",
+    "class_under_test": "ClassSubject ProtocolSubject",
+    "errors": "GraderError",
+    "exam.practice": "Practice practice",
+    "grading.grader": "grade",
+    "handout": "skeleton",
+    "labs": "Lab find_labs labs_folder load_lab",
+    "proof": "Mistake prove",
+    "reports": "grade_files",
+    "results": "Grade GradedCheck",
+    "scripted_network": "ScriptedNetwork",
+    "submissions": "read_submission",
+    "ui.history_editor": "bars",
+    "ui.notebook_interface": "OpenLab",
+}
+_HOMES = {name: f"{__name__}.{module}" for module, names in _NAMES.items() for name in names.split()}
+
+__all__ = sorted(_HOMES)  # noqa: PLE0605 - type checkers read the imports above
 
 # Import lazily: the sandbox process also imports this package, and needs none of these names.
-__getattr__, __dir__ = lazy(
-    __name__,
-    dict.fromkeys(
-        (
-            "Check",
-            "Inconclusive",
-            "Wrong",
-            "asked",
-            "check",
-            "last_fault",
-            "last_message",
-            "request_events",
-            "require",
-            "simplest",
-        ),
-        "gostore.lab.checks",
-    )
-    | dict.fromkeys(("GradedCheck", "Grade"), "gostore.lab.results")
-    | dict.fromkeys(("Lab", "find_labs", "labs_folder", "load_lab"), "gostore.lab.labs")
-    | dict.fromkeys(("Practice", "practice"), "gostore.lab.exam.practice")
-    | {
-        "GraderError": "gostore.lab.errors",
-        "OpenLab": "gostore.lab.ui.notebook_interface",
-        "bars": "gostore.lab.ui.history_editor",
-        "grade": "gostore.lab.grading.grader",
-        "prove": "gostore.lab.proof",
-        "read_submission": "gostore.lab.submissions",
-    },
-)
+__getattr__, __dir__ = lazy(__name__, _HOMES)
 
 
 @suggests_keywords

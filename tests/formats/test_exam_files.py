@@ -48,12 +48,8 @@ def test_edition_1_has_the_sheet_and_the_keys_that_release_7bdb763_drew_from_the
     assert (sheet.code, zlib.crc32(keys.encode())) == ("NQKS-PMTJ-HQJW", 3477913344)
 
 
-def test_a_lecturer_who_names_no_edition_is_told_of_the_earlier_one(tmp_path):
+def test_a_kind_that_edition_1_lacks_is_refused_with_the_later_edition(tmp_path):
     assert "--edition 2" in create(tmp_path, "--edition", "1", "--kinds", "outcome", status=1)
-    words = ["exam", "create", "Quiz", "--kinds", "clocks", "--roster", tmp_path / "roster.csv"]
-    words += ["--secret", tmp_path / "secret"]
-    assert "--edition 1" in run(*words, "--to", tmp_path / "default").stderr
-    assert "--edition 1" not in run(*words, "--to", tmp_path / "chosen", "--edition", "2").stderr
 
 
 def test_edition_2_has_the_sheet_and_the_keys_that_release_0ea3ea4d_drew_from_the_secret(tmp_path):

@@ -19,6 +19,8 @@ from gostore.viz.figures import plot_cluster
 from gostore.viz.spacetime.model import space_time
 from tests.project.test_api_reference import ENTRIES, ROOT, resolve
 
+BARE_CLASS = re.compile(r"autoclass:: ([\w.]+)\(\)")
+
 
 def listed_methods(cls, options):
     """Return the names of the methods that the entry of a class in the API reference shows."""
@@ -36,9 +38,10 @@ def listed_methods(cls, options):
 
 def public_callables():
     """Return the functions and classes of ``gs``, and the functions and methods in the API reference, by name."""
-    found = {f"gs.{name}": resolve(f"gostore.{name}") for name in gs.__all__}
-    for name in ("algorithms", "figures", "problems", "Future", "Me", "Request"):  # modules, and what nodes create
-        del found[f"gs.{name}"]
+    # An entry with empty parentheses shows no parameters: GoStore creates such objects, or their fields are listed.
+    pages = "".join(page.read_text("utf-8") for page in ROOT.glob("docs/reference/api*.md"))
+    hidden = {"gostore.algorithms", "gostore.figures", "gostore.problems", *BARE_CLASS.findall(pages)}
+    found = {f"gs.{name}": resolve(f"gostore.{name}") for name in gs.__all__ if f"gostore.{name}" not in hidden}
     for kind, name, options in ENTRIES:
         if kind == "function" and resolve(name) not in found.values():
             found[name] = resolve(name)
@@ -88,7 +91,7 @@ ANY_IS_THE_TYPE = {
         gs.compare:trials gs.launch:workers gs.plot:published Me.label_of:return Me.send:to
     """,
     "a node's object, or its attributes": """
-        Cluster.eventually:predicate Cluster.sample:function Me.use:return ProtocolCluster.apps:return
+        Cluster.eventually:predicate Cluster.sample:function Me.use:return
         ProtocolCluster.instances:return RunView.attribute:return SimProtocolCluster.instances:return
         SimProtocolCluster.running_instances:return Testbed.instances:return Testbed.service_objects:return
     """,

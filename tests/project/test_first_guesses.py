@@ -16,7 +16,7 @@ from click.testing import CliRunner
 
 import gostore as gs
 from gostore.cli import guessed_commands, main
-from gostore.core import member_guesses
+from gostore.core import errors, member_guesses
 
 SMALL = {"db": {"shards": 1}}
 
@@ -323,9 +323,9 @@ def test_a_plain_class_is_led_to_the_calls_that_take_it():
 def test_errors_are_found_without_replacing_the_names_of_a_program(cluster):
     with pytest.raises(gs.NotFound):
         cluster.fs.read_sync("/absent")
-    names = {}
-    exec(advice(AttributeError, "gs.Compacted", "write: (.*)"), names)
-    assert issubclass(names["Compacted"], gs.GoStoreError)
+    public = {name for name, value in vars(errors).items() if isinstance(value, type) and name[0] != "_"}
+    kinds = {name for name in public if issubclass(getattr(errors, name), (gs.GoStoreError, Warning))}
+    assert {name for name in kinds if not hasattr(gs, name)} == set()
     assert "Timeout" not in gs.__all__
 
 
