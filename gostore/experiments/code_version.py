@@ -34,6 +34,7 @@ def _git(*arguments: str) -> str:
 def commit() -> str:
     """Return the current git commit, with ``+`` appended if files are modified; outside a checkout, the version."""
     try:
+        _git("ls-files", "--error-unmatch", "__init__.py")  # An installed package may lie within the user's checkout.
         changed = bool(_git("status", "--porcelain", "--untracked-files=no", "--", "."))
         return _git("rev-parse", "--short=12", "HEAD") + ("+" if changed else "")
     except (OSError, subprocess.SubprocessError):

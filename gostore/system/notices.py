@@ -7,23 +7,23 @@ on stderr, which the nbval plugin ignores, so a new notice fails no saved notebo
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from typing import Final
 
 NOTICE_MARK: Final = "GoStore notice: "
 """Begins each notice. ``viz/nbval_plugin.py`` repeats it, because that file imports nothing of GoStore."""
 
-_given: list[set[str]] = []
+_given: list[dict[str, None]] = []
 """The notices so far in each open block of :func:`each_notice_once`."""
 
 
 @contextmanager
-def each_notice_once() -> Iterator[None]:
-    """Drop repeated notices in this block, such as those of the many clusters of a search."""
-    _given.append(set())
+def each_notice_once() -> Iterator[Collection[str]]:
+    """Drop repeated notices in this block, such as those of the many clusters of a search. Yield those given."""
+    _given.append({})
     try:
-        yield
+        yield _given[-1]
     finally:
         _given.pop()
 
@@ -34,5 +34,5 @@ def give_notice(text: str) -> None:
     if any(line in given for given in _given):
         return
     for given in _given:
-        given.add(line)
+        given[line] = None
     print(f"{NOTICE_MARK}{line}\n", end="", file=sys.stderr, flush=True)  # One write, so that threads do not mix.

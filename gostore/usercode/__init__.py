@@ -26,7 +26,7 @@ as comments (:mod:`gostore.usercode.capture.module_collection`, :mod:`gostore.us
 the values that the program has assigned in them (:mod:`gostore.usercode.capture.module_assignments`). Nodes therefore
 import the modules as the program had them, even if the files have changed since. A function for the workers of a sweep
 is pickled with the source of its classes (:mod:`gostore.usercode.capture.pickled_function`).
-:mod:`gostore.usercode.capture.fingerprint` computes a fingerprint of the code that produced a row of a sweep.
+:mod:`gostore.usercode.capture.value_identity` computes a hash of the code that produced a row of a sweep.
 
 *Loading.* :mod:`gostore.usercode.runtime.loader` compiles a source once and executes it in a fresh module each time a
 node starts. :mod:`gostore.usercode.runtime.environment` provides the environment of that code: the node's clocks

@@ -27,6 +27,16 @@ _PYTHON: Final = (sysconfig.get_paths()["stdlib"], sysconfig.get_paths()["platst
 
 _FOREIGN: Final = tuple(Path(folder).resolve() for folder in (*_PYTHON, PACKAGE_ROOT))
 
+INSTALLED: Final = tuple(
+    str(Path(str(folder)).resolve())
+    for folder in (
+        *{sysconfig.get_paths()[name] for name in ("stdlib", "platstdlib", "purelib", "platlib")},
+        PACKAGE_ROOT,
+        Path(functools.__file__).parent,  # in Pyodide, the standard library is in an archive
+    )
+)
+"""The directories of the standard library, installed packages and GoStore."""
+
 _OS: Final = "nt" if "nt" in sys.builtin_module_names else "posix"
 """The built-in module that implements ``os``."""
 
@@ -147,3 +157,9 @@ def is_replaced_on_node(home: str, names: Collection[str]) -> bool:
     if home.startswith("numpy.random") or top.lstrip("_") in (*SYNCHRONIZATION, "thread"):
         return True
     return top in GIVEN and (top not in _DIFFERENT or not _DIFFERENT[top].isdisjoint(names))
+
+
+def is_written(function: types.FunctionType) -> bool:
+    """Return whether the user wrote the function, as opposed to a library or a decorator such as ``dataclass``."""
+    file = function.__code__.co_filename
+    return not file.startswith("<string") and not any(Path(file).is_relative_to(folder) for folder in INSTALLED)

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+import gostore
 from gostore.experiments import code_version
 from gostore.experiments.code_version import NOT_SIMULATED, bytecode_parts
 
@@ -74,3 +75,11 @@ def test_another_commit_has_other_seeds(monkeypatch):
     assert (len(some), some) == (20, code_version.new_seeds(20))
     monkeypatch.setattr(code_version, "commit", lambda: "9659c0c")
     assert not set(some) & set(code_version.new_seeds(20))
+
+
+def test_a_package_that_is_installed_within_a_checkout_does_not_take_its_commit(tmp_path, monkeypatch):
+    identity = ["-c", "user.name=Ada", "-c", "user.email=ada@example.org"]
+    for words in (["init", "-q"], [*identity, "commit", "-q", "--allow-empty", "-m", "study"]):
+        subprocess.run(["git", "-C", str(tmp_path), *words], check=True)
+    monkeypatch.setattr(gostore, "__file__", str(tmp_path / "__init__.py"))
+    assert code_version.commit.__wrapped__() == f"version {gostore.__version__}"

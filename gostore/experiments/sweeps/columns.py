@@ -12,6 +12,15 @@ from gostore.core.user_arguments import from_numpy_scalar
 NODE_FAILURES: Final = "node_failures"
 """Name of the column that describes failed nodes, which a sweep adds if ``allow_failures=True``."""
 
+RUN_WARNINGS: Final = "run_warnings"
+"""Name of the column with a line for each warning and notice of a run, which a sweep adds if there are any."""
+
+REUSED_FROM: Final = "reused_from"
+"""Name of the column that a sweep adds if it has reused the rows of other releases. It is empty for the other rows."""
+
+RESERVED: Final = ("error", "token", "source", "version", "cpu_s")
+"""Names of the columns that every sweep table has in addition to ``seed``. Settings and results cannot use them."""
+
 UNITS: Final = {
     "ns": "ns", "us": "µs", "ms": "ms", "s": "s", "min": "min", "h": "h", "percent": "%",
     "bytes": "bytes", "kb": "kB", "mb": "MB", "gb": "GB", "kib": "KiB", "mib": "MiB", "gib": "GiB",

@@ -3,7 +3,7 @@
 An input has a name such as ``file:data.csv``, and a state, which is a hash of its content. Python's audit events (PEP
 578) report files, folders, processes and connections; tests for existence and ``os.environ`` are wrapped. Only a worker
 process is observed, because neither can be undone. A file that compiled code opens by itself is not seen here;
-:mod:`gostore.experiments.sweeps.code_inputs.named_files` covers those whose names are known.
+:mod:`gostore.experiments.sweeps.named_files` covers those whose names are known.
 """
 
 from __future__ import annotations
@@ -23,8 +23,7 @@ from types import CodeType, FrameType, ModuleType
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
-from gostore.usercode.capture.fingerprint import INSTALLED
-from gostore.usercode.module_origin import is_library, is_standard_library
+from gostore.usercode.module_origin import INSTALLED, is_library, is_standard_library
 
 Inputs = dict[str, str]
 """The state of each input, by name."""

@@ -33,7 +33,7 @@ from gostore.experiments.sweeps import run
 from gostore.experiments.sweeps.plot import plot
 from gostore.usercode.reference_loading import load_reference
 
-KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "inputs", "settings", "plot")
+KEYS: Final = ("function", "seeds", "file", "jobs", "timeout_s", "inputs", "reuse_other_releases", "settings", "plot")
 ERRORS_MAX: Final = 5
 """Maximum number of distinct errors listed in the summary of an experiment file's run."""
 PLOT_KEYS: Final = ("x", "y", "by", "along", "kind", "width", "log", "output")

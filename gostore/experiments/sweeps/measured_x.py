@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from gostore.core.confidence_intervals import interval
 from gostore.core.errors import BadRequest
-from gostore.experiments.sweeps.columns import canonical, is_number
-from gostore.experiments.sweeps.run import RESERVED
+from gostore.experiments.sweeps.columns import RESERVED, canonical, is_number
 from gostore.experiments.sweeps.samples import (
     SAMPLES,
     columns_before_seed,

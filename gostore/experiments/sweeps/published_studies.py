@@ -22,6 +22,7 @@ from typing import Any
 
 from gostore.core.errors import BadRequest
 from gostore.experiments.sweeps import run
+from gostore.experiments.sweeps.compare import Agreement
 from gostore.system import materials
 from gostore.viz.saving import check_image_path
 
@@ -78,6 +79,10 @@ def _check_place(output: Path) -> None:
         raise BadRequest(str(error)) from None
 
 
+def _as_json(cell: object) -> object:
+    return None if cell is Agreement.UNDECIDED or (isinstance(cell, float) and not math.isfinite(cell)) else cell
+
+
 def reproduce(study: Study, output: Path, *, trials: int | None = None, file: Path | None = None) -> dict[str, Any]:
     """Run a study, save its plot to ``output``, and return a summary.
 
@@ -107,14 +112,11 @@ def reproduce(study: Study, output: Path, *, trials: int | None = None, file: Pa
                 raise KeyboardInterrupt from None  # interrupted before there was anything to plot
     namespace["axes"].save(output)
     comparison = namespace["comparison"]
-    enough = comparison[comparison["low"] > -math.inf]
+    enough = comparison[comparison["agrees"] != Agreement.UNDECIDED]
     return {
         "study": study.name,
         "figure": str(output),
-        "comparison": [
-            {name: None if isinstance(value, float) and math.isinf(value) else value for name, value in row.items()}
-            for row in comparison.to_dict("records")
-        ],
+        "comparison": [{name: _as_json(cell) for name, cell in row.items()} for row in comparison.to_dict("records")],
         "agree": int(enough["agrees"].sum()),
         "compared": len(enough),
         "rows": sum(map(len, tables)),

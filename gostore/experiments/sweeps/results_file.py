@@ -1,31 +1,29 @@
 """The results file of a sweep: reads the rows that are already computed, and stores each new row at once.
 
 A row has the fields ``settings``, ``seed``, ``source``, ``values``, ``error``, ``token``, ``version`` and ``cpu_s``.
-The first three identify it. It may also have ``text``, a hash of the source that all versions of Python share, and
-``failures`` if nodes of its clusters failed. ``inputs`` has the states of the files and environment variables that it
-read; the rows of earlier releases lack this field. ``libraries`` names the compiled packages that it loaded.
+It may also have ``text``, a hash of the source that all versions of Python share, ``failures`` if nodes of its clusters
+failed, and ``warnings``, a list of categories with texts. ``inputs`` has the states of the files and environment
+variables that it read; the oldest files lack this field. ``libraries`` names the compiled packages that it loaded.
 :mod:`gostore.experiments.resumable` defines the file format.
 """
 
 from __future__ import annotations
 
 import json
-import sys
+import platform
 from collections.abc import Iterable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import IO, Any, Final, Self
 
 from gostore.core.errors import BadRequest
+from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row, open_result_file, rows_in, write_rows
 from gostore.system.files.path_locks import locked
 
 FIELDS: Final = ("settings", "seed", "source", "values", "error", "token", "version", "cpu_s")
 
-SEEDS_ENGINES: Final = "seeds_engines"
-"""The field of a row whose seed was the default of the engines. The rows of earlier releases lack it."""
-
-VERSION: Final = f"python {sys.version_info.major}.{sys.version_info.minor}.{sys.version_info.micro}"
+_TYPES: Final = {"settings": dict, "seed": int, "values": dict, "version": str, "inputs": dict, "warnings": list}
 
 Key = tuple[str, int, str]
 
@@ -34,9 +32,30 @@ def key_of(settings: dict[str, Any], seed: int, source: str) -> Key:
     return json.dumps(settings, sort_keys=True), seed, source
 
 
-def python_of(version: str) -> str:
-    """Return the Python release in a row's version: ``python 3.11`` for ``gostore 0123, python 3.11.7``."""
-    return version.rpartition(", ")[2].rpartition(".")[0]
+def present_version() -> str:
+    """Return the ``version`` of a row that is computed now."""
+    return f"gostore {commit()}, python {platform.python_version()}"
+
+
+def release_of(version: str) -> str:
+    """Return a row's version without Python's patch level, which changes no result."""
+    return version.rpartition(".")[0]
+
+
+def read_results(lines: IO[bytes], path: Path) -> list[Row]:
+    """Return the rows of an open results file. Raises :class:`BadRequest` if it has other content."""
+    rows, _ = rows_in(lines, path, FIELDS, "not a row of a sweep's result file")
+    for row in rows:
+        damaged = [name for name, kind in _TYPES.items() if name in row and not isinstance(row[name], kind)]
+        if not damaged and not all(map(_is_warning, row.get("warnings", ()))):
+            damaged = ["warnings"]
+        if damaged:
+            raise BadRequest(f"{path}: the field `{damaged[0]}` of a row is damaged; delete its line")
+    return rows
+
+
+def _is_warning(stored: object) -> bool:
+    return isinstance(stored, list) and list(map(type, stored)) == [str, str]
 
 
 class Records:
@@ -49,7 +68,8 @@ class Records:
         self._path = None if path is None else Path(path)
         self._file: IO[bytes] | None = None
         self._stack = ExitStack()
-        self.rows: dict[Key, Row] = {}
+        self.rows: list[Row] = []
+        """The rows that the file had when it was opened, in their order."""
 
     def __enter__(self) -> Self:
         """Open the parameter sweep's results file and read its rows.
@@ -65,10 +85,7 @@ class Records:
                     raise BadRequest(
                         f"{self._path}: another sweep writes to this file; wait for it, or use another"
                     ) from None
-                rows, _ = rows_in(self._file, self._path, FIELDS, "not a row of a sweep's result file")
-                if not all(isinstance(row.get("inputs", {}), dict) for row in rows):
-                    raise BadRequest(f"{self._path}: the `inputs` of a row are damaged; delete its line")
-                self.rows = {key_of(row["settings"], row["seed"], row["source"]): row for row in rows}
+                self.rows = read_results(self._file, self._path)
                 self._stack = stack.pop_all()
         return self
 
@@ -77,7 +94,5 @@ class Records:
         self._file = None
 
     def add(self, rows: Iterable[Row]) -> None:
-        rows = list(rows)
-        self.rows.update({key_of(row["settings"], row["seed"], row["source"]): row for row in rows})
         if self._file is not None:
             write_rows(self._file, rows)

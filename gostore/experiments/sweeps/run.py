@@ -13,7 +13,6 @@ import itertools
 import re
 import sys
 import warnings
-from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -24,19 +23,18 @@ import msgpack
 
 from gostore.core import replay_token
 from gostore.core.default_seed import seed_of_row
-from gostore.core.errors import BadRequest, ConfigError, NotSupported
+from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.replay_token import TokenKind
 from gostore.core.user_arguments import from_numpy_scalar
-from gostore.experiments.code_version import commit
 from gostore.experiments.resumable import Row
-from gostore.experiments.sweeps.code_inputs.named_files import NamedFiles
-from gostore.experiments.sweeps.columns import NODE_FAILURES
+from gostore.experiments.sweeps.columns import NODE_FAILURES, RESERVED, REUSED_FROM, RUN_WARNINGS
 from gostore.experiments.sweeps.dask_backend import run_on_dask, states_on_dask
 from gostore.experiments.sweeps.external_inputs import LIBRARY, states_of, without_outputs
-from gostore.experiments.sweeps.fingerprint import ReleasedFingerprints
+from gostore.experiments.sweeps.named_files import NamedFiles
 from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
-from gostore.experiments.sweeps.results_file import SEEDS_ENGINES, VERSION, Records, python_of
+from gostore.experiments.sweeps.result_table import error_of, import_pandas, repeat_warnings, table_of
+from gostore.experiments.sweeps.results_file import Records, present_version
 from gostore.experiments.sweeps.reuse import Reuse
 from gostore.experiments.sweeps.settings import (
     count_combinations,
@@ -46,7 +44,6 @@ from gostore.experiments.sweeps.settings import (
     warn_of_unswept_collections,
 )
 from gostore.experiments.sweeps.worker import Job, Outcome, finish, load_job_runner, seed_everything
-from gostore.system.extras import how_to_install
 from gostore.system.files.local_paths import expand_home
 from gostore.system.process_pool import LostJob, Pool
 from gostore.system.procfs import processors
@@ -74,9 +71,6 @@ CHECKED: Final = 3
 CHECKED_FROM: Final = 10
 """Minimum number of rows to compute for the determinism check to run. In a smaller sweep it would cost too much."""
 
-RESERVED: Final = ("error", "token", "source", "version", "cpu_s")
-"""Names of the columns that every sweep table has in addition to ``seed``. Settings and results cannot use them."""
-
 
 def sweep(
     function: Callable[..., object],
@@ -88,13 +82,15 @@ def sweep(
     timeout_s: float | None = None,
     progress: bool | None = None,
     allow_failures: bool = False,
+    reuse_other_releases: bool = False,
     **settings: object,
 ) -> pd.DataFrame:
     """Call ``function(seed=..., **settings)`` for every combination of settings and seeds, and return a DataFrame.
 
     Each call produces one row, from a fresh copy of the function and its variables. A call that fails produces a row
     with its ``error``, and ``gs.rerun(function, row)`` repeats it in this process. A call also fails if an error in a
-    user-defined class stops a node of its clusters.
+    user-defined class stops a node of its clusters. The warnings and notices of a call are stored with its row, shown
+    once for the whole sweep, and listed in the column ``run_warnings``.
 
     An interrupt (Ctrl-C, or a notebook's stop button) stops the sweep and returns the finished rows with an extra
     column ``interrupted``. A script then exits with status 130, at its next sweep or at its end.
@@ -127,6 +123,8 @@ def sweep(
         progress: Whether to show a progress bar, by default only in a notebook or a terminal.
         allow_failures: If true, a call in which a node has failed keeps its result, and the column ``node_failures``
             describes the failures.
+        reuse_other_releases: If true, the rows that another release of GoStore or Python has stored in ``file`` are not
+            outdated for that reason, and the column ``reused_from`` names their release.
 
     Returns:
         A table with a row for each call, and columns for the settings, the seed and the results.
@@ -136,17 +134,19 @@ def sweep(
         BadRequest: The sweep has too many rows, or a result has the name of another column.
     """
     exit_if_interrupted()
-    pandas = _pandas()
+    import_pandas()
     declared = None if _takes(function, "inputs") else settings.pop("inputs", None)
     plan = _plan(function, settings, _seeds(from_numpy_scalar(seeds)))
     jobs = from_numpy_scalar(jobs)
     if jobs is not None and (not isinstance(jobs, int) or jobs < 1):
         raise ConfigError(f"jobs = {jobs!r}: expected a number of processes, 1 or more")
+    if reuse_other_releases and file is None:
+        raise ConfigError("reuse_other_releases needs file=, the results file that has their rows")
     read_states = states_of if client is None else partial(states_on_dask, client)
     file = None if file is None else expand_home(file)
     named = NamedFiles(plan, declared, file, read_states)
     with Records(file) as records:
-        reuse = Reuse(plan, records.rows.values(), read_states, named)
+        reuse = Reuse(plan, records.rows, read_states, named, other_releases=reuse_other_releases)
         if records.rows:
             print(f"{Path(str(file)).name}: {reuse}", file=sys.stdout if is_notebook() else sys.stderr)
         already_interrupted = any(not table.attrs["complete"] for tables in _collected for table in tables)
@@ -174,13 +174,10 @@ def sweep(
             "randomness that does not come from `seed`, so these columns cannot be reproduced",
             stacklevel=2,
         )
-    if others := _other_versions(rows):
-        warnings.warn(
-            f"{file} has rows of other versions of GoStore or Python, which are in this table: {others}. This is "
-            f"{_version()}. If the difference may matter, recompute all rows with another file",
-            stacklevel=2,
-        )
-    table = _table(pandas, rows, list(settings), allow_failures=allow_failures)
+    repeat_warnings(rows)
+    table = table_of(rows, list(settings), allow_failures=allow_failures)
+    if any(releases := [reuse.other_release(row) for row in rows]):
+        table[REUSED_FROM] = releases
     if interrupted and "interrupted" not in table.columns:
         table["interrupted"] = f"after {len(rows)} of {len(plan.keys)} rows"
     table.attrs.update(complete=len(rows) == len(plan.keys), unseeded=unseeded)
@@ -229,7 +226,7 @@ def _plan(function: Callable[..., Any], settings: Mapping[str, Any], seeds: Sequ
 
 def _check_names(plan: Plan, values: Mapping[str, Any]) -> None:
     """Raise :class:`BadRequest` if a name in the swept function's result clashes with a column of the table."""
-    taken = {*plan.settings, "seed", *RESERVED, NODE_FAILURES}
+    taken = {*plan.settings, "seed", *RESERVED, NODE_FAILURES, RUN_WARNINGS, REUSED_FROM}
     if clash := next((name for name in values if name in taken), ""):
         raise BadRequest(f"the function returns {clash!r}, which is already the name of a column; rename it")
 
@@ -248,9 +245,8 @@ def _row(plan: Plan, named: NamedFiles, number: int, outcome: Outcome) -> Row:
         **outcome,
         "inputs": files | observed | planned.variant.unknown_inputs,
         "libraries": [name.removeprefix(LIBRARY) for name in libraries],
-        SEEDS_ENGINES: True,
         "token": _token(plan.name, planned),
-        "version": _version(),
+        "version": present_version(),
         "text": plan.portable_source(planned.variant),
     }
 
@@ -282,7 +278,7 @@ def _gather(
                     rows[job.number] = _row(plan, named, job.number, outcome)
                     if not isinstance(result, LostJob):
                         records.add([rows[job.number]])
-                bar.step(failed=bool(_error_of(outcome, allow_failures=allow_failures)))
+                bar.step(failed=bool(error_of(outcome, allow_failures=allow_failures)))
         except KeyboardInterrupt:
             return rows, second_results, True
         finally:
@@ -316,10 +312,9 @@ def rerun(function: Callable[..., object], row: str | pd.Series | Mapping[str, o
     decoded = {key: decode(key, labels.get(key), how) for key, how in encodings.items() if key not in settings}
     arguments = labels | decoded | settings
     plan = Plan(function, {key: [value] for key, value in arguments.items()}, [seed])
-    values = list(arguments.values())
-    is_released = len(source) < DIGITS and ReleasedFingerprints(function, values).matches(values, source)
-    if source != plan.rows[0].variant.source and not is_released:
-        warnings.warn(f"{name} has changed since this row was made: the result may differ", stacklevel=2)
+    if source != plan.rows[0].variant.source:
+        has_changed = "has changed" if len(source) == DIGITS else "may have changed"  # the oldest rows' hash is shorter
+        warnings.warn(f"{name} {has_changed} since this row was made: the result may differ", stacklevel=2)
 
     async def await_result() -> Any:
         with _call_copy(plan) as coroutine:
@@ -346,14 +341,6 @@ def _call_copy(plan: Plan) -> Iterator[Any]:
             yield function(seed=job.seed, **arguments)
     finally:
         sys.modules["__main__"] = main
-
-
-def _pandas() -> Any:
-    try:
-        import pandas
-    except ImportError:
-        raise NotSupported(f"a sweep returns a pandas DataFrame; {how_to_install(module='pandas')}") from None
-    return pandas
 
 
 _SEEDS: Final = re.compile(r"\s*(\d{1,100})\s*(?:(?:-|\.\.)\s*(\d{1,100})\s*)?")
@@ -445,22 +432,6 @@ def _outcomes(
             yield from pool
 
 
-def _version() -> str:
-    return f"gostore {commit()}, {VERSION}"
-
-
-def _other_versions(rows: Iterable[Row]) -> str:
-    """Describe the versions of GoStore and Python, other than the current ones, that computed rows, with row counts."""
-    here = _version()
-    counts: Counter[str] = Counter()
-    for version, count in Counter(str(row["version"]) for row in rows).items():
-        ours = version.partition(",")[0] == here.partition(",")[0]
-        python = "" if python_of(version) == python_of(here) else python_of(version)
-        counts[" and ".join(filter(None, ("" if ours else version.partition(",")[0], python)))] += count
-    del counts[""]
-    return ", ".join(f"{version} ({count:,} rows)" for version, count in counts.items())
-
-
 def _token(name: str, row: PlannedRow) -> str:
     fields = [name, row.labels, row.seed, row.variant.source]
     if row.variant.encodings or is_name(row.labels):
@@ -496,36 +467,3 @@ def _read_token(text: str) -> tuple[str, dict[str, Any], int, str, dict[str, Seq
     except (ValueError, TypeError) as error:
         raise BadRequest(f"the token {text[:24]}... is damaged ({error}): copy the whole token again") from None
     return name, labels, seed, source, encodings
-
-
-def _error_of(row: Mapping[str, Any], *, allow_failures: bool) -> str:
-    """Return the error text of one run of a sweep, including failures of its nodes unless they are allowed.
-
-    Empty means success.
-
-    The results file stores values and node failures separately, because a later call may allow failures.
-    """
-    failures = "" if allow_failures else row.get("failures", "")
-    return "\n".join(filter(None, (row["error"], failures)))
-
-
-def _table(pandas: Any, rows: Sequence[Row], names: Sequence[str], *, allow_failures: bool) -> pd.DataFrame:
-    """Build the sweep's DataFrame from its rows.
-
-    The columns are the settings, ``seed``, the results, ``error``, ``node_failures`` (if allowed), ``token``,
-    ``source``, ``version`` and ``cpu_s``.
-    """
-    results: dict[str, None] = {}
-    for row in rows:
-        results.update(dict.fromkeys(row["values"]))
-    errors = [_error_of(row, allow_failures=allow_failures) for row in rows]
-    columns: dict[str, list[Any]] = {name: [row["settings"][name] for row in rows] for name in names}
-    columns["seed"] = [row["seed"] for row in rows]
-    for name in results:
-        columns[name] = [None if error else row["values"].get(name) for row, error in zip(rows, errors, strict=True)]
-    columns["error"] = errors
-    if allow_failures:
-        columns[NODE_FAILURES] = [row.get("failures", "") for row in rows]
-    for name in RESERVED[1:]:
-        columns[name] = [row[name] for row in rows]
-    return pandas.DataFrame(columns)

@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
+import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from statistics import fmean
@@ -20,8 +21,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.core.confidence_intervals import infer_trials
 from gostore.core.errors import BadRequest, GoStoreError
-from gostore.experiments.sweeps.columns import NODE_FAILURES, is_missing, is_proportion
-from gostore.experiments.sweeps.run import PREFIX, RESERVED, parse_token
+from gostore.core.plural import plural
+from gostore.experiments.sweeps.columns import (
+    NODE_FAILURES,
+    RESERVED,
+    REUSED_FROM,
+    RUN_WARNINGS,
+    is_missing,
+    is_proportion,
+)
+from gostore.experiments.sweeps.run import PREFIX, parse_token
 from gostore.experiments.sweeps.tables import keys_of, row_keys
 
 if TYPE_CHECKING:
@@ -29,6 +38,9 @@ if TYPE_CHECKING:
 
 SAMPLES: Final = "samples of the run"
 """Name of the column that :func:`runs_of` adds, with the list of each run's samples. A missing value is NaN."""
+
+WARNING_WIDTH: Final = 160
+"""The number of characters of a warning that a caption quotes."""
 
 TIMED_OUT: Final = "Timeout: still running"
 """The prefix of the error text of a row that exceeded ``timeout_s``. Saved tables have no column for this."""
@@ -223,13 +235,27 @@ def _mixed_labels(rows: pd.DataFrame, runs: Sequence[Any], value: str) -> list[s
 
 
 def _doubts(good: pd.DataFrame) -> list[str]:
-    """Return further caveats for a caption: node failures, and rows from different versions."""
+    """Return further caveats for a caption: node failures, warnings, and rows from other releases."""
     caveats = []
-    if NODE_FAILURES in good.columns and (count := int((good[NODE_FAILURES].dropna() != "").sum())):
-        caveats.append(f"nodes failed in {count} runs")
+    if failures := _filled_cells(good, NODE_FAILURES):
+        caveats.append(f"nodes failed in {len(failures)} runs")
+    if texts := _filled_cells(good, RUN_WARNINGS):
+        first, *others = dict.fromkeys(line for text in texts for line in text.splitlines())
+        more = f", and {plural(len(others), 'other text')}" if others else ""
+        caveats.append(f"warnings in {plural(len(texts), 'run')} ({textwrap.shorten(first, WARNING_WIDTH)}{more})")
+    if releases := _filled_cells(good, REUSED_FROM):
+        caveats.append(f"{plural(len(releases), 'run')} reused from {' and '.join(dict.fromkeys(releases))}")
     if "version" in good.columns and (versions := good["version"].nunique()) > 1:
         caveats.append(f"rows of {versions} versions")
     return caveats
+
+
+def _filled_cells(rows: pd.DataFrame, column: str) -> list[str]:
+    """Return the texts in a column that the table may lack, once for each run that has one."""
+    if column not in rows.columns:
+        return []
+    runs = rows.drop_duplicates([*tokens, column]) if (tokens := _token_columns(rows)) else rows
+    return [str(cell) for cell in runs[column].dropna() if cell != ""]
 
 
 def _interruptions(table: pd.DataFrame) -> list[str]:

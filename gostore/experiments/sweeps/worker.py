@@ -1,6 +1,7 @@
 """The worker side of a sweep: computes rows in a process of :mod:`gostore.system.process_pool`.
 
-The function's printed output is captured. If the row fails, the end of that output is added to its error.
+The function's printed output is captured. If the row fails, the end of that output is added to its error. Warnings
+and notices are kept with the row.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import random
 import sys
 import time
 import traceback
+import warnings
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from types import SimpleNamespace
@@ -27,6 +29,7 @@ from gostore.experiments.sweeps.columns import is_missing
 from gostore.experiments.sweeps.external_inputs import InputRecorder, Inputs, unknown
 from gostore.protocol.value_walk import is_deeper
 from gostore.system.files.input_limits import DEPTH_MAX, SHALLOWER, deep_values
+from gostore.system.notices import each_notice_once
 from gostore.usercode.capture.module_objects import open_with_modules
 from gostore.usercode.capture.pickled_function import PickledFunction
 from gostore.usercode.capture.value_identity import LiveState, find_definition
@@ -40,6 +43,12 @@ PRINTED_MAX: Final = 2_000
 FAILURES_MAX: Final = 3
 """Maximum number of node failures caused by user code that one row lists."""
 
+WARNINGS_MAX: Final = 10
+"""Maximum number of different warnings and notices that one row keeps, each with up to ``PRINTED_MAX`` characters."""
+
+NOTICE: Final = "Notice"
+"""The category of a notice among the warnings of a row."""
+
 GARBAGE_BYTES_MAX: Final = 64 << 20
 """The unpickled bytes after which a worker collects garbage. The copies of earlier rows are in reference cycles, and
 Python schedules collections by the number of objects, not by their size."""
@@ -48,7 +57,7 @@ Outcome = dict[str, Any]
 """The result of computing one row, with the keys ``values`` (a dictionary), ``error`` (empty on success) and ``cpu_s``.
 
 The optional key ``failures`` describes the nodes of the row's clusters that stopped because of an error in user code.
-``inputs`` has what the row read from outside the program.
+``inputs`` has what the row read from outside the program, and ``warnings`` the category and text of each warning.
 """
 
 
@@ -172,7 +181,12 @@ def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -
     values: dict[str, Any] = {}
     error = ""
     inputs: Inputs = {}
-    with collecting() as failures, seed_of_row(seed):
+    with (
+        collecting() as failures,
+        seed_of_row(seed),
+        warnings.catch_warnings(record=True) as caught,
+        each_notice_once() as notices,
+    ):
         try:
             values = to_json_row(finish(function(seed=seed, **settings)))
         except BaseException as raised:
@@ -185,6 +199,9 @@ def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -
         finally:
             sys.stdout, sys.stderr = before
     outcome = {"values": values, "error": error, "cpu_s": round(time.process_time() - begin, 6), "inputs": inputs}
+    doubts = [(each.category.__name__, str(each.message)) for each in caught] + [(NOTICE, text) for text in notices]
+    if kept := list(dict.fromkeys(doubts))[:WARNINGS_MAX]:
+        outcome["warnings"] = [[category, " ".join(text[:PRINTED_MAX].splitlines())] for category, text in kept]
     return outcome | ({"failures": _shortened(failures)} if failures else {})
 
 

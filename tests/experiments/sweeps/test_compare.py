@@ -7,7 +7,9 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.system.notices import NOTICE_MARK
+from gostore.experiments.sweeps.compare import Agreement
+
+UNDECIDED = Agreement.UNDECIDED
 
 
 def rows(mean, count, seed=1, **settings):
@@ -49,7 +51,7 @@ def test_a_list_of_one_column_takes_its_values_as_keys(key):
     table = pd.DataFrame([{"n": 1, "y": 2.0 + number % 3} for number in range(60)])
     for published in ({key: 3.0}, lambda n: 3.0 * n):
         assert gs.compare(table, ["n"], "y", published)["agrees"].tolist() == [True]
-        assert gs.compare(table, ["n"], "y", published, trials={key: 1})["agrees"].tolist() == [None]  # too few
+        assert gs.compare(table, ["n"], "y", published, trials={key: 1})["agrees"].tolist() == [UNDECIDED]  # too few
 
 
 def test_runs_that_are_all_equal_agree_with_a_theory_but_for_rounding():
@@ -75,14 +77,14 @@ def test_a_setting_whose_runs_have_all_failed_is_not_left_out() -> None:
     rows = [{"n": n, "seed": seed, "y": 2.0 * n, "error": ""} for n in (1, 2) for seed in range(5)]
     table = pd.DataFrame([row | {"y": None, "error": "KeyError"} if row["n"] == 2 else row for row in rows])
     compared = gs.compare(table, "n", "y", lambda n: 2 * n, statistic="mean")
-    assert (compared["agrees"].tolist(), compared["published"].tolist()) == ([True, None], [2, 4])
+    assert (compared["agrees"].tolist(), compared["published"].tolist()) == ([True, UNDECIDED], [2, 4])
 
 
 @pytest.mark.parametrize("statistic", ["mean", "median"])
 @pytest.mark.parametrize("values", [(0.13, 0.25), (0.1337, 0.5), (True, False), (0, 1), (130.0, 7.0)])
 def test_one_run_gives_no_verdict_and_no_interval(values, statistic):
     table = pd.DataFrame({"n": [1, 2], "y": values})
-    assert gs.compare(table, "n", "y", lambda n: 0.01, statistic=statistic)["agrees"].tolist() == [None, None]
+    assert gs.compare(table, "n", "y", lambda n: 0.01, statistic=statistic)["agrees"].tolist() == 2 * [UNDECIDED]
     assert "too few runs for 2 of" in gs.plot(table, x="n", y="y").caption
 
 
@@ -98,10 +100,22 @@ def test_every_analysis_names_the_error_if_all_runs_have_failed():
     assert all(said in note for note in gs.compare(table.assign(y=None), "n", "y", lambda n: n)["note"])
 
 
-@pytest.mark.parametrize("statistic", ["mean", "median"])
-@pytest.mark.parametrize(("runs", "notices"), [(1, 1), (2, 1), (3, 0)])
-def test_a_row_with_fewer_than_three_runs_gets_one_notice(capsys, statistic, runs, notices):
-    table = pd.DataFrame([*rows(100, runs, nodes=3), *rows(100, runs, nodes=4), *rows(100, 20, nodes=5)])
-    gs.compare(table, "nodes", "y", lambda nodes: 300, statistic=statistic)
-    said = capsys.readouterr().err
-    assert said.count(NOTICE_MARK) == said.count("fewer than 3 runs in 2 of 3 rows") == notices
+@pytest.mark.parametrize(
+    ("values", "published", "statistic", "agrees"),
+    [
+        ([92, 108], 100, "mean", UNDECIDED),
+        ([100, 100], 300, "mean", UNDECIDED),
+        ([92, 100, 108, 92, 100], 300, "median", UNDECIDED),
+        ([60, 100, 140], 150, "mean", UNDECIDED),
+        ([1, 1, 90, 100, 110, 900, 900], 300, "median", UNDECIDED),
+        ([92, 100, 108], 300, "mean", False),
+        ([92, 100, 108], 100, "mean", True),
+        ([-92, -100, -108], -100, "mean", True),
+        ([-3, 1, 2, -1, 2], 0, "mean", True),
+    ],
+)
+def test_a_value_is_confirmed_only_by_runs_that_could_have_refuted_it(values, published, statistic, agrees):
+    found = gs.compare(pd.DataFrame({"n": 1, "y": values}), "n", "y", {1: published}, statistic=statistic)
+    assert found.agrees.tolist() == [agrees]
+    assert bool(found.agrees.all()) == bool(found.agrees.any()) == (agrees is True)
+    assert found.agrees.eq(False).all() == (agrees is False)

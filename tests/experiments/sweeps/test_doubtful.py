@@ -19,6 +19,9 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest
 from gostore.experiments.sweeps import run
+from gostore.experiments.sweeps.compare import Agreement
+from gostore.protocol.assumptions import AssumptionWarning
+from gostore.system.notices import give_notice
 
 mpl.use("agg")
 
@@ -197,12 +200,52 @@ def test_rows_of_another_version(tmp_path):
     first, *others = file.read_text().splitlines()
     older = {**json.loads(first), "version": "gostore 0123456789ab, python 3.11.7"}
     file.write_text("\n".join([json.dumps(older), *others, ""]))
-    with pytest.warns(UserWarning, match="other versions"):
-        table = sweep(plain, n=3, file=file)
+    table = sweep(plain, n=3, file=file, reuse_other_releases=True)
     assert table["version"].nunique() == 2
     caption, _, _, note = said(table)
     assert "rows of 2 versions" in caption
-    assert "rows of 2 versions" in note
+    assert "1 run reused from gostore 0123456789ab, python 3.11; rows of 2 versions" in note
+
+
+def test_warnings_and_notices_are_stored_with_their_rows_and_shown_once(tmp_path, capsys):
+    def doubtful(seed, n):
+        for _ in range(2 * (seed > 5)):
+            warnings.warn("the chain is partitioned", AssumptionWarning, stacklevel=1)
+            give_notice("a setting had no effect")
+        return [seed, seed]
+
+    file = tmp_path / "rows.jsonl"
+    for load in 2 * [lambda: sweep(doubtful, n=3, file=file)] + [lambda: gs.read_sweep(file)]:
+        with pytest.warns(AssumptionWarning) as caught:
+            table = load()
+        assert [str(each.message) for each in caught] == ["in 3 of 8 rows: the chain is partitioned"]
+        assert capsys.readouterr().err.count("in 3 of 8 rows: a setting had no effect") == 1
+        assert list(table.run_warnings != "") == list(table.seed > 5)
+    caption, cdf, _, note = said(table.explode("value"))
+    for text in (caption, cdf, note):
+        assert "warnings in 3 runs (AssumptionWarning: the chain is partitioned, and 1 other text)" in text
+
+
+def test_the_rows_of_a_file_that_were_computed_again_are_not_mixed_with_the_later_ones(tmp_path):
+    file = tmp_path / "rows.jsonl"
+    sweep(lambda seed, n: 100 + seed, n=3, file=file)
+    sweep(lambda seed, n: 500 + seed, n=3, file=file)
+    older = {"version": "gostore 0123456789ab, python 3.11.7", "values": {"value": 7}}
+    lines = file.read_text().splitlines(keepends=True)
+    file.write_text("".join([f"{json.dumps(json.loads(line) | older)}\n" for line in lines[8:]] + lines))
+    found = gs.compare(gs.read_sweep(file), "n", "value", {3: 504.5})
+    assert sorted(zip(found.ours, found.superseded, strict=True)) == [(7, False), (104.5, True), (504.5, False)]
+
+
+@pytest.mark.parametrize("damage", [{"settings": 1}, {"values": []}, {"warnings": ["text"]}, {"version": None}])
+def test_a_missing_or_damaged_file_is_refused(tmp_path, damage):
+    file = tmp_path / "rows.jsonl"
+    with pytest.raises(gs.NotFound):
+        gs.read_sweep(file)
+    row = {"settings": {}, "seed": 1, "source": "", "values": {}, "error": "", "token": "", "version": "", "cpu_s": 0}
+    file.write_text(f"{json.dumps(row | damage)}\n")
+    with pytest.raises(BadRequest, match=f"`{next(iter(damage))}` of a row is damaged"):
+        gs.read_sweep(file)
 
 
 @pytest.mark.slow
@@ -247,7 +290,7 @@ def test_samples_of_a_run_are_no_runs():
 def test_too_few_runs():
     for seeds in (1, 2, 6):
         found = gs.compare(sweep(lambda seed, n: seed, n=1, seeds=seeds), "n", "value", {1: 1e6})
-        assert found["agrees"][0] is None
+        assert found["agrees"][0] is Agreement.UNDECIDED
         assert found["note"][0] == f"too few runs: {seeds} of 7"
     assert not gs.compare(sweep(lambda seed, n: seed, n=1, seeds=7), "n", "value", {1: 1e6})["agrees"][0]
 
@@ -255,8 +298,8 @@ def test_too_few_runs():
 def test_published_figures_are_rounded_and_found_by_their_value():
     table = sweep(lambda seed, loss: 1.74 + seed / 1e6, loss=[0.1 + 0.2, 0.5])
     assert list(gs.compare(table, "loss", "value", {0.3: 1.7, 0.5: "1.70"})["agrees"]) == [True, False]
-    with pytest.warns(UserWarning, match=r"no runs for these published values: 0\.7"):
-        gs.compare(table, "loss", "value", {0.3: 1.7, 0.7: 1.7})
+    found = gs.compare(table, "loss", "value", {0.3: 1.7, 0.7: 1.7})
+    assert (list(found.loss), list(found.agrees)) == ([0.3, 0.7], [True, Agreement.UNDECIDED])
 
 
 def test_a_table_from_a_csv_file_says_the_same(tmp_path):

@@ -20,10 +20,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import settings
-from gostore.experiments.sweeps.fingerprint import source_of
 from gostore.experiments.sweeps.plan import Plan
-from gostore.experiments.sweeps.results_file import VERSION
-from gostore.experiments.sweeps.reuse import Reuse
 from gostore.experiments.sweeps.worker import to_json_row
 from gostore.usercode.capture.value_identity import PortableIdentity, ValueIdentity
 from tests.support.dask_clusters import local_cluster
@@ -35,7 +32,7 @@ import networkx as nx, numpy as np, pandas as pd, gostore as gs
 """
 CELLS = itertools.count()
 
-COVERED_BY_RELEASES = [
+CHANGES = [
     "X = $",
     "X = {'a': [$, {3, 4}]}",
     "X = np.array([$])",
@@ -46,8 +43,6 @@ COVERED_BY_RELEASES = [
     "@dataclasses.dataclass\nclass C:\n    a: int\nX = C($)",
     "class X(enum.Enum):\n    A = $",
     "class X:\n    def on_request(self, request): return self.load + self.read_quorum + $",
-]
-OTHER_CHANGES = [
     "X = range($)",
     "X = nx.path_graph($)",
     "X = nx.DiGraph([('a', 'b', {'weight': $})])",
@@ -94,7 +89,7 @@ def using(template, number):
 
 
 def digests():
-    return [ValueIdentity(using(template, 1)).digest for template in COVERED_BY_RELEASES + OTHER_CHANGES]
+    return [ValueIdentity(using(template, 1)).digest for template in CHANGES]
 
 
 @pytest.fixture(autouse=True)
@@ -117,14 +112,14 @@ def resume(function, seeds=1, **options):
     "class C:\\n    def on_start(self): pass\\nX = gs.Specification(C, 3, crashes=$)-ValueIdentity"
 )
 @pytest.mark.parametrize("kind", [ValueIdentity, PortableIdentity])
-@pytest.mark.parametrize("template", COVERED_BY_RELEASES + OTHER_CHANGES)
+@pytest.mark.parametrize("template", CHANGES)
 def test_the_identity_changes_exactly_when_a_value_does(template, kind):
     first, same, other = (kind(using(template, number)) for number in (1, 1, 2))
     assert first.digest == same.digest != other.digest
     assert not first.unknown
 
 
-@pytest.mark.parametrize("template", COVERED_BY_RELEASES + OTHER_CHANGES)
+@pytest.mark.parametrize("template", CHANGES)
 def test_planning_a_sweep_does_not_change_the_identity(template):
     function = using(template, 1)
     assert Plan(function, {}, [1]).keys == Plan(function, {}, [1]).keys
@@ -144,26 +139,6 @@ def test_reading_a_graph_or_assigning_an_unused_variable_keeps_the_identity():
     before = ValueIdentity(variables["f"]).digest
     variables["nodes"] = nx.diameter(variables["G"]), dict(variables["G"].degree)
     assert ValueIdentity(variables["f"]).digest == before
-
-
-def reuse_released(then, now, digits=24):
-    Plan(then, {}, [1])  # the releases also hashed after pickling, which adds `__slotnames__` to classes
-    row = {"settings": {}, "seed": 1, "source": source_of(then).digest[:digits], "values": {}, "error": ""}
-    return bool(Reuse(Plan(now, {}, [1]), [row | {"version": VERSION}], dict).rows)
-
-
-@pytest.mark.slow_except(
-    "X = types.SimpleNamespace(a=$)", "X = nx.path_graph($)", "X = {'a': $}.get", "class C(int): pass\\nX = C($)"
-)
-@pytest.mark.parametrize("template", COVERED_BY_RELEASES + OTHER_CHANGES)
-def test_a_released_row_is_reused_only_if_its_fingerprint_covered_all_inputs(template):
-    first = using(template, 1)
-    assert reuse_released(first, first) == (template in COVERED_BY_RELEASES)
-    assert not any(reuse_released(first, using(template, 2), digits) for digits in (12, 24))
-
-
-def test_a_row_with_the_oldest_fingerprint_is_reused():
-    assert reuse_released(using("X = $", 1), using("X = $", 1), digits=12)
 
 
 @pytest.mark.slow_except("pathlib.Path('new').read_text()-new", "pathlib.Path('new').exists()-new")

@@ -1,7 +1,5 @@
 """A row's seed reaches every engine, the files that a sweep names are its inputs, and Ctrl-C ends a script."""
 
-import functools
-import json
 import subprocess
 import sys
 from pathlib import Path
@@ -9,13 +7,8 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
-from gostore import explore, simulate
-from gostore import simulate as start
 from gostore.core.default_seed import seed_of_row
 from gostore.core.errors import ConfigError
-from gostore.experiments.sweeps.code_inputs.omitted_seeds import may_omit_seed
-from gostore.experiments.sweeps.results_file import SEEDS_ENGINES
-from gostore.usercode.capture.value_identity import ValueIdentity
 
 
 class Idle:
@@ -44,60 +37,10 @@ def forgets(seed):
     return gs.simulate(Idle, 1).seed
 
 
-def passes(seed, workload=None):
-    gs.explore(Idle, 1, always=workload)
-    return gs.simulate(Idle, 1, seed=seed), simulate(Idle, 1, seed=seed + 1)
-
-
-def through_a_helper(seed):
-    return forgets(seed)
-
-
-def through_an_alias(seed):
-    return start(Idle, 1)
-
-
-PREPARED = functools.partial(simulate, Idle)
-
-
-def through_a_partial(seed):
-    return PREPARED(1)
-
-
-def samples(seed):
-    return gs.explore(Idle, 1, mode="random")
-
-
-def samples_through_the_package(seed):
-    return explore(Idle, 1, mode="random")
-
-
-@pytest.mark.parametrize(
-    "function",
-    [forgets, passes, through_a_helper, through_an_alias, through_a_partial, samples, samples_through_the_package],
-)
-def test_an_omitted_seed_is_found_in_the_code(function):
-    assert may_omit_seed(ValueIdentity(function).reached) == (function is not passes)
-
-
-def test_every_engine_is_recognized_as_a_value_even_if_it_is_wrapped():
-    engines = simulate, gs.simulate_hosts, gs.explore.explore, gs.workload, gs.check_determinism, gs.search_faults
-    for engine in (*engines, explore):
-        assert may_omit_seed([[engine]])
-        assert may_omit_seed([[functools.wraps(engine)(lambda: None)]])
-    assert not may_omit_seed([[gs.algorithms.Echo.explore]])
-
-
 @pytest.mark.slow
-def test_stored_rows_with_the_old_default_seed_are_computed_again(tmp_path):
-    file = tmp_path / "rows.jsonl"
-    table = gs.sweep(forgets, seeds=[3, 4], jobs=1, file=file)
+def test_a_function_that_forgets_its_seed_gets_that_of_the_row():
+    table = gs.sweep(forgets, seeds=[3, 4], jobs=1)
     assert [*table.value, gs.rerun(forgets, table.loc[1])] == [3, 4, 4]
-    old, new = (json.loads(line) for line in file.read_text().splitlines())
-    del old[SEEDS_ENGINES]
-    file.write_text(f"{json.dumps(old | {'values': {'value': 0}})}\n{json.dumps(new)}\n")
-    table = gs.sweep(forgets, seeds=[3, 4], jobs=1, file=file)
-    assert (list(table.value), table.attrs["reused"]) == ([3, 4], 1)
 
 
 def size_unseen(path):

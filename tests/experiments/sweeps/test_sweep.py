@@ -24,8 +24,7 @@ import pytest
 import gostore as gs
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.experiments.sweeps import run
-from gostore.experiments.sweeps.fingerprint import source_of
-from gostore.usercode.capture.fingerprint import CodeFingerprint
+from gostore.usercode.capture.value_identity import ValueIdentity
 from tests.support.dask_clusters import local_cluster
 
 
@@ -281,10 +280,10 @@ def test_another_function_makes_other_rows():
     def uses(seed):
         return helper(seed)
 
-    first = CodeFingerprint(uses).digest
-    assert CodeFingerprint(uses).digest == first
+    first = ValueIdentity(uses).digest
+    assert ValueIdentity(uses).digest == first
     rate = 2
-    assert CodeFingerprint(uses).digest != first, "a constant that a helper uses has changed"
+    assert ValueIdentity(uses).digest != first, "a constant that a helper uses has changed"
 
     spaces: dict = {}
     codes = [
@@ -294,7 +293,7 @@ def test_another_function_makes_other_rows():
     ]
     for number, code in enumerate(codes):
         exec(code, spaces.setdefault(number, {"__name__": "__main__"}))
-    digests = [CodeFingerprint(spaces[number]["f"]).digest for number in range(3)]
+    digests = [ValueIdentity(spaces[number]["f"]).digest for number in range(3)]
     assert digests[0] == digests[1], "comments do not count"
     assert digests[0] != digests[2]
 
@@ -309,15 +308,14 @@ def test_what_modules_import_and_objects_hold_is_part_of_the_source(tmp_path, mo
         for name in ("sweep_inner", "sweep_outer"):
             sys.modules.pop(name, None)
         outer, held = importlib.import_module("sweep_outer"), types.SimpleNamespace(size=size)
-        return CodeFingerprint(lambda seed: outer.twice() + held.size).digest
+        return ValueIdentity(lambda seed: outer.twice() + held.size).digest
 
     assert digest(1) == digest(1)
     assert len({digest(1), digest(2), digest(1, size=2)}) == 3
     once = functools.partial(reads, nodes=3)
-    assert CodeFingerprint(once).digest != CodeFingerprint(functools.partial(reads, nodes=5)).digest
+    assert ValueIdentity(once).digest != ValueIdentity(functools.partial(reads, nodes=5)).digest
     assert (
-        CodeFingerprint(functools.cache(lambda seed: 1)).digest
-        != CodeFingerprint(functools.cache(lambda seed: 2)).digest
+        ValueIdentity(functools.cache(lambda seed: 1)).digest != ValueIdentity(functools.cache(lambda seed: 2)).digest
     )
 
 
@@ -337,7 +335,6 @@ def test_what_the_program_has_changed_in_a_module_makes_other_rows(tmp_path, mon
         return list(gs.sweep(sized, seeds=2, file=tmp_path / "rows.jsonl")["value"])
 
     assert values() == [2, 2]
-    assert source_of(sized).digest == CodeFingerprint(sized).digest, "as in rows of released versions"
     settings.SIZE = 5
     assert values() == [6, 6]
     settings.TABLE["a"] = 3
@@ -389,14 +386,23 @@ def test_a_function_is_the_same_in_its_script_and_where_it_is_imported(tmp_path)
 
 
 @pytest.mark.slow
-def test_rows_of_another_version_are_named(tmp_path):
+def test_rows_of_another_release_are_computed_again_unless_they_are_asked_for(tmp_path):
     file = tmp_path / "rows.jsonl"
-    gs.sweep(reads, nodes=3, seeds=3, file=file)
-    lines = file.read_text().splitlines()
-    older = {**json.loads(lines[0]), "version": f"gostore 0123456789ab, python {platform.python_version()}"}
-    file.write_text("\n".join([json.dumps(older), *lines[1:], ""]))
-    with pytest.warns(UserWarning, match=r"rows of other versions .* gostore 0123456789ab \(1 rows\)"):
-        gs.sweep(reads, nodes=3, seeds=4, file=file)
+    own = list(gs.sweep(reads, nodes=3, seeds=2, file=file).messages)
+    first, second = map(json.loads, file.read_text().splitlines())
+    older = {"version": f"gostore 0123456789ab, python {platform.python_version()}", "values": {"messages": -1}}
+    stored = "".join(f"{json.dumps(row | older if row['seed'] == 1 else row)}\n" for row in (first, second))
+    file.write_text(stored)
+    table = gs.sweep(reads, nodes=3, seeds=2, file=file, reuse_other_releases=True)
+    assert list(table.messages) == [-1, own[1]]
+    assert [release[:20] for release in table.reused_from] == ["gostore 0123456789ab", ""]
+    for reuses, reused in ((False, 1), (False, 2), (True, 2)):
+        table = gs.sweep(reads, nodes=3, seeds=2, file=file, reuse_other_releases=reuses)
+        assert (list(table.messages), table.attrs["reused"], "reused_from" in table) == (own, reused, False)
+    assert file.read_text().startswith(stored)
+    assert sorted(gs.read_sweep(file).messages) == sorted([-1, *own])
+    with pytest.raises(ConfigError, match="needs file="):
+        gs.sweep(reads, nodes=3, reuse_other_releases=True)
 
 
 def test_numpy_is_seeded_also_for_a_function_that_imports_it_first():
@@ -541,21 +547,15 @@ def test_ten_thousand_rows_are_held(tmp_path):
     table.to_csv(tmp_path / "rows.csv")
 
 
-def test_a_file_of_a_released_version_is_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_of_a_released_version_is_read() -> None:
     sample = Path(__file__).parents[2] / "usercode" / "released"
-    monkeypatch.syspath_prepend(str(sample))
-    released = importlib.import_module("released_sweep")
-    rows = tmp_path / "rows.jsonl"
-    before = (sample / "rows.jsonl").read_bytes()
-    rows.write_bytes(before)
-    with pytest.warns(UserWarning, match="gostore 9d5ab4d10f15"):
-        table = gs.sweep(released.measure, file=rows, progress=False, **released.settings())
-    assert list(table["answer"]) == [13, 17, 21, 14, 18, 22]
-    assert rows.read_bytes() == before, "no row was computed again"
+    table = gs.read_sweep(sample / "rows.jsonl")
+    assert sorted(table["answer"]) == [13, 14, 17, 18, 21, 22]
+    assert table.gostore_release.str.contains("gostore 9d5ab4d10f15").all()
 
 
 @pytest.mark.slow
-def test_rows_of_another_version_of_python_are_continued(tmp_path):
+def test_rows_of_another_version_of_python_are_continued_on_request(tmp_path):
     """That compiles the same text to other code. Here, another hash stands for this."""
     file = tmp_path / "rows.jsonl"
     own = list(gs.sweep(reads, nodes=3, seeds=4, file=file)["messages"])
@@ -568,13 +568,8 @@ def test_rows_of_another_version_of_python_are_continued(tmp_path):
     python = rows[0]["version"].partition(",")[0] + ", python 3.99.1"
     write(version=python)
     for _ in range(2):
-        with pytest.warns(UserWarning, match=r"python 3\.99 \(3 rows\)"):
-            table = gs.sweep(reads, nodes=3, seeds=4, file=file)
+        table = gs.sweep(reads, nodes=3, seeds=4, file=file, reuse_other_releases=True)
         assert list(table["messages"]) == [7, 7, 7, own[3]], "only the last row is new"
-    write(version=python, text="another text")
     assert list(gs.sweep(reads, nodes=3, seeds=3, file=file)["messages"]) == own[:3]
-    for row in rows:
-        del row["text"], row["inputs"]  # as in files of former releases
-    write(version=python)
-    with pytest.warns(UserWarning, match=r"python 3\.99"):
-        assert list(gs.sweep(reads, nodes=3, seeds=3, file=file)["messages"]) == [7, 7, 7]
+    write(version=python, text="another text")
+    assert list(gs.sweep(reads, nodes=3, seeds=3, file=file, reuse_other_releases=True)["messages"]) == own[:3]

@@ -12,13 +12,13 @@ from typing import Any
 import pytest
 
 from gostore.core.errors import BadRequest
-from gostore.usercode.capture.fingerprint import CodeFingerprint
 from gostore.usercode.capture.pickled_function import pack_calls
+from gostore.usercode.capture.value_identity import ValueIdentity
 
 
 def sent(function: Callable[..., Any]) -> Callable[..., Any]:
     """The function as another process has it."""
-    return pickle.loads(pack_calls(function, CodeFingerprint(function).used, {}, ())[0].function)[0]  # type: ignore[no-any-return]
+    return pickle.loads(pack_calls(function, ValueIdentity(function).reached, {}, ())[0].function)[0]  # type: ignore[no-any-return]
 
 
 def test_what_cannot_be_sent_is_named() -> None:
@@ -32,7 +32,7 @@ def test_what_cannot_be_sent_is_named() -> None:
         return Helper().go()
 
     with pytest.raises(BadRequest, match=r"Helper\.go uses 'lock', a lock, which cannot be sent .* inside of the"):
-        pack_calls(measure, CodeFingerprint(measure).used, {}, ())
+        pack_calls(measure, ValueIdentity(measure).reached, {}, ())
 
 
 def test_a_class_is_made_without_what_its_base_does_with_new_ones() -> None:
