@@ -1,7 +1,6 @@
 """The life cycle of one user-defined service on a node: its callbacks, its tasks, its output and its failures.
 
-Calls wait until ``on_start`` has ended. Earlier releases did not wait, so ``on_start`` may be a service's main loop,
-or call the same service on nodes that are starting too. :meth:`LifeCycle.wait_ready` lets both make progress.
+Calls wait until ``on_start`` has returned, so that none sees a state that is not ready.
 """
 
 from __future__ import annotations
@@ -19,7 +18,6 @@ from gostore.core.policy_slots import SERVICE_PREFIX, PolicySource
 from gostore.env import Env
 from gostore.protocol.callback_names import misspelled
 from gostore.services.user.decorators import CALLBACKS
-from gostore.services.user.main_loops import Activity, Progress, StartObserver
 from gostore.usercode.runtime.error_reports import describe_failure, describe_user_error
 from gostore.usercode.runtime.output_capture import NodeOutput, current_output
 from gostore.usercode.runtime.output_interface import NOTE_CHARACTERS
@@ -29,21 +27,6 @@ if TYPE_CHECKING:
 
 JOIN_WAIT_S: Final = 5.0
 """How long ``on_start`` is delayed for its node to come online. Its use of the store waits without a limit."""
-
-START_S_MAX: Final = 20.0
-"""After this time, an ``on_start`` that is not waiting for the store counts as a main loop, with a notice."""
-
-LOOP_S_MAX: Final = 4.0
-"""After this time, an ``on_start`` that is seen working in a loop counts as a main loop.
-
-A longer time suits start-ups that wait in such a loop, but delays the first calls of a main loop after each start.
-"""
-
-LAST_RESORT_SHARE: Final = 0.85
-"""The share of its waiting time after which a call is served beside a looping ``on_start``, instead of failing."""
-
-PEER_WAIT_S: Final = 1.0
-"""How long a call from another ``on_start`` waits for this one. Both may be waiting for each other."""
 
 RESTART_PAUSE_S: Final = 0.1
 RESTART_PAUSE_S_MAX: Final = 5.0
@@ -55,7 +38,6 @@ HEALTHY_S: Final = 60.0
 TRANSIENT: Final = (*UNANSWERED, Compacted, Conflict, Fenced, LeaseExpired)
 """The errors that faults cause in correct code. In a task that is restarted, they are no node failures."""
 
-POLL_S: Final = 0.1
 REPORT_CHARACTERS: Final = 2_000
 
 
@@ -71,9 +53,6 @@ class LifeCycle:
         self.started = asyncio.Event()
         self.joined = asyncio.Event()
         """Set once the node has been online."""
-        self.store_requests = 0
-        """The number of this service's requests to the store that are in flight."""
-        self.activity = Activity()
         self.calls = 0
         self.failures = 0
         """The number of exceptions that no caller has received, including those after which a task was restarted."""
@@ -86,8 +65,6 @@ class LifeCycle:
         self._membership = membership
         self._source = source
         self._start_failure = ""
-        self._observer: StartObserver | None = None
-        self._progress = Progress.STARTING
         self._view_changed = asyncio.Event()
 
     # output and failures
@@ -158,8 +135,7 @@ class LifeCycle:
                     where = result.__name__
                 return await result if inspect.isawaitable(result) else result
             except (Exception, SystemExit) as error:
-                is_transient = _is_transient(error)
-                if is_transient or type(error) in reported:
+                if _is_transient(error) or type(error) in reported:
                     self._count_failure(where, error)
                     self._env.log.warning("%s restarts %s", self.name, self.last_failure)
                 else:
@@ -169,12 +145,7 @@ class LifeCycle:
                 self.output.flush()
             if loop.time() - began_s >= HEALTHY_S:
                 pause_s = RESTART_PAUSE_S
-            # An on_start that awaits this task is still waiting for the store, and must not count as a main loop.
-            self.store_requests += is_transient
-            try:
-                await asyncio.sleep(pause_s)
-            finally:
-                self.store_requests -= is_transient
+            await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, RESTART_PAUSE_S_MAX)
 
     # start and stop
@@ -199,7 +170,7 @@ class LifeCycle:
         await _wait(self.joined, JOIN_WAIT_S)
         known = self._membership.view
         self._env.tasks.start(self._start(), name=f"start of {self.name}")
-        await self._await_start()
+        await self.started.wait()
         while hasattr(self.app, "on_ring_change") and not self._start_failure:
             await self._view_changed.wait()
             self._view_changed.clear()
@@ -211,54 +182,26 @@ class LifeCycle:
                 await self._run("on_ring_change", self.app.on_ring_change, joined, left)
 
     async def _start(self) -> None:
-        def begin() -> Any:
-            task = asyncio.current_task()
-            assert task is not None
-            result = self.app.on_start()
-            self._observer = StartObserver(task, result, self.activity)
-            return result
-
         self.begun.set()
         try:
-            error = await self._run("on_start", begin) if hasattr(self.app, "on_start") else None
+            error = await self._run("on_start", self.app.on_start) if hasattr(self.app, "on_start") else None
         except asyncio.CancelledError:
             self._start_failure = "it was cancelled"
             self.started.set()
             raise
-        if error is not None and not self.started.is_set():
+        if error is not None:
             self._start_failure = self.describe(error)
         self.started.set()
 
-    async def _await_start(self) -> None:
-        idle_s = 0.0
-        while not await _wait(self.started, POLL_S):
-            idle_s += 0.0 if self.store_requests else POLL_S
-            if self._observer is not None:
-                self._progress = self._observer.observe(is_in_store=self.store_requests > 0)
-            has_worked_long = self._progress is Progress.WORKING and idle_s >= LOOP_S_MAX
-            if has_worked_long or self._progress is Progress.ENDLESS:
-                self.started.set()
-            elif idle_s >= START_S_MAX:
-                self.output.note(
-                    f"{self.name}.on_start has not returned after {START_S_MAX:g} s, so calls no longer wait for it; "
-                    "run a main loop with node.start(...)"
-                )
-                self.started.set()
-        self._observer = None
-
-    async def wait_ready(self, timeout_s: float, *, is_from_on_start: bool) -> None:
+    async def wait_ready(self, timeout_s: float) -> None:
         """Wait until the service may be called. Raises a definite :class:`Unavailable` if it may not."""
         where = f"the service {self.name} on {self._env.name}"
-        if is_from_on_start and not await _wait(self.started, PEER_WAIT_S) and self._observer is not None:
-            return
-        if not await _wait(self.started, LAST_RESORT_SHARE * timeout_s) and self._progress is not Progress.STARTING:
-            return
-        if not await _wait(self.started, (1 - LAST_RESORT_SHARE) * timeout_s):
+        if not await _wait(self.started, timeout_s):
             if not self.joined.is_set():
                 raise Unavailable(f"{where} is still starting: the node has not joined the cluster")
             raise Unavailable(
-                f"{where} is still starting: its on_start has not returned; if that is its main loop, run the loop "
-                "with node.start(...)"
+                f"{where} is still starting: its on_start has not returned; run a main loop, or calls of this service, "
+                "in the background with node.start(...)"
             )
         if self._start_failure:
             raise Unavailable(f"{where} has failed in on_start; restart the node: {self._start_failure}")

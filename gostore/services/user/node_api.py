@@ -9,10 +9,9 @@ from collections.abc import Awaitable, Callable, Coroutine
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property, partial
-from types import CodeType
 from typing import Any, Final, Literal, Protocol, TypeVar, overload
 
-from gostore.client.connection import BUILT_IN_SERVICES, Connection
+from gostore.client.connection import Connection
 from gostore.client.files import FsHandle
 from gostore.client.objects import DbHandle
 from gostore.client.operations import observed
@@ -24,7 +23,6 @@ from gostore.client.service_calls import (
     route_to_owner,
     suggest_timeout,
 )
-from gostore.client.watch import Watch
 from gostore.cluster import View
 from gostore.cluster.watchers import Watchers
 from gostore.comm import Endpoint, current_call
@@ -43,18 +41,6 @@ T = TypeVar("T")
 
 OWNER_TIMEOUT_S: Final = 30.0
 """Default timeout of :meth:`ServiceNode.call_owner`: long enough to detect a failed node and try the next owner."""
-
-FROM_ON_START: Final = b"starting"
-"""The data of a call from a service whose ``on_start`` has not ended."""
-
-
-def _code_of(*methods: Callable[..., object]) -> frozenset[CodeType]:
-    """Return the code of the coroutines that these methods pass to their runner."""
-    return frozenset(getattr(method, "__wrapped__", method).__code__ for method in methods)
-
-
-_WATCHING: Final = _code_of(*filter(inspect.iscoroutinefunction, vars(Watch).values()))
-"""The code of all coroutines of a watch."""
 
 
 @dataclass(slots=True)
@@ -132,25 +118,15 @@ class NodeLoopRunner:
         """The runner of the methods that are declared as ``read_only``."""
 
     async def run(self, coroutine: Coroutine[Any, Any, T], /) -> T:
-        code = getattr(coroutine, "cr_code", None)  # An aclose() has no code.
-        if self.reader is self:
-            self._life.activity.reads += 1
-        else:
-            self._life.activity.others += 1
+        if self.reader is not self:
             _note_effect()
-        is_request = code not in _WATCHING  # A watch may wait for ever.
-        self._life.store_requests += is_request
         try:
             if current_call.get() is None:
                 await self._life.joined.wait()  # Otherwise on_start would fail on a node that starts in a partition.
             result = await coroutine
             self._life.on_step()
             return result
-        except GoStoreError:
-            self._life.activity.failures += 1
-            raise
         finally:
-            self._life.store_requests -= is_request
             if inspect.iscoroutine(coroutine):
                 coroutine.close()  # It has not begun if the wait was cancelled.
 
@@ -253,11 +229,9 @@ class ServiceNode:
         self, service: str, rpc: list[Any], to: str, timeout_s: float | None, leave: Leave | None = None
     ) -> Any:
         _note_effect()
-        self._life.activity.others += 1
         try:
             encoded = await self._request(to, [service, *rpc], timeout_s, leave)
         except GoStoreError as error:
-            self._life.activity.failures += 1
             suggest_timeout(error)
             raise
         self._life.on_step()
@@ -265,8 +239,7 @@ class ServiceNode:
 
     @observed("service.call", is_read=False)
     async def _request(self, to: str, rpc: list[Any], timeout_s: float | None, leave: Leave | None) -> Any:
-        data = b"" if self._life.started.is_set() or rpc[0] in BUILT_IN_SERVICES else FROM_ON_START
-        return (await self._endpoint.call(to, *rpc, data=data, timeout_s=timeout_s, leave=leave)).value
+        return (await self._endpoint.call(to, *rpc, timeout_s=timeout_s, leave=leave)).value
 
     @forwards_keywords
     async def call_owner(

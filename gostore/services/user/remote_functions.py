@@ -24,7 +24,7 @@ from gostore.core.errors import BadRequest, GoStoreError, PolicyError, UnknownFu
 from gostore.protocol.value_classes import ClassTable, is_standard
 from gostore.services.user.decorators import functions_of
 from gostore.services.user.life_cycle import LifeCycle
-from gostore.services.user.node_api import FROM_ON_START, Effects, Forward, NodeDirectory, current_effects
+from gostore.services.user.node_api import Effects, Forward, NodeDirectory, current_effects
 from gostore.usercode.runtime.error_reports import assertion_types
 from gostore.usercode.runtime.output_capture import current_output
 
@@ -73,7 +73,7 @@ class RemoteFunctions:
     async def _serve(self, call: Call, name: str, given: Any) -> Any:
         life = self._life
         life.calls += 1
-        await life.wait_ready(_wait_s(call), is_from_on_start=call.data == FROM_ON_START)
+        await life.wait_ready(_wait_s(call))
         try:
             return await self._run(call, name, *self._arguments(name, given))
         except GoStoreError as error:

@@ -208,76 +208,27 @@ class MainLoop(Pingable):
 
 
 @gs.service("app")
-class Watcher(Pingable):
-    async def on_start(self):
-        await self.node.db.create_container("c")
-        async with self.node.db.watch("c", prefix="") as watch:
-            async for change in watch:
-                self.latest = change
-
-
-@gs.service("app")
 class Greeter(Pingable):
     async def on_start(self):
         for name in ("n1", "n2"):
-            await self.node.call(name, "ping")
+            await self.node.call(name, "ping", timeout_s=100)
 
 
-@gs.service("app")
-class Sleeper(Pingable):
-    async def on_start(self):
-        await asyncio.Event().wait()
-
-
-@gs.service("app")
-class LeasedLoop(Pingable):
-    async def on_start(self):
-        async with self.node.db.lease(60):
-            await asyncio.gather(self.work(), asyncio.sleep(1))
-
-    async def work(self):
-        while True:  # noqa: ASYNC110
-            await asyncio.sleep(60)
-
-
-@gs.service("app")
-class FlagLoop(Pingable):
-    is_running = True
-
-    async def on_start(self):
-        async with asyncio.TaskGroup() as group:
-            group.create_task(self.work())
-
-    async def work(self):
-        while self.is_running:
-            for _ in range(2):
-                await asyncio.sleep(0.3)
-
-
-@gs.service("app")
-class Refresher(Pingable):
-    is_running = True
-
-    async def on_start(self):
-        await self.node.db.create_container("c")
-        while self.is_running:
-            self.value = await self.node.db.get("c", "k", default=None)
-            await asyncio.sleep(0.5)
-
-
-@pytest.mark.parametrize(("cls", "wait_s_max"), [(MainLoop, 1), (Watcher, 1), (LeasedLoop, 1), (FlagLoop, 5)])
-def test_a_main_loop_delays_no_call_for_long(cls: type, wait_s_max: float) -> None:
-    with simulate(1, cls) as cluster:
-        began_s = cluster.sim.now
-        assert cluster.call_sync("n1", "app", "ping")
-        assert cluster.sim.now - began_s <= wait_s_max
-
-
-@pytest.mark.parametrize(("cls", "timeout_s"), [(FlagLoop, 2), (Refresher, 2), (Greeter, 5), (Sleeper, 30)])
-def test_an_on_start_written_for_earlier_releases_does_not_block_calls(cls: type, timeout_s: float) -> None:
+@pytest.mark.parametrize("cls", [MainLoop, Greeter])
+def test_a_call_fails_with_the_remedy_while_on_start_has_not_returned(cls: type) -> None:
     with simulate(2, cls) as cluster:
-        assert cluster.call_sync("n1", "app", "ping", timeout_s=timeout_s)
-        assert bool(cluster.events.of_kind("note")) == (cls is Sleeper)
+        with pytest.raises(Unavailable, match=r"on_start has not returned.*node\.start") as caught:
+            cluster.call_sync("n1", "app", "ping")
+        assert caught.value.definite
+
+
+def test_a_fault_search_names_the_remedy_for_a_main_loop_in_on_start() -> None:
+    async def nothing(cluster):
+        pass
+
+    found = gs.search_faults(1, nothing, nothing, services=[MainLoop], db={"shards": 1}, seeds=1)
+    assert found.outcome == "inconclusive"
+    assert "node.start" in found.reason
 
 
 @gs.service("app")
@@ -357,9 +308,8 @@ class Waiting(Preparing):
 @pytest.mark.parametrize("cls", [Retrying, Polling, Counting, Waiting])
 def test_calls_wait_for_a_start_up_that_loops_and_then_ends(cls: type) -> None:
     with simulate(1, cls) as cluster:
-        if cls in (Retrying, Counting):
-            with pytest.raises(Unavailable, match=r"node\.start"):
-                cluster.call_sync("n1", "app", "ping", timeout_s=5)
+        with pytest.raises(Unavailable, match=r"node\.start"):
+            cluster.call_sync("n1", "app", "ping", timeout_s=5)
         assert cluster.call_sync("n1", "app", "ping")
 
 
@@ -381,7 +331,7 @@ class Broken(Pingable):
 
 
 def test_a_failed_start_refuses_calls_and_spares_other_services() -> None:
-    with simulate(1, Broken, MainLoop) as cluster:
+    with simulate(1, Broken, Loader) as cluster:
         with pytest.raises(Unavailable, match="my mistake"):
             cluster.call_sync("n1", "broken", "ping")
         assert cluster.call_sync("n1", "app", "ping")
@@ -393,7 +343,7 @@ def test_a_failed_start_refuses_calls_and_spares_other_services() -> None:
 
 def test_calls_continue_when_the_history_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(service_client, "HISTORY_BYTES_MAX", 2000)
-    with simulate(1, MainLoop) as cluster:
+    with simulate(1, Loader) as cluster:
         assert all(cluster.call_sync("n1", "app", "ping") for _ in range(6))
         with pytest.raises(TooLarge):
             gs.check(cluster, "register")
