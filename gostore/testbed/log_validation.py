@@ -9,6 +9,7 @@ from gostore.protocol.assumptions import assumptions_of
 from gostore.protocol.object_attributes import PROBLEM_ATTRIBUTE
 from gostore.protocol.role_programs import prepare_role
 from gostore.protocol.roles import Role
+from gostore.usercode.builtin_classes import by_name
 
 REPLICATION: Final = "state machine replication"
 
@@ -23,7 +24,7 @@ def checked_log(log: type | Role) -> dict[str, Any]:
             f"{program.name} cannot run the store's shards: {reason}. Use a class with the interface of lab 13, or "
             "Raft, MultiPaxos or ViewstampedReplication of gs.algorithms"
         )
-    return {**program.source.to_wire(), "request": "write" if problem == REPLICATION else "append"}
+    return {**by_name(program.source).to_wire(), "request": "write" if problem == REPLICATION else "append"}
 
 
 def _why_unfit(role: Role, problem: str | type | None, parameters: dict[str, Any]) -> str:

@@ -21,12 +21,14 @@ list. If no source matches, the error explains how to define the class.
 :mod:`gostore.usercode.capture.from_text` starts from a submitted notebook or file and executes nothing. It selects the
 statements that define the names which the class uses.
 
-*Serialization.* The source is ordinary Python, which every release can run. The user's own modules are appended to it
+*Serialization.* The source is ordinary Python. The user's own modules are appended to it
 as comments (:mod:`gostore.usercode.capture.module_collection`, :mod:`gostore.usercode.module_bundle`), together with
 the values that the program has assigned in them (:mod:`gostore.usercode.capture.module_assignments`). Nodes therefore
 import the modules as the program had them, even if the files have changed since. A function for the workers of a sweep
 is pickled with the source of its classes (:mod:`gostore.usercode.capture.pickled_function`).
 :mod:`gostore.usercode.capture.value_identity` computes a hash of the code that produced a row of a sweep.
+
+A policy class of GoStore's own is stored by its name instead (:mod:`gostore.usercode.builtin_classes`).
 
 *Loading.* :mod:`gostore.usercode.runtime.loader` compiles a source once and executes it in a fresh module each time a
 node starts. :mod:`gostore.usercode.runtime.environment` provides the environment of that code: the node's clocks

@@ -30,6 +30,13 @@ def write_cluster(target: Path, **options) -> None:
     (target / "cluster.json").write_text(json.dumps(record, indent=1), "utf-8")
 
 
+def write_classroom(target: Path) -> None:
+    """Write a store with the placement of ``gs.classroom``. This sample was added later, with 0ea3ea4d only."""
+    from gostore.cluster.classroom_placement import AnchoredRing
+
+    write_cluster(target, placement=AnchoredRing)
+
+
 def owners(ring) -> list[str]:
     return [" ".join(ring.owners(b"%d" % key)) for key in range(30)]
 

@@ -32,7 +32,7 @@ def protocols() -> dict[str, Any]:
 def digests() -> dict[str, str]:
     """Return the digests by which a sweep's rows and tokens identify settings that are GoStore's objects."""
     settings = {
-        "specification": gs.Specification(nodes=2, ask={"n1": [("write", 1)]}, check="register"),
+        "specification": gs.Specification(nodes=2, ask={"n1": [("write", 1)]}, check="register", crashes=0),
         "class": gs.HashRing,
         "function": gs.check.read_history,
         "decorator": gs.service,

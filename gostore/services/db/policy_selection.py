@@ -12,6 +12,7 @@ from gostore.services.db.lessons.primary_backup import PrimaryBackup
 from gostore.services.db.lessons.quorum import QUORUM_FROM, Quorum
 from gostore.services.db.raft import GROUPS_FROM, RaftReplication
 from gostore.storage.wal import Wal
+from gostore.usercode.builtin_classes import by_name
 from gostore.usercode.runtime.loader import load_policy
 
 POLICIES: Final[dict[str, type]] = {"raft": RaftReplication, "primary_backup": PrimaryBackup, "quorum": Quorum}
@@ -45,7 +46,7 @@ def policy_of(config: NodeConfig, env: Env) -> type:
         from gostore.protocol.class_loading import Program
         from gostore.services.db.lessons.protocol_log import ProtocolLog
 
-        program = Program(PolicySource.from_wire(source))
+        program = Program(by_name(PolicySource.from_wire(source)))
         members = {"program": program, "request_kind": source["request"], "first_wal_group": CLAIMS_FROM}
         return type(config.log_class, (ProtocolLog,), members)
     if source is not None:
