@@ -4,14 +4,15 @@ The file is in the cluster's directory and has mode 0600, because it holds the s
 "cluster", "secret", "shards", "born", "settings", "nodes": {name: {"host", "ports",
 "settings"}}}``. ``born`` is true once all nodes have been ready. The fields ``place`` and ``foreign`` serve to detect a
 copied directory (see :mod:`gostore.launch.copy_rekeying`); files of earlier releases lack them. ``first_nodes`` is
-present only after the members have changed under a class with fixed membership.
+present only after the members have changed under a class with fixed membership, and ``workers`` only for a store on
+dask workers (:mod:`gostore.launch.workers.reopening`).
 """
 
 from __future__ import annotations
 
 import json
 import os
-from pathlib import Path, PureWindowsPath
+from pathlib import Path
 from typing import Any
 
 from gostore.core.errors import ConfigError
@@ -25,15 +26,20 @@ RETIRED_SETTINGS = {"comm": "packet_format", "db": "in_sync_min"}
 """Settings without an effect that a stored record may have, by their section."""
 
 SHARED_RECORDS: dict[str, dict[str, Any]] = {}
-"""In a dask worker, the content of ``cluster.json`` of each store on that dask cluster, by the name of its directory.
+"""In a dask worker, the content of ``cluster.json`` of each store on that dask cluster, by :func:`shared_name`.
 
-The directory is on the notebook's machine, and its name is random (:mod:`gostore.launch.workers.store_pool`).
+The directory may exist only on the notebook's machine (:mod:`gostore.launch.workers.store_pool`).
 """
 
 
+def shared_name(at: str | os.PathLike[str]) -> str:
+    """Return the key in :data:`SHARED_RECORDS` of a directory, whose path may come from any operating system."""
+    return os.path.realpath(at) if os.path.isabs(at) else os.fspath(at)
+
+
 def shared_record(at: str | os.PathLike[str]) -> dict[str, Any] | None:
-    """Return the entry of :data:`SHARED_RECORDS` for a directory, whose path may come from any operating system."""
-    return SHARED_RECORDS.get(PureWindowsPath(at).name) if SHARED_RECORDS else None
+    """Return the entry of :data:`SHARED_RECORDS` for a directory."""
+    return SHARED_RECORDS.get(shared_name(at)) if SHARED_RECORDS else None
 
 
 def read_record(root: Path) -> dict[str, Any] | None:

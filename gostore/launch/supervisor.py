@@ -27,7 +27,7 @@ ones included, waits for them, and exits. Each way to start a node describes how
 itself is killed. The supervisor is detached, so no interrupt from a terminal or notebook reaches it or the nodes.
 
 Below a dask worker, the worker is the owner, and the cluster belongs to a process on another machine. The supervisor
-then also ends when its connection to that process does (:mod:`gostore.launch.workers.lifeline`).
+then also ends when its connection to the keeper does (:mod:`gostore.launch.workers.keeper`).
 """
 
 from __future__ import annotations
@@ -264,7 +264,7 @@ def run_node_and_exit(node: Callable[[], int]) -> NoReturn:
 def apply_options(options: dict[str, Any]) -> None:
     """Apply the options of :func:`serve` that concern the nodes to this process. Forked nodes inherit the effect."""
     sys.path.extend(directory for directory in options["path"] if directory not in sys.path)
-    if options["remove"]:
+    if not options["is_durable"]:
         skip_drive_flush()
 
 
@@ -274,7 +274,7 @@ def serve(create: Callable[[dict[str, Any], int, int], Supervisor]) -> None:
     The only command-line argument is a JSON object of options (see :mod:`gostore.launch.supervisor_start`). ``owner``:
     the process that it must not outlive. ``entry``: the ``MODULE:FUNCTION`` that runs a node in the child. ``remove``:
     a temporary directory to delete on exit, or null. ``path``: directories to append to the module search path.
-    ``lifeline``: see :class:`Supervisor`.
+    ``lifeline``: see :class:`Supervisor`. ``is_durable``: whether the nodes' data must survive a power failure.
     """
     options = json.loads(sys.argv[1])
     commands, answers = private_streams()

@@ -23,12 +23,14 @@ _MODULES = {"fork": "gostore.launch.zygote", "spawn": "gostore.launch.spawner"}
 
 
 def start_supervisor(
-    log: Path, *, entry: str = NODE_ENTRY, remove: Path | None = None, lifeline: int | None = None
-) -> subprocess.Popen[bytes]:
+    log: Path, *, entry: str = NODE_ENTRY, remove: Path | None = None, lifeline: int | None = None,
+    is_durable: bool = True,
+) -> subprocess.Popen[bytes]:  # fmt: skip
     """Start a cluster's supervisor as a detached process, and return without waiting for it.
 
     ``log``: the file for its output. ``remove``: a temporary directory that it deletes when it exits. ``lifeline``:
-    the descriptor of a connection whose end also ends the supervisor.
+    the descriptor of a connection whose end also ends the supervisor. ``is_durable``: the nodes' data must survive a
+    power failure.
 
     Raises ``OSError``, and :class:`~gostore.core.errors.ConfigError` if an unsupported start method is selected.
     """
@@ -37,6 +39,7 @@ def start_supervisor(
         "entry": entry,
         "remove": None if remove is None else str(remove),
         "lifeline": lifeline,
+        "is_durable": is_durable,
         "path": interpreter.module_search_path(),
     }
     command = interpreter.command(f"from {_MODULES[start_method()]} import main; main()", json.dumps(options))

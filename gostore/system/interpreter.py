@@ -21,8 +21,8 @@ def command(code: str, *arguments: str) -> list[str]:
 
 
 def module_search_path() -> list[str]:
-    """Return the directories of this process's module search path, as absolute paths.
+    """Return the directories and zip archives of this process's module search path, as absolute paths.
 
     A child appends them to its own path, so that they cannot shadow the modules that it loads at its start.
     """
-    return [os.path.abspath(entry) for entry in sys.path if os.path.isdir(entry or ".")]
+    return [os.path.abspath(entry) for entry in sys.path if os.path.exists(entry or ".")]

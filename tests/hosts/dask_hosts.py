@@ -111,6 +111,15 @@ class DaskHosts(Switch):
         """Make the datagrams of one host to another vanish, and leave its TCP connections alone."""
         self._ip(sender, "rule", "add", "to", f"10.77.7.{host[1:]}", "ipproto", "udp", "blackhole")
 
+    def block(self, host: str, other: str, action: str = "add") -> None:
+        """Drop all packets between two hosts, or with ``del`` let them pass again."""
+        for source, target in [(host, other), (other, host)]:
+            self._ip(source, "route", action, "blackhole", f"10.77.7.{target[1:]}")
+
+    def runs_nodes(self, host: str) -> bool:
+        """Return whether a supervisor or one of the nodes that it has forked runs on a host."""
+        return any("gostore.launch.zygote" in found for found in self.remains(host))
+
     def notebook(self, first_cell: str = CONNECT) -> Notebook:
         """Start a Jupyter kernel on ``h1``, in which ``client`` is connected to all workers by default."""
         folder = self._root / f"kernel{len(self._notebooks)}"
@@ -131,7 +140,7 @@ class DaskHosts(Switch):
         expected = {process.pid for process in self._nodes.values()} | {one.pid for one in self._notebooks}
         found = []
         for host in hosts or ("h1", *WORKERS):
-            for pattern in ("gostore*", "dask-*/worker-*/gostore*"):  # the second is in a worker's local_directory
+            for pattern in ("gostore*", "dask-*/gostore*", "dask-*/worker-*/gostore*"):  # disks, and supervisors
                 found += [str(path) for path in (self._root / host / "tmp").glob(pattern)]
             for pid in set(self._processes(host)) - expected:
                 with suppress(psutil.NoSuchProcess):

@@ -1,13 +1,15 @@
-"""Runs the README's first two cells on SLURM, and cancels a job: ``python -m tests.hosts.slurm``, as root.
+"""Runs the README's first two cells on SLURM, cancels a job, and reopens the store in a new allocation.
 
-It needs Debian's ``slurmctld``, ``slurmd``, ``slurm-client`` and ``munge``, but none of their services. Its own daemons
-run in network namespaces: the controller beside the notebook on ``h1``, and ``slurmd`` on the three others. The dask
+Run ``python -m tests.hosts.slurm`` as root. It needs Debian's ``slurmctld``, ``slurmd``, ``slurm-client`` and
+``munge``, but none of their services. Its own daemons run in network namespaces: the controller beside the notebook on
+``h1``, and ``slurmd`` on the three others. All share the store's directory, like a home directory. The dask
 cluster is that of the manual's recipe.
 """
 
 from __future__ import annotations
 
 import os
+import signal
 import sys
 import tempfile
 from pathlib import Path
@@ -43,11 +45,17 @@ async with asyncio.timeout(180):
         await asyncio.sleep(0.2)
 await cluster.wait_settled()
 survived = (await cluster.fs.read("/notes/hello.txt"))[:12], await cluster.db.get("bank", "bob")
-for node in nodes:
-    await cluster.replace_node(node)
+await cluster.faults.restart(nodes)
 await cluster.wait_settled()
 faults = [event.data["arguments"] for event in cluster.events.of_kind("fault")]
-survived, [fault["node"] for fault in faults if fault.get("worker") == worker], cluster.zones
+survived, [fault["node"] for fault in faults if fault.get("worker") == worker], len(set(cluster.workers.values()))
+"""
+
+REOPEN = """
+cluster = await gs.launch(on=client, path=path)
+await cluster.wait_settled()
+stored = (await cluster.fs.read("/notes/hello.txt"))[:12], await cluster.db.get("bank", "bob")
+stored, len(set(cluster.workers.values()))
 """
 
 
@@ -82,17 +90,23 @@ def main() -> None:
         hosts = SlurmHosts(Path(root))
         try:
             hosts.start_slurm()
-            notebook = hosts.notebook(recipe_with("SLURMCluster("))
-            notebook.run("await cluster.stop()")
-            notebook.run(launch.replace("gs.launch(5)", "gs.launch(5, on=client)") + "None")
+            allocate = recipe_with("SLURMCluster(").partition("cluster = await")[0] + f"path = {root + '/store'!r}"
+            notebook = hosts.notebook(allocate)
+            notebook.run(launch.replace("gs.launch(5)", "gs.launch(5, on=client, path=path)") + "None")
             notebook.run(f"printed = []\nprint = printed.append\n{kill}")
             printed = notebook.run("printed")
             print("the README's cells print", printed)
             assert printed == ["offline", b"Hello, ring!", 30]
             notebook.run("await cluster.faults.restart('n2')\nawait cluster.wait_settled()")
-            survived, lost, zones = notebook.run(CANCEL)
-            print(f"the cancelled job took {lost}; the store still has {survived}; the zones are now {zones}")
-            assert (survived, lost) == ((b"Hello, ring!", 30), ["n1", "n4"])
+            survived, lost, workers = notebook.run(CANCEL)
+            print(f"the cancelled job took {lost}; the store still has {survived}, on {workers} workers")
+            assert (survived, lost, workers) == ((b"Hello, ring!", 30), ["n1", "n4"], 2)
+            os.kill(notebook.pid, signal.SIGKILL)
+            notebook = hosts.notebook("import subprocess\nsubprocess.run(['scancel', '--user=root'], check=True);")
+            notebook.run(allocate)
+            reopened = notebook.run(REOPEN)
+            print("in a new allocation, the store and its number of workers are", reopened)
+            assert reopened == (survived, 3)
             notebook.run("await cluster.stop()\nclient.close()\njobs.close()")
         finally:
             hosts.close()

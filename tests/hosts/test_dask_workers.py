@@ -140,11 +140,11 @@ def test_two_protocols_stay_linearizable_under_faults_and_leave_nothing_behind(h
         assert notebook.run(f"bool(gs.check({one}.history, 'register'))") is True
         assert list(notebook.run(f"(await {one}.recording()).missing")) == ["n3"]
         assert_corrected_times(notebook.run(TIMES.replace("CLUSTER", one)))
-    wait_for("the dead worker's nodes to go", lambda: not hosts.remains("h4"), CLEANUP_S)
+    wait_for("the dead worker's nodes to go", lambda: not hosts.runs_nodes("h4"), CLEANUP_S)
 
     assert notebook.run("await clusters[1].replace_node('n3')\nawait clusters[1].ask('n3', 'read', retry=True) > 0")
     notebook.run("await clusters[0].stop()")
-    assert len([path for path in hosts.remains("h2") if path.startswith("/")]) == 1, (
+    assert len([path for path in hosts.remains("h2") if path.startswith("/") and "disks" in path]) == 1, (
         "only the other cluster's directory"
     )
     # A fork of the notebook must not keep the nodes alive, and neither must a paused node or a frozen worker.
@@ -192,9 +192,7 @@ def assert_corrected_times(times: dict[str, float]) -> None:
     assert times["stamp_error_s"] < AHEAD_S / 2, "the timestamps, by which the journal is sorted, are not corrected"
 
 
-def test_a_busy_notebook_and_a_frozen_scheduler_lose_no_node_but_a_frozen_worker_loses_its_own(
-    hosts: DaskHosts,
-) -> None:
+def test_a_busy_notebook_a_frozen_scheduler_and_a_frozen_worker_lose_no_node(hosts: DaskHosts) -> None:
     hosts.start_dask()
     notebook = hosts.notebook()
     notebook.run(HELPERS + RAFT)
@@ -207,18 +205,19 @@ def test_a_busy_notebook_and_a_frozen_scheduler_lose_no_node_but_a_frozen_worker
     assert notebook.run("running(cluster), lost(cluster)") == (["n1", "n2", "n3"], {})
 
     hosts.signal_dask("h4", signal.SIGSTOP)
-    notebook.run(f"while not lost(cluster):\n    {WRITE}\n    await asyncio.sleep(0.5)")
-    assert notebook.run("running(cluster), lost(cluster)") == (["n1", "n2"], {"n3": "was frozen for 20 s"})
-    wait_for("the frozen worker's node to go", lambda: not hosts.remains("h4"), CLEANUP_S)
+    notebook.run(f"for _ in range({int(CLEANUP_S)}):\n    {WRITE}\n    await asyncio.sleep(1)")
+    assert notebook.run("running(cluster), lost(cluster)") == (["n1", "n2", "n3"], {})
+    notebook.run("await cluster.faults.kill('n3')")
+    wait_for("the frozen worker's node to go", lambda: not hosts.runs_nodes("h4"), CLEANUP_S)
 
     hosts.signal_dask("h4", signal.SIGCONT)
-    notebook.run("await cluster.replace_node('n3', 'h4')")
+    notebook.run("await cluster.faults.restart('n3')")
     assert notebook.run("await cluster.ask('n3', 'read', retry=True, timeout_s=120)") == 5
     notebook.run("await cluster.stop()")
     assert hosts.remains() == []
 
 
-def test_a_cut_cable_ends_the_nodes_behind_it_and_a_rerun_cell_those_of_its_cluster(hosts: DaskHosts) -> None:
+def test_a_rerun_cell_ends_its_cluster_and_a_stop_reaches_a_machine_when_its_cable_returns(hosts: DaskHosts) -> None:
     hosts.start_dask()
     notebook = hosts.notebook()
     notebook.run(HELPERS)
@@ -227,11 +226,57 @@ def test_a_cut_cable_ends_the_nodes_behind_it_and_a_rerun_cell_those_of_its_clus
     notebook.run(RAFT)
     wait_for("the first cluster to go", lambda: first.isdisjoint(hosts.remains()))
 
-    # For the worker, this is how the notebook's machine dies.
     hosts.link("h4", "down")
-    wait_for("the unreachable node to go", lambda: not hosts.remains("h4"), CLEANUP_S)
     notebook.run(f"await until(lambda: lost(cluster))\n{WRITE}")
     assert notebook.run("running(cluster), list(lost(cluster))") == (["n1", "n2"], ["n3"])
+    assert "no answer from 10.77.7.4" in notebook.run(STOP)
+    assert hosts.remains("h1", "h2", "h3") == []
+    assert any("gostore-disks" in path for path in hosts.remains("h4"))
+    hosts.link("h4", "up")
+    wait_for("the disk to go", lambda: not hosts.remains(), CLEANUP_S)
+
+
+STOP = """
+import contextlib, io
+with contextlib.redirect_stderr(io.StringIO()) as said:
+    await cluster.stop()
+said.getvalue()
+"""
+
+TWO_CLUSTERS = """
+store = await gs.launch(3, on=client, db={"shards": 2}, timeout_s=180)
+await store.db.create_container("c")
+await store.wait_settled(180)
+clusters = [cluster, store]
+
+async def write(value, timeout_s):
+    calls = cluster.ask("n1", "write", value, retry=True, timeout_s=timeout_s), store.db.set("c", "key", value)
+    outcomes = await asyncio.gather(*(asyncio.wait_for(call, timeout_s) for call in calls), return_exceptions=True)
+    return [not isinstance(outcome, Exception) for outcome in outcomes]
+
+await write(1, 120)
+"""
+
+
+def test_the_old_process_of_a_replaced_node_does_not_count_and_ends_when_its_machine_answers(hosts: DaskHosts) -> None:
+    hosts.start_dask()
+    notebook = hosts.notebook()
+    notebook.run(HELPERS + RAFT)
+    assert notebook.run(TWO_CLUSTERS) == [True, True]
+    # The old processes still reach the other nodes. Their worker would end them if it noticed the scheduler's silence.
+    hosts.signal_dask("h4", signal.SIGSTOP)
+    hosts.block("h4", "h1")
+    notebook.run("await asyncio.gather(*(one.replace_node('n3', 'h3') for one in clusters));")
+    assert notebook.run("await store.wait_settled(180)\nawait write(2, 120)") == [True, True]
+    notebook.run("for one in clusters: await one.faults.kill(['n2', 'n3'])")
+    assert notebook.run("await write(3, 15)") == [False, False], "n1 and the old n3 have formed a majority"
+    assert sum("gostore.launch.zygote" in found for found in hosts.remains("h4")) > 2, "no old node was left to count"
+
+    hosts.block("h4", "h1", "del")
+    wait_for("the old processes to go", lambda: not hosts.runs_nodes("h4"), CLEANUP_S)
+    notebook.run("for one in clusters: await one.faults.restart(['n2', 'n3'])")
+    read = "await cluster.ask('n1', 'read', retry=True, timeout_s=120), await store.db.get('c', 'key')"
+    assert set(notebook.run(read)) <= {2, 3}
 
 
 REFUSAL = """

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -72,11 +73,10 @@ def events_since(position):
     "Return the faults and the changes of the membership that have arrived since this position of the journal."
     return [event for event in arrived[position:] if event.kind == "fault" or event.data["epoch"] > epoch]
 
-async def recover(nodes, machine):
-    "A machine that a busy test has kept away for 20 s is lost, although its worker remains."
-    for node in nodes:
-        if cluster.state_of(node) == "killed":
-            await cluster.replace_node(node, machine)
+async def recover(nodes):
+    "dask replaces the worker of a machine that a busy test has kept away for too long."
+    if killed := [node for node in nodes if cluster.state_of(node) == "killed"]:
+        await cluster.faults.restart(killed)
     await believed(nodes, "online")
     await cluster.wait_settled(180)
 """
@@ -169,17 +169,17 @@ def test_six_nodes_of_an_ssh_cluster_serve_a_load_while_a_machine_is_cut_off_fro
     clocks = notebook.run("[there - time.monotonic() for _, there in sorted(client.run(time.monotonic).items())]")
     assert clocks == pytest.approx([CLOCK_OFFSETS_S[host] for host in WORKERS], abs=20)
     notebook.run(BEGIN)
-    (directory,) = ssh_hosts.files_of_gostore("h3")
+    (directory,) = [path for path in ssh_hosts.files_of_gostore("h3") if "gostore-disks" in path]
     with open(Path(directory, "n2", "node.log"), "a") as log:
         log.write("written on h3\n")
     assert "written on h3" in notebook.run("cluster.nodes['n2'].logs()")
 
     survive(notebook, "10.77.7.2", lambda: ssh_hosts.link("h2", "down"))
     ssh_hosts.link("h2", "up")
-    notebook.run("await recover(nodes, machine)")
+    notebook.run("await recover(nodes)")
     survive(notebook, "10.77.7.2", lambda: ssh_hosts.signal_all("h2", signal.SIGSTOP))
     ssh_hosts.signal_all("h2", signal.SIGCONT)
-    notebook.run("await recover(nodes, machine)")
+    notebook.run("await recover(nodes)")
     survive(notebook, "10.77.7.2", lambda: ssh_hosts.signal_all("h2", signal.SIGKILL))
     kills = notebook.run("[event.data['arguments'] for event in events if event.kind == 'fault']")
     assert [(kill["node"], kill["worker"].split(":")[1]) for kill in kills] == [
@@ -197,6 +197,76 @@ def test_six_nodes_of_an_ssh_cluster_serve_a_load_while_a_machine_is_cut_off_fro
     assert notebook.run(TASKS) == (435, [(False, 76_800)] * 2)
     notebook.run("await cluster.stop()")
     assert ssh_hosts.files_of_gostore("h1", "h3", "h4") == []
+
+
+CUT_S = 120
+
+LOAD = """
+await cluster.db.create_container("ledger")
+await cluster.fs.write("/film", bytes(range(256)) * 300)
+load = await cluster.start_load(None, "ycsb-a", clients=2, think_s=0.2, seconds=3600, keys=10, record=True, timeout_s=2)
+writer = asyncio.ensure_future(keep_writing())
+await served()
+"""
+
+READ_BACK = """
+await cluster.wait_settled(180)
+stored = dict(await cluster.db.scan("ledger"))
+len(acknowledged) >= 10, acknowledged.items() <= stored.items(), len(await cluster.fs.read("/film"))
+"""
+
+NEW_DASK = """
+hosts = [f"10.77.7.{number}" for number in (1, 2, 3, 4)]
+client = Client(SSHCluster(hosts, scheduler_options={"port": 0, "dashboard_address": "127.0.0.1:0"}))
+client.wait_for_workers(3)
+"""
+
+
+def cut_the_notebooks_cable(hosts: SshHosts, notebook: Notebook) -> None:
+    notebook.run(LOAD)
+    hosts.link("h1", "down")
+    time.sleep(CUT_S)  # The length of the outage is the subject.
+    hosts.link("h1", "up")
+
+
+def assert_has_every_write(notebook: Notebook) -> None:
+    notebook.run("await served()\nwriter.cancel()\nawait load.stop();")
+    assert notebook.run(READ_BACK) == (True, True, 76_800)
+    assert notebook.run("bool(gs.check(cluster.history, 'register'))")
+
+
+def test_every_write_outlasts_the_workers_that_have_lost_a_scheduler_on_the_notebooks_machine(
+    ssh_hosts: SshHosts,
+) -> None:
+    notebook = ssh_hosts.notebook(HELPERS)
+    notebook.run(recipe_with("SSHCluster("))
+    cut_the_notebooks_cable(ssh_hosts, notebook)
+    notebook.run(NEW_DASK)
+    notebook.run(recipe_with("cluster.attach("))
+    assert_has_every_write(notebook)
+    assert notebook.run("all(cluster.zones[node] in worker for node, worker in cluster.workers.items())")
+    notebook.run("await cluster.stop()")
+    assert ssh_hosts.files_of_gostore() == []
+
+
+def test_every_write_outlasts_a_cut_cable_and_with_a_path_also_the_notebook(ssh_hosts: SshHosts) -> None:
+    notebook = ssh_hosts.notebook(HELPERS)
+    recipe = recipe_with("SSHCluster(").replace("10.77.7.1", "10.77.7.2")  # The scheduler stays with the workers.
+    notebook.run(recipe.replace("on=client", "on=client, path='~/store'"))
+    cut_the_notebooks_cable(ssh_hosts, notebook)
+    assert notebook.run("await served()\n[node for node in cluster.nodes if cluster.state_of(node) == 'killed']") == []
+    notebook.run("await cluster.faults.restart('n1')")
+    assert_has_every_write(notebook)
+    acknowledged = notebook.run("repr(acknowledged)")
+
+    later = ssh_hosts.notebook(f"{HELPERS}\nfrom dask.distributed import Client, SSHCluster\n{NEW_DASK}")
+    later.run("import os\nos.environ['HOME'] = os.getcwd()")  # as on a machine that has never seen the store
+    with pytest.raises(AssertionError, match="still run"):
+        later.run(recipe_with("path="))
+    os.kill(notebook.pid, signal.SIGKILL)
+    wait_for("the nodes to go", lambda: not any(map(ssh_hosts.runs_nodes, WORKERS)), CLEANUP_S)
+    later.run(f"{recipe_with('path=')}\nacknowledged = {acknowledged}")
+    assert later.run(READ_BACK) == (True, True, 76_800)
 
 
 LAUNCH = "cluster = await gs.launch(3, on=client, timeout_s=180)"
@@ -232,7 +302,7 @@ def test_a_stop_an_interrupt_and_a_killed_notebook_leave_nothing_on_any_machine(
     assert hosts.remains() == []
     assert "gostore" not in str(notebook.run(PLUGINS))
 
-    directory = hosts.environment("h3")["TMPDIR"] + "/dask-*/worker-*/gostore-*"
+    directory = hosts.environment("h3")["TMPDIR"] + "/dask-*/gostore-disks-*"
     for pattern in (directory, f"{directory}/n2/node.log"):
         assert notebook.run(INTERRUPTED_LAUNCH.replace("PATTERN", repr(pattern))) == "interrupted"
         wait_for("the interrupted launch to go", lambda: not hosts.remains(), CLEANUP_S)

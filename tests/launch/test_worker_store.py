@@ -37,8 +37,11 @@ pytestmark = [pytest.mark.processes, pytest.mark.timeout(600)]
 
 
 @pytest.fixture(scope="module")
-def client():
-    with in_process_cluster(3) as cluster, distributed.Client(cluster, set_as_default=False) as connected:
+def client(tmp_path_factory):
+    with (
+        in_process_cluster(3, local_directory=tmp_path_factory.mktemp("dask")) as cluster,
+        distributed.Client(cluster, set_as_default=False) as connected,
+    ):
         yield connected
 
 
@@ -75,7 +78,6 @@ def zones_of_members(cluster, node: str) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        ({"path": "data"}, "keep the data with a backup"),
         ({"host": "127.0.0.1"}, "dask worker --host"),
         ({"advertise": "somewhere"}, "dask worker --host"),
         ({"on": "tcp://127.0.0.1:8786"}, "expected a dask.distributed.Client"),
@@ -160,23 +162,30 @@ def test_a_store_outlasts_a_failed_plugin_and_stops_without_its_scheduler(capsys
         assert not cluster.path.exists()
 
 
-@pytest.mark.parametrize("level", [logging.INFO, logging.DEBUG])
-def test_a_log_level_that_shows_the_secret_gets_a_notice(plan, caplog, capsys, level):
-    caplog.set_level(level, "distributed")
-    plan(["a:1", "b:1", "c:1"], 3)
-    assert ("will contain the cluster's secret" in capsys.readouterr().err) == (level == logging.DEBUG)
+def test_workers_with_the_same_names_get_the_same_nodes_whatever_their_ports(client, monkeypatch):
+    async def identity(*_):
+        return {"workers": {f"tcp://a:{port}": {"name": name} for port, name in [(1, 10), (2, 9), (3, 0)]}}
+
+    monkeypatch.setattr(DaskClient, "_call", identity)
+    assert [worker.name for worker in asyncio.run(DaskClient(client).workers())] == ["0", "9", "10"]
+
+
+def serve():
+    pass
 
 
 def test_a_task_reaches_the_store_without_its_directory_or_a_visible_secret(client, caplog):
     secret = "a-secret-that-nobody-may-see"
-    caplog.set_level(logging.INFO, "distributed")  # the default; with DEBUG, dask prints every message that it relays
+    caplog.set_level(logging.DEBUG, "distributed")  # dask then prints every message that it relays
     logging.getLogger("distributed").addHandler(caplog.handler)
     try:
         with gs.launch(1, on=client, secret=secret, timeout_s=WAIT_S) as cluster:
             assert list(cluster._has_own_clock.values()) == [False], "the start has found that the clock is shared"
             cluster.fs.write_sync("/a", b"1")
-            # These workers share this process and its disk, so the path must be one that does not exist.
-            at = rf"C:\elsewhere\{cluster.path.name}"
+            at = cluster.fs.at
+            (cluster.path / "cluster.json").unlink()  # These workers share this machine's disk.
+            assert cluster_file.shared_record(f"/elsewhere/{cluster.path.name}") is None
+            client.run(serve)
 
             def read():
                 with gs.connect(at) as connected, fsspec.open("gostore://a", at=at) as file:
@@ -188,7 +197,9 @@ def test_a_task_reaches_the_store_without_its_directory_or_a_visible_secret(clie
     assert cluster.path.name in caplog.text
     assert secret not in caplog.text
     # Only the first call is logged. A line for each poll would fill the stderr of an SSHCluster's worker.
-    assert len({record for record in caplog.records if "out-of-band" in record.getMessage()}) <= 1
+    calls = [record.args[0] for record in set(caplog.records) if "Run out-of-band" in record.getMessage()]
+    assert calls.count("gostore_agent_call") <= 1
+    assert calls.count("serve") == 3
     assert cluster_file.SHARED_RECORDS == {}
     with pytest.raises(ConfigError, match=r"no cluster\.json|secret is missing"):
         fsspec.filesystem("gostore", at=at).cat("/a")
@@ -209,8 +220,7 @@ def test_nodes_join_move_and_leave_with_the_zones_of_their_workers(client):
         cluster.replace_node_sync("n1", 2)
         cluster.wait_settled_sync(WAIT_S)
         assert cluster.zones == zones_of_members(cluster, "n2") == {"n1": "2", "n2": "1", "n3": "2", "n4": "1"}
-        assert directory_of(client, "n1").parent == directory_of(client, "n3").parent
-        assert directory_of(client, "n4").parent == directory_of(client, "n2").parent
+        assert cluster.workers["n1"] == cluster.workers["n3"] != cluster.workers["n4"] == cluster.workers["n2"]
         cluster.remove_node_sync("n2")
         assert cluster.fs.read_sync("/a") == bytes(70_000)
         assert list(cluster_file.shared_record(cluster.path)["nodes"]) == ["n1", "n3", "n4"]
@@ -319,7 +329,7 @@ def test_a_failed_start_names_the_machine_and_the_cause(client, monkeypatch):
     with pytest.raises(ConfigError, match="n1 did not start: it ended with status 3") as caught:
         cluster.start_sync()
     assert f"n1 is on the worker {cluster.workers['n1']}" in str(caught.value)
-    assert f"the disk of {client.cluster.workers[1].local_directory}" in str(caught.value)
+    assert f"the disk of {Path(client.cluster.workers[1].local_directory).parent}" in str(caught.value)
 
 
 @pytest.mark.slow
@@ -334,12 +344,13 @@ def test_a_class_is_not_installed_if_a_worker_lacks_its_import(client, monkeypat
 
 
 def count_keys(at: str) -> int:
+    assert cluster_file.shared_record(at) is not None
     with gs.connect(at) as connected:
         return len(connected.db.scan_sync("c"))
 
 
 @pytest.mark.slow
-def test_a_dead_workers_nodes_are_replaced_or_removed_and_a_late_worker_can_connect():
+def test_a_dead_workers_nodes_are_restarted_replaced_or_removed_and_a_late_worker_can_connect():
     with (
         local_cluster(3) as workers,
         distributed.Client(workers, set_as_default=False) as client,
@@ -352,13 +363,17 @@ def test_a_dead_workers_nodes_are_replaced_or_removed_and_a_late_worker_can_conn
         first, second = cluster.nodes_in(cluster.zones["n1"])
         client.restart_workers([cluster.workers[first]])
         wait_for(lambda: cluster.state_of(second) == "killed")
-        with pytest.raises(BadRequest, match="replace_node"):
-            cluster.faults.restart_sync(first)
         cluster.wait_settled_sync(WAIT_S)
+        board = cluster.view(["ring"])
+        board.refresh()
+        assert "faults.restart" in str(board.picture["story"])
+        board.close()
         (late,) = set(client.nthreads()) - before
-        at = f"/elsewhere/{cluster.path.name}"
+        at = cluster.fs.at
         assert client.submit(count_keys, at, workers=[late]).result() == 32
         cluster.replace_node_sync(first)
         assert cluster.workers[first] == late
+        cluster.faults.restart_sync(second)
+        assert cluster.workers[second] == late
         cluster.remove_node_sync(second)
         assert client.submit(count_keys, at, pure=False).result() == 32

@@ -18,6 +18,6 @@ def local_cluster(workers, **options):
     return pytest.importorskip("distributed").LocalCluster(n_workers=workers, **defaults | options)
 
 
-def in_process_cluster(workers):
+def in_process_cluster(workers, **options):
     """Return a cluster whose workers are in this process, which is much cheaper than separate processes."""
-    return local_cluster(workers, processes=False, protocol="tcp")
+    return local_cluster(workers, processes=False, protocol="tcp", **options)

@@ -19,6 +19,10 @@ WorkerSelection = str | int | Sequence[str | int]
 
 SCHEDULER_TIMEOUT_S: Final = 30.0
 
+RECONNECT_TIMEOUT_S: Final = 5.0
+
+SCHEDULER_ADVICE: Final = "If the scheduler has ended, start dask on the same machines, and call cluster.attach(client)"
+
 BROADCAST_TIMEOUT_S: Final = 5.0
 """How long to wait for all workers to add or remove a plugin, in seconds. A slower worker does so later."""
 
@@ -41,56 +45,89 @@ class Worker(NamedTuple):
 
 
 class DaskClient:
-    """A ``dask.distributed.Client``, whose calls run on its own event loop without blocking the caller's."""
+    """A ``dask.distributed.Client``, whose calls run on its own event loop without blocking the caller's.
+
+    dask closes a client for good after an outage of about a minute. A private client then takes its place.
+    """
 
     def __init__(self, client: Any) -> None:
+        self._private: asyncio.Future[Any] | None = None
+        self.attach(client, "on")
+
+    def attach(self, client: Any, argument: str) -> None:
+        """Use this client from now on. Raises a :class:`ConfigError` that names the ``argument``."""
         # A program that has a client has imported dask.
         if "distributed" not in sys.modules or not isinstance(client, sys.modules["distributed"].Client):
-            raise ConfigError(f"on = {client!r:.80}: expected a dask.distributed.Client, such as Client(cluster)")
-        self._client = client
-        if self.is_closed:
-            raise ConfigError("on: this dask client is closed; connect a new one")
+            raise ConfigError(
+                f"{argument} = {client!r:.80}: expected a dask.distributed.Client, such as Client(cluster)"
+            )
+        if _is_closed(client):
+            raise ConfigError(f"{argument}: this dask client is closed; connect a new one")
         if client.asynchronous:  # Its loop is the caller's, which every blocking call of the cluster would stop.
-            raise ConfigError("on: an asynchronous dask client is not supported; create one without asynchronous=True")
-        self._loop = client.loop.asyncio_loop
+            raise ConfigError(f"{argument}: an asynchronous dask client is not supported; leave out asynchronous=True")
+        self._client = client
         self._scheduler: str = client.scheduler.address
 
-    @property
-    def is_closed(self) -> bool:
-        return self._client.status in ("closing", "closed")
+    async def close(self) -> None:
+        """Close the private client, if there is one."""
+        private, self._private = self._private, None
+        if private is not None:
+            with suppress(Exception):  # It has not connected, or the interpreter is exiting.
+                await asyncio.to_thread((await private).close, RECONNECT_TIMEOUT_S)
 
-    async def _call(self, function: Callable[[], Awaitable[T]]) -> T:
+    async def _open_client(self) -> Any:
+        if not _is_closed(self._client):
+            return self._client
+        private = self._private
+        if private is None or (private.done() and (private.exception() or _is_closed(private.result()))):
+            options = {"security": self._client.security, "timeout": RECONNECT_TIMEOUT_S, "set_as_default": False}
+            connecting = asyncio.to_thread(sys.modules["distributed"].Client, self._scheduler, **options)
+            private = self._private = asyncio.ensure_future(connecting)
+        return await asyncio.shield(private)
+
+    async def _call(self, function: Callable[[Any], Awaitable[T]]) -> T:
+        client = await self._open_client()
+
         async def call() -> T:
-            return await function()  # On its own loop, the client returns awaitables instead of blocking.
+            return await function(client)  # On its own loop, the client returns awaitables instead of blocking.
 
-        if self.is_closed:
-            raise ConnectionError("the dask client is closed")
-        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(call(), self._loop))
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(call(), client.loop.asyncio_loop))
 
     async def run(self, worker: Worker, function: Callable[..., Awaitable[T]], *args: Any) -> T:
         """Call a coroutine function in a worker, without a time limit. dask may raise any exception."""
-        results: dict[str, T] = await self._call(lambda: self._client.run(function, *args, workers=[worker.address]))
+        results: dict[str, T] = await self._call(lambda client: client.run(function, *args, workers=[worker.address]))
         return results[worker.address]
 
     async def workers(self, timeout_s: float = SCHEDULER_TIMEOUT_S) -> list[Worker]:
-        """Return the scheduler's present workers, sorted by address. Raises :class:`Unavailable`."""
+        """Return the scheduler's present workers, sorted by host and name. Raises :class:`Unavailable`."""
         try:
             async with asyncio.timeout(timeout_s):
-                identity = await self._call(lambda: self._client.scheduler.identity(n_workers=-1))
+                identity = await self._call(lambda client: client.scheduler.identity(n_workers=-1))
         except Exception as error:  # dask has many errors for a lost scheduler
-            raise Unavailable(f"the dask scheduler {self._scheduler} does not answer: {error!r}") from None
-        return sorted(Worker(address, str(facts["name"])) for address, facts in identity["workers"].items())
+            message = f"the dask scheduler {self._scheduler} does not answer: {error!r}. {SCHEDULER_ADVICE}"
+            raise Unavailable(message) from None
+        workers = [Worker(address, str(facts["name"])) for address, facts in identity["workers"].items()]
+        # Ports differ between runs. The length puts the name "10" after "9".
+        return sorted(workers, key=lambda worker: (worker.host, len(worker.name), worker.name))
+
+    async def ask_all(
+        self, workers: Sequence[Worker], timeout_s: float, function: Callable[..., Awaitable[T]], *args: Any
+    ) -> dict[Worker, T]:
+        """Call a coroutine function in these workers, and return the results of those that answer in time."""
+        calls = (asyncio.wait_for(self.run(worker, function, *args), timeout_s) for worker in workers)
+        results = zip(workers, await asyncio.gather(*calls, return_exceptions=True), strict=True)
+        return {worker: result for worker, result in results if not isinstance(result, BaseException)}
 
     async def add_plugin(self, name: str, plugin: object) -> None:
         """Give a ``WorkerPlugin`` to all present and future workers. dask may raise any exception."""
-        await self._broadcast(lambda: self._client.register_plugin(plugin, name=name))
+        await self._broadcast(lambda client: client.register_plugin(plugin, name=name))
 
     async def remove_plugin(self, name: str) -> None:
         """Take a plugin from all workers, if it was added and the scheduler still exists."""
         with suppress(Exception):  # dask has many errors for a lost scheduler
-            await self._broadcast(lambda: self._client.unregister_worker_plugin(name))
+            await self._broadcast(lambda client: client.unregister_worker_plugin(name))
 
-    async def _broadcast(self, function: Callable[[], Awaitable[object]]) -> None:
+    async def _broadcast(self, function: Callable[[Any], Awaitable[object]]) -> None:
         # The scheduler notes the change before it tells the workers, so a frozen or dying worker hinders no other one.
         with suppress(OSError):  # includes the timeout
             await asyncio.wait_for(self._call(function), BROADCAST_TIMEOUT_S)
@@ -101,6 +138,10 @@ class DaskClient:
             if urlsplit(address).scheme not in _PRIVATE_SCHEMES and not is_this_machine(_host_of(address)):
                 return address
         return ""
+
+
+def _is_closed(client: Any) -> bool:
+    return client.status in ("closing", "closed")
 
 
 def matching(workers: list[Worker], given: object) -> list[Worker]:

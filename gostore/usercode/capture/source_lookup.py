@@ -12,13 +12,16 @@ import __future__
 import ast
 import contextlib
 import functools
+import importlib.util
 import io
 import itertools
 import linecache
+import os
 import re
 import sys
 import tokenize
 import types
+import zipimport
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Final
@@ -345,8 +348,13 @@ def texts_of_file(file: str) -> Iterator[str]:
 
 @once_per_snapshot
 def _read_text(file: str) -> str:
-    with tokenize.open(file) as opened:
-        return opened.read()
+    try:
+        with tokenize.open(file) as opened:
+            return opened.read()
+    except OSError:
+        with contextlib.suppress(zipimport.ZipImportError):  # The module may come from an archive on sys.path.
+            return importlib.util.decode_source(zipimport.zipimporter(os.path.dirname(file)).get_data(file))
+        raise
 
 
 def _remember_match(file: str, text: str) -> None:
