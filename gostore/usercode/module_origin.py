@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import glob
 import importlib
 import importlib.util
+import re
 import sys
 import sysconfig
 import types
@@ -134,12 +136,20 @@ def is_installed_source(name: str) -> bool:
 def is_library_file(file: str) -> bool:
     """Return whether a file or directory belongs to Python, to an installed package or to GoStore."""
     path = Path(file).resolve()
-    return is_in_site_packages(path) or any(map(path.is_relative_to, _FOREIGN))
+    if not {"site-packages", "dist-packages"}.isdisjoint(path.parts) or any(map(path.is_relative_to, _FOREIGN)):
+        return True
+    # `pip install --target` uses a folder of any name, which may hold the user's own modules too.
+    return any(part.name in installed_in(part.parent) for part in (path, *path.parents))
 
 
-def is_in_site_packages(path: Path) -> bool:
-    """Return whether ``path`` lies among the installed packages of any environment, not only of the running one."""
-    return not {"site-packages", "dist-packages"}.isdisjoint(path.parts)
+def installed_in(folder: Path) -> set[str]:
+    """Return the top-level names that the installed distributions in ``folder`` have recorded."""
+    return {name for record in glob.glob("*.dist-info/RECORD", root_dir=folder) for name in _recorded(folder / record)}
+
+
+@functools.lru_cache(maxsize=10_000)
+def _recorded(record: Path) -> set[str]:
+    return set(re.findall(r"^[^/,\n]+", record.read_text(encoding="utf-8", errors="replace"), re.MULTILINE))
 
 
 def home_of(value: object) -> str:
@@ -162,4 +172,4 @@ def is_replaced_on_node(home: str, names: Collection[str]) -> bool:
 def is_written(function: types.FunctionType) -> bool:
     """Return whether the user wrote the function, as opposed to a library or a decorator such as ``dataclass``."""
     file = function.__code__.co_filename
-    return not file.startswith("<string") and not any(Path(file).is_relative_to(folder) for folder in INSTALLED)
+    return not file.startswith("<string") and not is_library_file(file)

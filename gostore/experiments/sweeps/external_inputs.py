@@ -59,7 +59,8 @@ _OPAQUE: Final = {
 
 _MACHINERY: Final = (
     *("importlib._bootstrap", "_frozen_importlib", "linecache", "tempfile", "psutil", "platform"),
-    *("gostore.usercode.capture", "gostore.launch", "gostore.lab.sandbox", "gostore.experiments"),
+    *("gostore.usercode.capture", "gostore.usercode.module_origin"),
+    *("gostore.launch", "gostore.lab.sandbox", "gostore.experiments"),
 )
 """The modules whose reads are not inputs: they load code, which has its own hash, or run GoStore's own processes."""
 

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.system.package_root import PACKAGE_ROOT
+from gostore.usercode.module_origin import installed_in
 
 _SITE_FOLDERS: Final = ("site-packages", "dist-packages")
 _LAB_FILE: Final = "lab.toml"
@@ -39,7 +40,7 @@ def importable_in(entry: str, class_name: str) -> Iterator[str]:
     if folder.is_file() or entry.endswith(_SITE_FOLDERS):  # an archive, or nothing but installed packages
         yield entry
     elif os.access(folder, os.R_OK) and not (folder / _LAB_FILE).exists():
-        installed = _installed_in(folder)
+        installed = installed_in(folder)
         for path in sorted(folder.iterdir()):
             if (
                 path.name in installed
@@ -47,12 +48,6 @@ def importable_in(entry: str, class_name: str) -> Iterator[str]:
                 or (path != PACKAGE_ROOT and os.access(path, os.R_OK) and _is_library(path, class_name))
             ):
                 yield str(path)
-
-
-def _installed_in(folder: Path) -> set[str]:
-    """Return the top-level names that the installed distributions in ``folder`` have recorded."""
-    records = (record.read_text(encoding="utf-8", errors="replace") for record in folder.glob("*.dist-info/RECORD"))
-    return {name for record in records for name in re.findall(r"^[^/,\n]+", record, re.MULTILINE)}
 
 
 def _is_library(path: Path, class_name: str) -> bool:
