@@ -69,11 +69,17 @@ def assign_zones(names: Sequence[str], zones: Zones | None) -> dict[str, str]:
         given = [f"z{number + 1}" for number in range(given)]
     if isinstance(given, list | tuple) and 1 <= len(given) <= len(names):
         given = {name: given[number % len(given)] for number, name in enumerate(names)}
-    if not isinstance(given, Mapping) or set(given) != set(names):
+    if not isinstance(given, Mapping):
         raise ConfigError(
             f"zones = {zones!r:.80}: expected a number from 1 to {len(names)}, a list of at most that many names, or a "
             f"dictionary with the zone of each of {', '.join(names):.80}"
         )
+    unknown = [repr(key) for key in given if key not in names]
+    missing = [name for name in names if name not in given]
+    if unknown or missing:
+        faults = {"unknown nodes": unknown, "missing nodes": missing}
+        found = "; ".join(f"{kind}: {', '.join(keys):.200}" for kind, keys in faults.items() if keys)
+        raise ConfigError(f"zones: {found}; expected the zone of each of {', '.join(names):.80}")
     return {name: check_zone_name(f"the zone of {name}", given[name]) for name in names}
 
 
