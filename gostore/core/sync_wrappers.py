@@ -18,7 +18,7 @@ import functools
 import inspect
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import aclosing
-from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar, cast
+from typing import Any, Concatenate, Final, NoReturn, ParamSpec, Protocol, TypeVar, cast
 
 from gostore.core.forgotten_await import explain_in_notebook
 from gostore.core.result_tables import show_as_table
@@ -78,6 +78,13 @@ class SyncTwins:
                 raise TypeError(
                     f"{cls.__name__}.{name} has no blocking variant: add the line `{name}_sync = sync_twin({name})`"
                 )
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(
+            f"a {type(self).__name__} works only in the process that has created it, so it cannot be pickled or "
+            "copied. To use a store in another process, as in a dask task, pass cluster.fs.at and call gs.connect(at) "
+            "there"
+        )
 
     def _coroutine_of(
         self, method: Callable[..., Coroutine[Any, Any, Any]], args: Sequence[Any], keywords: Mapping[str, Any]
