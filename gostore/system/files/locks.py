@@ -25,8 +25,8 @@ PROBE_PAUSE_S: Final = 0.01
 if sys.platform == "win32":
     _HOLDER_OFFSET: Final = 1
 
-    def lock(descriptor: int, *, wait: bool = False) -> None:
-        """Lock a file exclusively. Without ``wait``, raises ``BlockingIOError`` if it is locked already."""
+    def lock(descriptor: int, *, wait: bool = False, is_shared: bool = False) -> None:
+        """Lock a file, always exclusively. Without ``wait``, raises ``BlockingIOError`` if it is locked already."""
         import filelock
 
         if not filelock.lock_descriptor(descriptor, blocking=wait):
@@ -41,12 +41,12 @@ if sys.platform == "win32":
 else:
     _HOLDER_OFFSET: Final = 0
 
-    def lock(descriptor: int, *, wait: bool = False) -> None:
-        """Lock a file exclusively. Without ``wait``, raises ``BlockingIOError`` if it is locked already."""
+    def lock(descriptor: int, *, wait: bool = False, is_shared: bool = False) -> None:
+        """Lock a file. Without ``wait``, raises ``BlockingIOError`` if it has a conflicting lock already."""
         import fcntl
 
         try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
+            fcntl.flock(descriptor, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | (0 if wait else fcntl.LOCK_NB))
         except PermissionError as error:  # Some network file systems report a conflict in this way.
             if error.errno != errno.EACCES:
                 raise
@@ -102,7 +102,8 @@ def is_locked(path: str | os.PathLike[str]) -> bool:
     except OSError:
         return False
     try:
-        lock(descriptor)
+        # Concurrent tests must not see each other, and NFS locks a file exclusively only if it is open for writing.
+        lock(descriptor, is_shared=True)
         unlock(descriptor)
     except OSError as error:
         return isinstance(error, BlockingIOError)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -30,3 +31,17 @@ def test_a_probe_does_not_keep_a_node_from_starting(tmp_path: Path, monkeypatch:
     held = locks.open_locked(tmp_path / "lock")
     assert locks.is_locked(tmp_path / "lock")
     locks.release(held)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has only exclusive locks")
+def test_probes_do_not_take_each_other_for_a_holder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    file = tmp_path / "lock"
+    file.touch()
+    seen = []
+
+    def probe_meanwhile(_: int) -> None:
+        monkeypatch.undo()
+        seen.append(locks.is_locked(file))
+
+    monkeypatch.setattr(locks, "unlock", probe_meanwhile)
+    assert (locks.is_locked(file), seen) == (False, [False])
