@@ -87,7 +87,7 @@ def test_stacks_nest_on_real_processes_and_in_their_replay():
         decisions = [cluster.delivered(node) for node in range(3)]
         recording = cluster.recording_sync()
     assert decisions in ([[True], [False], [False]], [[False], [True], [True]])  # the tree is a star around node 0
-    assert gs.replay(recording, stack).same
+    assert gs.replay(recording, stack).reproduced
 
 
 def test_a_stack_has_the_problem_the_parameters_and_the_attributes_of_its_upper_layer():

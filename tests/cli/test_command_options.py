@@ -129,19 +129,3 @@ def test_an_engine_has_the_types_and_defaults_of_the_specification(engine):
         else:
             assert parameter.annotation == f"{field.type.removesuffix(' | None')} | None", field.name
             assert parameter.default is None, field.name
-
-
-class Idle:
-    def on_start(self): ...
-
-
-def test_the_former_names_of_shared_arguments_still_work():
-    history = gs.check.History("register")
-    history.ok(history.invoke("ann", "acquire"))
-    assert gs.check(history, check="lock").summary == gs.check(history, model="lock").summary
-
-    def schedule(**faults):
-        with gs.simulate(Idle, 3) as cluster:
-            return cluster.random_faults_sync(20, **faults)
-
-    assert schedule(faults="crash") == schedule(profile="crash") != schedule()

@@ -12,22 +12,9 @@ import gostore as gs
 from gostore.cli import main
 from gostore.core.errors import BadRequest, GoStoreError, Timeout, Unavailable
 from gostore.services.db.raft import RaftReplication
-from gostore.services.db.service import DbService
-from gostore.services.fs.service import FsService
-from gostore.services.membership.service import MembershipService
 
 FILES = {f"/{number}": bytes([number]) * 9000 for number in range(12)}
 ONE_COPY = {"db": {"shards": 1}, "ring": {"replicas": 1}}
-
-
-@pytest.fixture(params=["current", "earlier"])
-def release(request, monkeypatch):
-    """Run the test also with nodes that lack ``cls.drain``, ``cls.latest``, ``db.spares`` and ``fs.spares``."""
-    if request.param == "earlier":
-        monkeypatch.delattr(MembershipService, "drain")
-        monkeypatch.delattr(MembershipService, "latest")
-        monkeypatch.delattr(DbService, "spares")
-        monkeypatch.delattr(FsService, "spares")
 
 
 def node_with_only_chunks(cluster):
@@ -37,7 +24,6 @@ def node_with_only_chunks(cluster):
     return min({place["chunks"][0]["held"][0] for place in places} - set(places[0]["holders"]))
 
 
-@pytest.mark.usefixtures("release")
 @pytest.mark.parametrize("fault", ["kill", "isolate"])
 def test_a_node_with_last_copies_stays_even_if_its_failure_is_not_detected_yet(fault):
     with gs.simulate(4, seed=1, hashed=False, **ONE_COPY) as cluster:
@@ -333,7 +319,6 @@ def test_one_bare_request_still_expels_an_offline_master():
         assert cluster.call_sync("n1", "cls", "remove", "n3") is True
 
 
-@pytest.mark.usefixtures("release")
 @pytest.mark.parametrize("replication", ["raft", "primary_backup", "quorum"])
 @pytest.mark.parametrize(("nodes", "warnings"), [(3, 1), (4, 0)])
 def test_a_harmless_removal_of_a_crashed_node_works_and_logs_a_lack_of_copies(replication, nodes, warnings):

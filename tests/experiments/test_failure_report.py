@@ -38,7 +38,7 @@ def forgetful(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("forgetful")
 def test_what_led_to_a_violation(tmp_path: Path) -> None:
-    run = run_seed(6, seconds=4.0, profile="none", schedule=SCHEDULE, db={"shards": 2})
+    run = run_seed(6, seconds=4.0, faults="none", schedule=SCHEDULE, db={"shards": 2})
     assert run.violations
     said: list[str] = []
     found = explain(Token.of(run, drawn=False), progress=said.append)
@@ -101,7 +101,7 @@ def test_a_run_without_a_violation_has_no_explanation() -> None:
     status, figures, _ = gostore("sim", "--seed", "3", "--seconds", "1", "--faults", "none", "--nodes", "3")
     assert (status, figures["violations"], figures["unknown"]) == (0, 0, 0)
     assert "replay" not in figures
-    token = str(Token.of(run_seed(3, nodes=3, seconds=1.0, profile="none"), drawn=True))
+    token = str(Token.of(run_seed(3, nodes=3, seconds=1.0, faults="none"), drawn=True))
     status, again, _ = gostore("sim", "--replay", token)
     assert (status, again["same"]) == (0, True)
     assert again["trace_sha256"] == figures["trace_sha256"]

@@ -83,7 +83,7 @@ def test_bad_input() -> None:
 
 @pytest.mark.slow
 def test_a_token_remembers_the_settings() -> None:
-    run = run_seed(3, seconds=1.0, profile="none", db={"replication": "quorum", "write_quorum": 1})
+    run = run_seed(3, seconds=1.0, faults="none", db={"replication": "quorum", "write_quorum": 1})
     assert run.replay.endswith("--replication quorum")
     token = Token.of(run, drawn=True)
     again = replay(str(token))

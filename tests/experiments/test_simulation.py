@@ -27,8 +27,8 @@ from gostore.experiments.simulation import run_seed
 first, threshold = sys.argv[1] == "second", int(sys.argv[2])
 gc.set_threshold(threshold)
 if first:
-    run_seed(5, seconds=1.0, profile="swarm")
-run = run_seed(7, seconds=6.0, profile="swarm")
+    run_seed(5, seconds=1.0, faults="swarm")
+run = run_seed(7, seconds=6.0, faults="swarm")
 print(json.dumps([run.trace_sha256, run.events]))
 """
 
@@ -49,7 +49,7 @@ def test_the_same_seed_gives_the_same_trace_anywhere() -> None:
     other = in_a_process("2", "second", 50)
     assert one == other
     assert one[1] > 10_000
-    assert run_seed(8, seconds=6.0, profile="swarm").trace_sha256 != one[0]
+    assert run_seed(8, seconds=6.0, faults="swarm").trace_sha256 != one[0]
 
 
 def test_a_schedule_is_a_function_of_its_seed_and_ends_in_time() -> None:
@@ -105,7 +105,7 @@ def test_what_breaks_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
         return await original(self, container, key, value, *path)
 
     monkeypatch.setattr(DbHandle, "set", forgetful)
-    run = run_seed(2, seconds=8.0, profile="none")  # as many writes of registers as before there were other jobs
+    run = run_seed(2, seconds=8.0, faults="none")  # as many writes of registers as before there were other jobs
     assert any("registers" in violation for violation in run.violations)
     assert "gostore sim" in run.replay
 
@@ -139,7 +139,7 @@ def test_errors_in_nodes_are_seen_though_clients_get_over_them(monkeypatch: pyte
         bugs[node.env.name](node)
 
     monkeypatch.setattr(Node, "start", start)
-    run = run_seed(2, nodes=3, seconds=2.0, profile="none", db={"shards": 2})
+    run = run_seed(2, nodes=3, seconds=2.0, faults="none", db={"shards": 2})
     for seen in (
         "failed: KeyError: 'planted'",
         "n2: Exception in callback dict.pop: KeyError('planted')",
@@ -150,6 +150,6 @@ def test_errors_in_nodes_are_seen_though_clients_get_over_them(monkeypatch: pyte
 
 def test_wrong_arguments_are_told() -> None:
     with pytest.raises(BadRequest, match="this profile does not exist"):
-        run_seed(1, profile="everything")
+        run_seed(1, faults="everything")
     with pytest.raises(BadRequest, match="seconds"):
         run_seed(1, seconds=0)

@@ -31,7 +31,7 @@ MORE = range(101, 161)
 @functools.cache
 def survive(seed: int, profile: str) -> Mapping[str, int]:
     """Check one run, and return how often each kind of event has happened in it."""
-    run = run_seed(seed, seconds=8.0, profile=profile, db={"shards": 4})
+    run = run_seed(seed, seconds=8.0, faults=profile, db={"shards": 4})
     assert run.violations == [], run.replay
     assert run.unknown == [], run.replay
     assert run.coverage["operations"] > 20
@@ -60,5 +60,5 @@ def test_the_runs_contain_enough_of_each_fault_and_event() -> None:
 @pytest.mark.sweep
 @pytest.mark.parametrize("seed", seeds.of_this_commit())
 def test_no_promise_is_broken_on_new_seeds(seed: int) -> None:
-    run = run_seed(seed, seconds=20.0, profile="swarm")
+    run = run_seed(seed, seconds=20.0, faults="swarm")
     assert run.fine, f"{run.replay}\n{Token.of(run, drawn=True)}\n{run.violations + run.unknown}"

@@ -203,7 +203,7 @@ def test_the_command_that_a_new_lab_prints_can_be_pasted(tmp_path):
     assert run(*arguments[2:], "--solutions", "--seeds", 1).exit_code == 0
 
 
-@pytest.mark.parametrize("name", ["week1/32_sets", "..", "-x", "", "07_turns", "07_mutual_exclusion"])
+@pytest.mark.parametrize("name", ["week1/32_sets", "..", "-x", "", "07_mutual_exclusion"])
 def test_a_name_that_no_lab_can_have_creates_nothing(tmp_path, name):
     assert run("new", "--labs", tmp_path, "--", name).exit_code != 0
     assert list(tmp_path.iterdir()) == []

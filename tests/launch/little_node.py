@@ -57,6 +57,7 @@ class LittleAdmin:
             "incarnation": 1, "suspect": [], "roles": [], "shards": [], "shards_held": [], "chunks": 0, "bytes": 0,
             "counters": {}, "master": "n1", "replicas": 3, "shard_count": 1, "placement": "HashRing",
             "members": members, "repair": {"active": False, "missing": 0, "copied": 0}, "unsettled": [],
+            "shard_replicas": [],
         }  # fmt: skip
 
     @remote

@@ -33,7 +33,7 @@ SEEDS_MAX = 100
 
 
 def soak_run(seed: int) -> Run:
-    return run_seed(seed, nodes=PLAN.nodes, seconds=PLAN.seconds, profile=PLAN.profile, hashed=False, **PLAN.settings)
+    return run_seed(seed, nodes=PLAN.nodes, seconds=PLAN.seconds, faults=PLAN.profile, hashed=False, **PLAN.settings)
 
 
 @cache

@@ -204,4 +204,4 @@ def test_it_is_found(bug: Callable[[], AbstractContextManager[None]], scenario: 
 )
 def test_a_few_seeds_of_the_profile_find_it(bug: Callable[[], AbstractContextManager[None]]) -> None:
     with bug():
-        assert any(run_seed(seed, seconds=20.0, profile="disks").violations for seed in range(1, 11))
+        assert any(run_seed(seed, seconds=20.0, faults="disks").violations for seed in range(1, 11))

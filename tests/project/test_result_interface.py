@@ -81,7 +81,7 @@ def fault_search(outcome):
 
 
 def store_run():
-    return run_seed(1, nodes=1, seconds=0.5, profile="none", db={"shards": 1})
+    return run_seed(1, nodes=1, seconds=0.5, faults="none", db={"shards": 1})
 
 
 def seeds(outcome):

@@ -165,7 +165,7 @@ def test_futures_run_on_real_processes_and_in_their_replay():
     with gs.launch(Transfer, 3, channels="reliable") as cluster:
         visit_at_once(cluster)
         recording = cluster.recording_sync()
-    assert gs.replay(recording, Transfer).same
+    assert gs.replay(recording, Transfer).reproduced
 
 
 def has_one_holder(nodes):

@@ -99,7 +99,7 @@ def test_two_groups_run_on_real_processes_and_in_their_replay(name):
     with gs.launch(roles, channels="fifo") as cluster:
         use_two_registers(cluster, is_causal=name == "COPS")
         recording = cluster.recording_sync()
-    assert gs.replay(recording, roles).same
+    assert gs.replay(recording, roles).reproduced
 
 
 @pytest.mark.parametrize("cls", [Census, Nested])
@@ -361,7 +361,7 @@ def test_a_group_has_the_states_of_a_cluster_of_its_size(grouped):
     def states(protocol, writer):
         found = gs.explore(protocol, ask={writer: [("write", 1), "read"]}, check="register", timers=0)
         assert found.outcome == "holds"
-        return found.worlds
+        return found.states
 
     alone = {"a": grouped(ABD, 2)["a"]}
     assert states(grouped(ABD, 2), "a1") == states(grouped(ABD, 2), "b1") == states(alone, "a1")

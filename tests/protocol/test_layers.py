@@ -76,7 +76,7 @@ def test_layers_run_on_real_processes_and_in_their_replay():
         assert cluster.graph(edges=lambda node: None).nodes["n2"]["hundreds.count"] == 100
         assert "tens.count" not in cluster.graph(edges=lambda node: None, hide=Counter).nodes["n2"]
         recording = cluster.recording_sync()
-    assert gs.replay(recording, Counters).same
+    assert gs.replay(recording, Counters).reproduced
 
 
 def test_layers_run_in_the_sandbox():
@@ -341,7 +341,7 @@ def test_a_checkpoint_has_the_layers_and_their_early_messages():
 def test_a_stack_has_the_states_of_the_flat_class(options):
     flat, stack = (gs.explore(cls, 3, ask=TWO_BROADCASTS, check="fifo", **options) for cls in (FlatFifo, Fifo))
     assert flat.outcome == stack.outcome == "holds"
-    assert flat.worlds == stack.worlds
+    assert flat.states == stack.states
 
 
 def test_a_counterexample_in_a_stack_is_replayed():

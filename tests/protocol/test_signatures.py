@@ -94,7 +94,7 @@ def test_a_node_can_relay_a_signature_but_not_forge_it(start):
     with start(Relay, 3, byzantine={"n2": Forger}, channels="fifo") as cluster:
         relay_an_order(cluster)
         recording = cluster.recording_sync()
-    assert gs.replay(recording, Relay, others={"n2": Forger}).same
+    assert gs.replay(recording, Relay, others={"n2": Forger}).reproduced
 
 
 def test_no_execution_accepts_a_forgery():

@@ -334,7 +334,7 @@ def test_a_run_that_cannot_be_repeated_says_why() -> None:
     again = gs.replay(recording, Unsorted)
     assert again.diverged_at.step == 2
     assert "order in a set of strings" in repr(again)
-    assert gs.replay(recording, Turn).why == ""
+    assert gs.replay(recording, Turn).divergence_cause == ""
 
 
 def test_a_large_simulation_names_its_seed_instead() -> None:

@@ -90,7 +90,7 @@ def test_an_unknown_profile():
     with pytest.raises(
         BadRequest, match="faults = 'nonsense': this profile does not exist; existing profiles: none, crash,"
     ):
-        run_seed(7, profile="nonsense")
+        run_seed(7, faults="nonsense")
 
 
 # nodes

@@ -87,7 +87,7 @@ DISPLAYS = {
     "Bars": "gs.lab.bars([('Ann', 'write', 1, 1, 9)])",
     "HistoryDiagram": "gs.check(skew).diagram()",
     "Mistake": "lesson.stale_read_diagram()",
-    "Moment": "gs.replay(str(Token.of(run_seed(1, seconds=0.5, profile='none'), drawn=True))).at(50)",
+    "Moment": "gs.replay(str(Token.of(run_seed(1, seconds=0.5, faults='none'), drawn=True))).at(50)",
     "Classroom": "room = gs.classroom()\ndisplay(room)\nroom.stop_sync()",
     "NotebookGrade Table": "gs.lab('07').grade(Turn, seeds=1)",
     "GradeWatcher": "gs.lab('07').watch(Turn)",

@@ -72,10 +72,9 @@ def test_a_profile_that_a_workload_cannot_inject_is_refused() -> None:
         gs.workload("echo", NODE, faults="disks")
 
 
-@pytest.mark.parametrize("keyword", ["consistency", "consistency_model"])
-def test_the_isolation_level_has_the_usual_name_and_its_former_one(keyword: str) -> None:
+def test_an_unknown_isolation_level_is_refused() -> None:
     with pytest.raises(BadRequest, match="^consistency = 'causal': choose one of"):
-        gs.workload("txn-list-append", NODE, **{keyword: "causal"})
+        gs.workload("txn-list-append", NODE, consistency="causal")
 
 
 def test_unknown_names_are_refused() -> None:

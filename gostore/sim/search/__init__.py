@@ -5,5 +5,5 @@ and ``store_trials.py`` those on the store. There, ``call_log.py`` records the u
 ``expiry_search.py`` choose faults for them, ``call_faults.py`` injects those, and ``call_story.py`` reports.
 
 For every kind of system, ``program_sources.py`` gives the test its clocks, ``forgotten_awaits.py`` finds the coroutines
-that it drops, ``node_globals.py`` the variables whose changes it cannot see, and ``stopping.py`` ends a run early.
+that it drops, and ``stopping.py`` ends a run early.
 """

@@ -83,7 +83,7 @@ def test_the_token_carries_the_drift_to_the_replay_and_the_game(classes):
     result = gs.explore(spec, clock_drift=0.3, clock_resolution_s=10, clock_ticks=1)
     assert any("time advances" in step for step in result.steps) == (classes[0] is ClockServer)
     again = gs.replay(result.token, spec)
-    assert (again.same, again.spec.clock_drift) == (True, 0.3)
+    assert (again.reproduced, again.spec.clock_drift) == (True, 0.3)
     assert again.space_time().svg()
     assert result.turning_point().step > 0
     player = gs.play(spec, token=result.token)

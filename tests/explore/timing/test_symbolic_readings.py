@@ -202,7 +202,7 @@ def test_a_counterexample_with_exact_times_works_in_every_view():
     spec = lease(ClockServer, ClockHolder)
     result = gs.explore(spec, clock_drift=0.3, max_delay_s=1)
     again = gs.replay(result.token, spec)
-    assert (again.same, again.spec.max_delay_s) == (True, 1)
+    assert (again.reproduced, again.spec.max_delay_s) == (True, 1)
     assert again.space_time().svg()
     assert result.turning_point().step > 0
     assert gs.play(spec, token=result.token).game.positions[-1].wrong == result.violation

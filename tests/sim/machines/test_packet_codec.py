@@ -65,7 +65,7 @@ def test_a_stream_without_a_reader_stays_plain_and_still_needs_the_secret(size: 
 
 @pytest.mark.slow
 def test_a_run_is_the_same_without_a_hash() -> None:
-    with_hash, without = (run_seed(5, seconds=1.0, profile="network", hashed=hashed) for hashed in (True, False))
+    with_hash, without = (run_seed(5, seconds=1.0, faults="network", hashed=hashed) for hashed in (True, False))
     assert with_hash.trace_sha256
     assert not without.trace_sha256
     assert (with_hash.events, with_hash.virtual_s) == (without.events, without.virtual_s)

@@ -74,7 +74,7 @@ def test_a_run_with_work_is_replayed(start):
         first_s = cluster.ask_sync("n1", "work", 0.05)
         assert cluster.ask_sync("n1", "work", 0) >= first_s + 0.05
         recording = cluster.recording_sync()
-    assert gs.replay(recording, Worker).same
+    assert gs.replay(recording, Worker).reproduced
 
 
 def test_a_counterexample_with_work_is_confirmed():

@@ -107,7 +107,8 @@ def test_values_at_the_limit_are_checked_shown_and_saved(kind: type) -> None:
 def test_transactions_with_deep_values(consistency: str) -> None:
     def history(core: int) -> History:
         steps = [["w", "x", nested(DEPTH_MAX - 2, 1, dict)], ["r", "x", nested(DEPTH_MAX - 2, core, dict)]]
-        return read_history(json.dumps({"process": 0, "type": "ok", "value": [step]}) for step in steps)
+        entries = [{"process": 0, "type": kind, "value": [step]} for step in steps for kind in ("invoke", "ok")]
+        return read_history(map(json.dumps, entries))
 
     assert gs.check(history(1), consistency=consistency).outcome == "holds"
     assert gs.check(history(2), consistency=consistency).outcome == "violated"

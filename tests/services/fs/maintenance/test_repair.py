@@ -655,7 +655,8 @@ def test_a_chunk_that_an_offline_member_may_hold_is_not_reported_lost(kit: Simpl
             cluster.partition(["n3"])
             with pytest.raises(Unavailable, match="no answer from n3: start the nodes that are down"):
                 await cluster.ask("n1", "read", "/f")
-            assert await cluster.ask("n1", "lost") == []
+            with pytest.raises(Unavailable, match="n3 may have the missing chunks"):
+                await cluster.ask("n1", "lost")
             (file,) = await cluster.ask("n1", "lost", True)
             assert file["path"] == "/f", "so n3 must not be removed"
             cluster.cuts = []
