@@ -74,6 +74,14 @@ class LeaderCache:
         except UnicodeEncodeError:
             return None
 
+    async def layout(self, container: str, via: str | None) -> tuple[str | None, int]:
+        """Return a container's separator and number of shards, and cache its leaders. Raises like any read."""
+        separator, leaders = (await self._connection.call("db", "route", container, via=via)).value
+        if container in self._routes or len(self._routes) < CONTAINERS_MAX:
+            self._routes.pop(container, None)
+            self._routes[container] = _Route(self._connection.window.loop.time(), separator, tuple(leaders))
+        return separator, len(leaders)
+
     async def fetch(self, container: str) -> None:
         """Wait briefly for a container's route, unless an attempt to fetch it has just failed."""
         self.doubt(container)

@@ -265,10 +265,10 @@ def _fault(item: Value) -> str:
         for key in item:
             if not isinstance(key, str):
                 return f"the keys of a map must be strings, not {kind_of(key)}: {key!r:.50}"
-            if not _is_utf8(key):
+            if not is_utf8(key):
                 return f"a key of the map is not valid UTF-8: {key!a:.50}"
     elif isinstance(item, str):
-        return "" if _is_utf8(item) else f"a string of the value is not valid UTF-8: {item!a:.50}"
+        return "" if is_utf8(item) else f"a string of the value is not valid UTF-8: {item!a:.50}"
     elif isinstance(item, int):
         return "" if INT_MIN <= item <= INT_MAX else "an integer of the value is not within -2^63 to 2^64 - 1"
     elif isinstance(item, float):
@@ -282,7 +282,7 @@ def _fault(item: Value) -> str:
     return ""
 
 
-def _is_utf8(text: str) -> bool:
+def is_utf8(text: str) -> bool:
     try:
         text.encode()
     except UnicodeEncodeError:

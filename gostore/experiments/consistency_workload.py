@@ -3,7 +3,8 @@
 ==============  ============================================  ====================================================
 part            client operations                             property checked
 ==============  ============================================  ====================================================
-``registers``   write, read and delete database objects       linearizability of each key
+``registers``   write, read and delete database objects,      linearizability of each key
+                singly and with ``set_many`` and ``get_many``
 ``files``       write, read and delete files, also in         linearizability of each file
                 directories that are created and removed
 ``cells``       transactions that read some objects, or a     strict serializability: no dependency cycle
@@ -151,7 +152,7 @@ class Workload:
     async def _client(self, name: str, stop_s: float) -> None:
         loop = asyncio.get_running_loop()
         jobs = (
-            *(self._write, self._write_together, self._read, self._read, self._delete),
+            *(self._write, self._write_together, self._set_many, self._read, self._read, self._get_many, self._delete),
             *(self._transfer, self._sum, self._transact, self._transact, self._count, self._chase_token),
             *(self._scan_accounts, self._list_tokens),
             *(self._store, self._store, self._load, self._load, self._remove),
@@ -196,6 +197,34 @@ class Workload:
     async def _read(self, client: str) -> None:
         key = f"r{self._rng.randrange(REGISTERS)}"
         await self.registers.record(client, "read", key, None, self._testbed.db.get("registers", key))
+
+    def _some_registers(self) -> list[str]:
+        return [f"r{number}" for number in self._rng.sample(range(REGISTERS), self._rng.randint(2, REGISTERS))]
+
+    async def _set_many(self, client: str) -> None:
+        """Write several registers. An error must tell the truth about each of them."""
+        values = {key: self._unique() for key in self._some_registers()}
+        writes = {key: self.registers.invoke(f"{client}.{key}", "write", key, values[key]) for key in values}
+        outcome: dict[str, Any] = {"written": (), "uncertain": values}  # as after a cancellation
+        try:
+            await self._testbed.db.set_many("registers", values)
+            outcome["written"] = values
+        except GoStoreError as error:
+            outcome = error.details
+            raise
+        finally:
+            for key, write in writes.items():
+                if key in outcome["written"]:
+                    self.registers.ok(write)
+                else:
+                    (self.registers.info if key in outcome["uncertain"] else self.registers.fail)(write)
+
+    async def _get_many(self, client: str) -> None:
+        keys = self._some_registers()
+        reads = [self.registers.invoke(f"{client}.{key}", "read", key, None) for key in keys]
+        found = await self._testbed.db.get_many("registers", keys)  # After an error, the reads stay open.
+        for key, read in zip(keys, reads, strict=True):
+            self.registers.ok(read, found.get(key))
 
     # accounts and counters
 

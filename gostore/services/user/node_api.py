@@ -143,6 +143,7 @@ class InNodeConnection(Connection):
         # The node's database numbers its own commits, and a shard would take equal ids for retries of one commit.
         self.requests = RequestIds(f"{self.requests.client}.services", env.wall_ms, IDS_PER_REQUEST)
         self.has_ordered_writes = config.has_ordered_writes
+        self.limits = config.limits
         self._membership = membership
 
     def _order(self, first: str | None = None) -> list[str]:

@@ -2,7 +2,8 @@
 
 A *call* is an operation (:mod:`gostore.client.operations`) that the user's code has asked for, in the workload or in a
 service. The operations by which GoStore performs a call are no calls. A transaction is the exception: its reads and its
-commit are calls of their own, because faults may come between them. So are the attempts of ``call_owner``.
+commit are calls of their own, because faults may come between them. So are the commits of ``set_many``, and the
+attempts of ``call_owner``.
 
 A method of a lock, a lease or an election may make several calls, or none. Tokens address these calls, so they keep
 their names. The story instead has one row for the method, under the name that the user wrote.
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
 CALLERS_MAX: Final = 3
 """How many of the user's lines identify a call. With one, all calls through a helper for retries would look alike."""
 
-COMPOSITE: Final = ("db.transact", "transaction.commit", "transaction.exit", "service.call_owner")
+COMPOSITE: Final = ("db.transact", "db.set_many", "transaction.commit", "transaction.exit", "service.call_owner")
 _WAITING: Final = ("lock.acquire", "watch.next")
 """The calls that wait for other clients, and therefore stand in the story where they end."""
 
@@ -219,7 +220,8 @@ class CallLog:
         origin = list(dropwhile(lambda creator: creator[0] in _WRAPPER_FILES, creators))
         if not self.lines.own(lines) and origin and not is_library_file(origin[0][0]):
             return _Callers((*dict.fromkeys(lines), self.lines.at(*origin[0])), is_origin=not lines)
-        if not lines and operation.name == "service.call" and operation.parent is not None:
+        parent = operation.parent
+        if not lines and parent is not None and (operation.name == "service.call" or parent.name == "db.set_many"):
             return _Callers(_CALLERS.get())
         return _Callers(tuple(dict.fromkeys(lines)))
 

@@ -16,7 +16,7 @@ COORDINATION: Final = "coordination."
 """The prefix of the operations that are methods of a lock, a lease or an election."""
 
 _NAMES: Final = {"kv.commit": "commit", "kv.get": "db.get", "kv.scan": "db.keys"}
-_POSITIONAL: Final = ("container", "key", "value", "amount", "prefix", "name", "path", "content", "target")
+_POSITIONAL: Final = ("container", "key", "keys", "value", "amount", "prefix", "name", "path", "content", "target")
 
 _SHORT: Final = reprlib.Repr()
 _SHORT.maxlevel = 3

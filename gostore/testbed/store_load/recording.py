@@ -75,7 +75,7 @@ class RequestRecording:
         """Record an operation, or refuse it if the history cannot describe it."""
         if call.name in _UNRECORDABLE:
             raise _unrecordable(_UNRECORDABLE[call.name])
-        if call.name not in (*_FILE_CALLS, "kv.get", "kv.commit"):
+        if call.name not in (*_FILE_CALLS, "kv.get", "kv.get_many", "kv.commit"):
             return await proceed()
         if call.handle._connection().endpoint is not self.load.connection.endpoint:
             raise _unrecordable("a call through another cluster or client")
@@ -84,7 +84,8 @@ class RequestRecording:
         if call.handle not in self._stores:
             self._stores[call.handle] = _StoreRecording(call.handle.via, self)
         store = self._stores[call.handle]
-        return await (store.get(call.arguments, proceed) if call.is_read else store.commit(call.arguments, proceed))
+        record = {"kv.get": store.get, "kv.get_many": store.get_many, "kv.commit": store.commit}[call.name]
+        return await record(call.arguments, proceed)
 
     def invoke(self, kind: str, args: list[Any], via: str | None, versions: dict[str, list[Any]] | None) -> Operation:
         return self.load.history.invoke(self._client, kind, None, {"node": via, "args": args, VERSIONS: versions})
@@ -170,6 +171,21 @@ class _StoreRecording:
         operation.argument[VERSIONS]["reads"].append([name, found.version])
         return found
 
+    async def get_many(self, arguments: Mapping[str, Any], send: Proceed) -> dict[str, VersionedValue]:
+        """Record one read for each key, because they may see different moments."""
+        names = {key: self._name(arguments["container"], key) for key in arguments["keys"]}
+        reads = {key: self._invoke("read", name) for key, name in names.items()}
+        try:
+            found: dict[str, VersionedValue] = await send()
+        except BaseException as error:
+            for read in reads.values():
+                self._load.history.raised(read, error)
+            raise
+        for key, read in reads.items():
+            self._load.history.ok(read, _fingerprint(found[key].value))
+            read.argument[VERSIONS]["reads"].append([names[key], found[key].version])
+        return found
+
     async def commit(self, arguments: Mapping[str, Any], send: Proceed) -> CommitResult:
         writes: Sequence[Write] = arguments["writes"]
         if any(write.lease for write in writes):
@@ -221,7 +237,7 @@ def _fingerprint(value: Any) -> Any:
 
 def _unrecordable(what: str) -> NotSupported:
     return NotSupported(
-        f"record=True: the history cannot describe {what}; it holds db's get, set, add, delete and transactions of "
-        "those, and fs's read, write and delete of whole files. Leave out the call, or record",
+        f"record=True: the history cannot describe {what}; it holds db's get, set, add, delete, their bulk forms and "
+        "transactions of them, and fs's read, write and delete of whole files. Leave out the call, or record",
         unrecordable=what,
     )

@@ -117,6 +117,9 @@ class KeyRequests:
             return []
         if operation.name == "kv.get" and place in self.shards:
             return [KeyRequest(operation, place, "get", tuple(arguments.get("path", ())))]
+        if operation.name == "kv.get_many":
+            wanted = ((arguments["container"], key) for key in arguments["keys"])
+            return [KeyRequest(operation, one, "get") for one in wanted if one in self.shards]
         if operation.name in _PLAIN_WRITES and place in self.shards:
             value = arguments.get("value", arguments.get("amount"))
             change = _change(_PLAIN_WRITES[operation.name], arguments.get("path", ()), value)
@@ -160,7 +163,7 @@ class KeyRequests:
                 request.error = type(error).__name__
                 request.is_definite = request.verb in ("get", "end") or getattr(error, "definite", False)
             elif request.verb == "get":
-                self._judge(request, result)
+                self._judge(request, result[request.place[1]] if request.operation.name == "kv.get_many" else result)
             elif request.operation.name == "kv.commit":
                 request.versions = result.versions
             elif request.operation.name in _PLAIN_WRITES:
