@@ -1,8 +1,8 @@
 """A load that makes each kind of call back to back, times the calls, and checks that each took effect exactly once.
 
-It uses only the public API and imports nothing from the tests, so that it also runs with another release. As a program,
-``python checked_load.py ADDRESS SEED SECONDS`` prints a line when it is ready, starts after one line of input, checks
-the effects after a second line, and prints the result as JSON.
+It uses only the public API and imports nothing from the tests, so that it also runs with the last release. The program
+``python checked_load.py ADDRESS NAME SEED KIND...`` prints a line when it is ready, and then runs in rounds. A line of
+input starts the calls, a second one stops them, and a third checks the effects and prints the result as JSON.
 """
 
 import asyncio
@@ -12,11 +12,15 @@ import random
 import sys
 from collections import Counter, defaultdict, deque
 from contextlib import asynccontextmanager
+from math import inf
 
 import gostore as gs
 from gostore.core.transaction_blocks import Block
 
 CALLS = ("get", "add", "transaction", "read", "write", "copy", "append", "move", "delete", "run", "lock", "watch")
+COMPOUND_CALLS = ("scan", "leased", "copy_tree")
+"""The kinds that take several calls, and therefore have no bound on their time."""
+TREE = {"large": b"large" * 9000, "small": b"small", "deep/er/file": b""}
 DIRECTORIES = 8
 KEYS = 16
 FILE_BYTES = 9000
@@ -25,6 +29,7 @@ STOCK = 32
 """The files that wait to be deleted at the start, so that the deletions do not stall with the writes at a fault."""
 PAUSE_AFTER_ERROR_S = 0.1
 WATCH_TIMEOUT_S = 30.0
+LEASE_S = 300.0
 
 
 def now():
@@ -38,6 +43,8 @@ class CheckedLoad:
         took_s: The duration of every call, by kind.
         errors: The calls that have failed.
         wrong_effects: The effects that were lost or repeated. A call with an indefinite error may have had one or none.
+        torn_scans: How many scans have shown a part of a transaction, as those of the last release's client may.
+        detached: How many objects have outlived their lease after a partial write, as under the last release's leaders.
     """
 
     def __init__(self, client, seed, name="t"):
@@ -47,6 +54,8 @@ class CheckedLoad:
         self.took_s = defaultdict(list)
         self.errors = []
         self.wrong_effects = []
+        self.torn_scans = self.detached = 0
+        self._until_s = 0.0
         self.least, self.most = Counter(), Counter()
         """The range of each counter: a key, or the length of a file."""
         self.places = {}
@@ -199,6 +208,40 @@ class CheckedLoad:
                         self.wrong_effects.append(f"the watch has delivered {change} after {self._seen[change.key]}")
                     self._seen[change.key] = change.value
 
+    async def scan(self):
+        """Each transaction adds one to a key with ``a`` and one to a key with ``b``."""
+        least = self.least.copy()
+        async with self._timed("scan"):
+            values = Counter(dict(await self.db.scan(self.name, start="a", end="c")))
+        for key in [f"{prefix}{number}" for prefix in "ab" for number in range(KEYS)]:
+            if not least[key] <= values[key] <= self.most[key]:
+                self.wrong_effects.append(f"a scan has {values[key]} for {key}, not {least[key]} to {self.most[key]}")
+        self.torn_scans += sum(value if key < "b" else -value for key, value in values.items()) != 0
+
+    async def leased(self):
+        key = f"leased{len(self.took_s['leased'])}"
+        async with self._timed("leased"):
+            lease = await self.db.lease(LEASE_S)
+            await self.db.set(self.name, key, {"count": 0, "unused": 0}, lease=lease)
+            await self.db.add(self.name, key, 1, "count")
+            await self.db.set(self.name, key, "text", "note")
+            await self.db.delete(self.name, key, "unused")
+            if (value := await self.db.get(self.name, key)) != {"count": 1, "note": "text"}:
+                self.wrong_effects.append(f"{key} is {value} after its partial writes")
+            await lease.revoke()
+            self.detached += await self.db.exists(self.name, key)
+
+    async def copy_tree(self):
+        """The previous copy is deleted, so that only the last one shares its chunks with the original."""
+        number = len(self.took_s["copy_tree"])
+        target = f"/{self.name}-copy{number}"
+        async with self._timed("copy_tree"):
+            await self.fs.copy(f"/{self.name}-tree", target, recursive=True)
+            if {name: await self.fs.read(f"{target}/{name}") for name in TREE} != TREE:
+                self.wrong_effects.append(f"{target} differs from its original")
+            if number:
+                await self.fs.delete(f"/{self.name}-copy{number - 1}", recursive=True)
+
     # the phases
 
     async def prepare(self):
@@ -214,15 +257,25 @@ class CheckedLoad:
         """Run a closed loop for each kind of call. A call that has begun within the time runs to its end."""
 
         async def loop(kind):
-            while now() < until_s:
+            while now() < self._until_s:
                 try:
                     await getattr(self, kind)()
                 except gs.GoStoreError as error:
                     self.errors.append(f"{kind}: {error!r}")
                     await asyncio.sleep(PAUSE_AFTER_ERROR_S)
 
-        until_s = now() + seconds
+        self._until_s = now() + seconds
         await asyncio.gather(*(loop(kind) for kind in calls for _ in range(CONTENDERS if kind == "lock" else 1)))
+
+    async def repeat_during(self, awaitable, calls):
+        """Like :meth:`repeat`, until ``awaitable`` is done. Each kind of call then begins and ends once more."""
+        loops = asyncio.ensure_future(self.repeat(inf, calls))
+        await awaitable
+        wanted = {kind: len(self.took_s[kind]) + 1 + CONTENDERS for kind in calls}
+        while not (loops.done() or self.errors) and any(len(self.took_s[kind]) < wanted[kind] for kind in calls):
+            await asyncio.wait([loops], timeout=PAUSE_AFTER_ERROR_S)
+        self._until_s = 0.0
+        await loops
 
     @asynccontextmanager
     async def watching(self):
@@ -251,18 +304,22 @@ class CheckedLoad:
                 self.wrong_effects.append(f"the file {name} is in {directories}, not in one of {expected}")
 
 
-async def main(address, seed, seconds):
+async def main(address, name, seed, *calls):
     async with gs.connect(address, os.environ["GOSTORE_SECRET"]) as client:
-        load = CheckedLoad(client, int(seed), "other")
+        load = CheckedLoad(client, int(seed), name)
         await load.prepare()
+        for path, content in TREE.items():
+            await client.fs.write(f"/{name}-tree/{path}", content)
         async with load.watching():
             print(gs.__file__, flush=True)
-            await asyncio.to_thread(input)
-            await load.repeat(float(seconds))
-        print("done", flush=True)
-        await asyncio.to_thread(input)
-        await load.check()
-    print(json.dumps({"calls": sum(map(len, load.took_s.values())), "wrong_effects": load.wrong_effects}))
+            while await asyncio.to_thread(sys.stdin.readline):
+                load.torn_scans = load.detached = 0
+                await load.repeat_during(asyncio.to_thread(input), calls)
+                print("stopped", flush=True)
+                await asyncio.to_thread(input)
+                await load.check()
+                fields = {field: vars(load)[field] for field in ("errors", "wrong_effects", "torn_scans", "detached")}
+                print(json.dumps({"calls": sum(map(len, load.took_s.values())), **fields}), flush=True)
 
 
 if __name__ == "__main__":

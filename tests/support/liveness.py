@@ -17,7 +17,7 @@ import signal
 import sys
 import tempfile
 from collections import defaultdict
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext, suppress
 from itertools import product
 from math import inf
 from pathlib import Path
@@ -93,13 +93,14 @@ class Run:
         await asyncio.sleep(self.onset_s)
         await fault(self)
 
-    async def measure(self, name, seconds, calls, *others):
-        """Return the load with its results. ``others`` are further clients, which run beside it."""
+    async def measure(self, name, seconds, calls, other=None):
+        """Return the load with its results. ``other`` is a further client, which runs beside it."""
         await self.load.prepare()
         await self.cluster.wait_settled(120)
         async with self.load.watching():
             injection = asyncio.ensure_future(self.inject(FAULTS[name][1]))
-            await asyncio.gather(self.load.repeat(seconds, calls), *(other.repeat() for other in others))
+            async with other.calling() if other else nullcontext():
+                await self.load.repeat(seconds, calls)
             injection.cancel()
             with suppress(asyncio.CancelledError):
                 await injection
@@ -109,8 +110,8 @@ class Run:
                 await self.processes.resume(VICTIM)
         await asyncio.sleep(1)
         await self.load.check()
-        for other in others:
-            self.load.wrong_effects += await other.check()
+        if other:
+            self.load.wrong_effects += [f"other client: {text}" for text in (await other.check())["wrong_effects"]]
         return self.load
 
 
@@ -138,6 +139,12 @@ class Processes:
     async def kill(self, name):
         self.nodes[name].stop()
 
+    async def stop(self, name):
+        """Stop a node gracefully, as a process manager does."""
+        self.nodes[name].process.terminate()
+        assert await asyncio.to_thread(self.nodes[name].process.wait) == 0, self.nodes[name].log.read_text()
+        self.nodes[name].stop()
+
     async def pause(self, name):
         self.nodes[name].process.send_signal(signal.SIGSTOP)
 
@@ -146,16 +153,16 @@ class Processes:
 
 
 class OtherClient:
-    """The same load in a process of its own, with the client of another release."""
+    """The same load in a process of its own, with the client of the release in the directory ``source``."""
 
     def __init__(self, process):
         self.process = process
 
     @classmethod
     @asynccontextmanager
-    async def start(cls, source, address, seed, seconds):
-        command = [sys.executable, "-P", checked_load.__file__, address, str(seed), str(seconds)]
-        environment = os.environ | {"PYTHONPATH": source, "GOSTORE_SECRET": SECRET}
+    async def start(cls, source, address, name, seed, calls):
+        command = [sys.executable, "-P", checked_load.__file__, address, name, str(seed), *calls]
+        environment = os.environ | {"PYTHONPATH": str(source), "GOSTORE_SECRET": SECRET}
         process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE, env=environment)
         try:
             imported = (await process.stdout.readline()).decode()
@@ -164,16 +171,23 @@ class OtherClient:
         finally:
             with suppress(ProcessLookupError):
                 process.kill()
-            await process.wait()
+            await process.communicate(b"")
 
-    async def repeat(self):
-        self.process.stdin.write(b"\n")
-        assert await self.process.stdout.readline(), "the other client has failed"
+    @asynccontextmanager
+    async def calling(self):
+        self.process.stdin.write(b"start\n")
+        yield
+        await self._ask(b"stop\n")
 
     async def check(self):
-        result = json.loads((await self.process.communicate(b"\n"))[0])
-        print(f"    the other client has made {result['calls']} calls")
-        return [f"other client: {text}" for text in result["wrong_effects"]]
+        """Return the fields of the load's result."""
+        return json.loads(await self._ask(b"check\n"))
+
+    async def _ask(self, command):
+        self.process.stdin.write(command)
+        answer = await self.process.stdout.readline()
+        assert answer, "the other client has failed"
+        return answer
 
 
 def launch(name, nodes, seed, seconds, calls=CALLS, old=None):
@@ -189,8 +203,8 @@ def launch(name, nodes, seed, seconds, calls=CALLS, old=None):
             cluster = (await stack.enter_async_context(gs.connect(address, SECRET))).cluster
             await cluster.wait_settled(120)
             client = await stack.enter_async_context(gs.connect(address, SECRET))
-            others = [await stack.enter_async_context(OtherClient.start(source, address, seed, seconds))] if old else []
-            return await Run(cluster, client, processes, seed).measure(name, seconds, calls, *others)
+            other = old and await stack.enter_async_context(OtherClient.start(source, address, "other", seed, calls))
+            return await Run(cluster, client, processes, seed).measure(name, seconds, calls, other)
 
     with tempfile.TemporaryDirectory() as directory:
         processes = Processes(directory, dict.fromkeys(old_nodes, source))

@@ -1,0 +1,121 @@
+"""The manual's rolling upgrade from the last release, and its downgrade, on real nodes under a checked load."""
+
+import asyncio
+import os
+import sys
+from contextlib import AsyncExitStack
+from subprocess import PIPE, STDOUT
+
+import pytest
+
+import gostore as gs
+from tests.formats import releases
+from tests.hosts.conftest import SECRET, WAIT_S
+from tests.support.checked_load import CALLS, COMPOUND_CALLS
+from tests.support.liveness import OtherClient, Processes
+
+NODES = ("n1", "n2", "n3")
+POLL_S = 0.2
+
+
+async def wait_until_empty(problems):
+    """Call ``problems`` until it finds none. A timeout shows the last ones."""
+    deadline_s = asyncio.get_running_loop().time() + WAIT_S
+    while found := await problems():
+        assert asyncio.get_running_loop().time() < deadline_s, found
+        await asyncio.sleep(POLL_S)
+
+
+async def unequal_replicas(db):
+    """Return the entries that not all nodes have. Each node has every shard, and answers a stale scan itself."""
+    unequal = []
+    for container in await db.containers():
+        replicas = [set(map(repr, await db.scan(container, consistency="stale", via=name))) for name in NODES]
+        unequal += set.union(*replicas) - set.intersection(*replicas)
+    return unequal
+
+
+class MixedCluster:
+    """Three nodes that begin with the release in the directory ``last``, and a client of each release with a load."""
+
+    def __init__(self, folder, last):
+        self.last = last
+        self.processes = Processes(folder, dict.fromkeys(NODES, last))
+        self.clients = {}
+
+    async def open(self, stack):
+        for name in NODES:
+            await self.processes.restart(name)
+            stack.push_async_callback(self.processes.kill, name)
+        self.addresses = [node.address for node in self.processes.nodes.values()]
+        await wait_until_empty(self.status_problems)
+        self.observer = await stack.enter_async_context(gs.connect(self.addresses, SECRET))
+        for seed, (name, source) in enumerate({"old": self.last, "new": releases.ROOT}.items()):
+            client = OtherClient.start(source, self.addresses[seed], name, seed, CALLS + COMPOUND_CALLS)
+            self.clients[name] = await stack.enter_async_context(client)
+
+    async def status_problems(self):
+        command = [sys.executable, "-m", "gostore.cli", "status", "--at", ",".join(self.addresses)]
+        environment = os.environ | {"GOSTORE_SECRET": SECRET}
+        process = await asyncio.create_subprocess_exec(*command, stdout=PIPE, stderr=STDOUT, env=environment)
+        output, _ = await process.communicate()
+        return process.returncode and output.decode()
+
+    async def replace(self, name, source, version):
+        await self.processes.stop(name)
+        self.processes.sources[name] = source
+        await self.processes.restart(name)
+        await wait_until_empty(self.status_problems)
+        assert await self.observer.admin.version(name) == version
+
+    async def install(self, placement):
+        await self.observer.cluster.install("placement", placement)
+        await wait_until_empty(self.status_problems)
+
+    async def run_under_load(self, step):
+        """Await ``step`` under both loads, and check their effects and the replicas. Return each load's result."""
+        async with self.clients["old"].calling(), self.clients["new"].calling():
+            await step
+        results = {name: await client.check() for name, client in self.clients.items()}
+        for name, result in results.items():
+            assert result["errors"] + result["wrong_effects"] == [], name
+        assert results["new"]["torn_scans"] == 0
+        await wait_until_empty(lambda: unequal_replicas(self.observer.db))
+        assert await self.observer.fs.lost() == []
+        return results
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.skipif(not releases.has_commit(releases.ROOT, releases.LAST_RELEASE), reason=releases.NO_HISTORY)
+def test_nodes_are_upgraded_and_downgraded_in_turn_while_clients_of_both_releases_work(tmp_path):
+    async def main():
+        cluster = MixedCluster(tmp_path, last)
+        async with AsyncExitStack() as stack:
+            await cluster.open(stack)
+            for name in NODES:
+                await cluster.run_under_load(cluster.replace(name, releases.ROOT, gs.__version__))
+                if name == "n1":  # The last release's nodes must load a built-in class as this release stores it.
+                    await cluster.run_under_load(cluster.install(gs.SpreadRing))
+            upgraded = await cluster.run_under_load(asyncio.sleep(0))
+            assert [result["detached"] for result in upgraded.values()] == [0, 0]
+            for name in NODES:
+                await cluster.run_under_load(cluster.replace(name, last, releases.LAST_VERSION))
+
+    last = tmp_path / "last"
+    releases.install_last_release(last)
+    asyncio.run(main())
+
+
+def test_the_comparison_finds_a_replica_that_lags():
+    with gs.simulate(3, db={"shards": 1}) as store:
+        store.db.create_container_sync("t")
+        store.fs.write_sync("/first", b"")
+        store.wait_settled_sync()
+        assert store.run(unequal_replicas(store.db)) == []
+        store.faults.partition_sync(["n3"], ["n1", "n2"])
+        store.db.set_sync("t", "k", 1, via="n1")
+        store.fs.write_sync("/file", b"", via="n1")
+        unequal = store.run(unequal_replicas(store.db))
+    assert "('k', 1)" in unequal
+    assert any("file" in entry for entry in unequal)
