@@ -6,6 +6,7 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -199,3 +200,27 @@ def test_scans_are_right_beside_the_last_release(
         "account 2",
         "account 3",
     ]
+
+
+def test_the_list_of_containers_shows_all_of_a_restore_or_nothing(cluster: SimCluster, tmp_path: Path) -> None:
+    db = cluster.db
+    names = {f"c{number}" for number in range(6)}
+
+    async def scenario() -> None:
+        for name in sorted(names):
+            await db.create_container(name)
+        await db.backup(tmp_path / "all", containers=sorted(names))
+        for name in sorted(names):
+            await db.drop_container(name)
+        restoring = asyncio.create_task(db.restore(tmp_path / "all"))
+
+        async def count_listed() -> set[int]:
+            counts = set()
+            while not restoring.done():
+                counts.add(len(names & (await db.containers()).keys()))
+            return counts
+
+        assert set().union(*await asyncio.gather(*(count_listed() for _ in range(4)))) <= {0, len(names)}
+        await restoring
+
+    cluster.run(scenario())
