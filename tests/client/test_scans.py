@@ -163,6 +163,26 @@ def test_writes_elsewhere_and_stale_scans_pause_nobody(cluster: SimCluster, gate
     assert gates == []
 
 
+def test_the_queues_of_elections_are_read_without_pausing_a_contender(cluster: SimCluster, gates: list[Any]) -> None:
+    async def contend() -> None:
+        for _ in range(4):
+            election = cluster.db.election("e")
+            await election.campaign("a candidate")
+            await election.resign()
+
+    async def scenario() -> set[int]:
+        contenders = asyncio.gather(*(contend() for _ in range(8)))
+        tokens = set()
+        while not contenders.done():
+            if leader := await cluster.db.election("e").leader():
+                tokens.add(leader.token)
+        await contenders
+        return tokens
+
+    assert len(cluster.run(scenario())) > 4
+    assert gates == []
+
+
 def test_the_gate_of_a_scan_stops_only_its_range_and_opens_by_itself(cluster: SimCluster) -> None:
     physical = cluster.running()["n1"].db.local_containers()["bank"]
     for shard in cluster.db.shards_sync():

@@ -20,7 +20,7 @@ from gostore.client.coordination.leases import Lease
 from gostore.client.operations import ObservedHandle, observed
 from gostore.client.transfer.bounded_tasks import cancel_and_wait
 from gostore.core.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
-from gostore.core.keyvalue import Value
+from gostore.core.keyvalue import Entry, Value
 from gostore.core.lease_records import LOCKS, check_ttl
 from gostore.core.optimistic_transaction import Transaction
 from gostore.core.sync_wrappers import sync_iterator_twin, sync_twin
@@ -170,11 +170,15 @@ class _Contender(ObservedHandle, MemberHints):
         t.set(CONTAINER, self._key(token), value, lease=self.lease)
         return token
 
+    async def _read_queue(self, *, end: str | None = None, limit: int | None = None) -> list[Entry]:
+        """A queue lies in one shard, so a transaction's snapshot shows one state of it, and pauses no contender."""
+        return await Transaction(self._db._store(None)).scan(CONTAINER, self._prefix, end=end, limit=limit)
+
     async def _wait_turn(self, token: int, deadline_s: float) -> None:
         own = self._key(token)
         has_warned = False
         while True:
-            queue = [key async for key in self._db.keys(CONTAINER, self._prefix, end=self._key(token + 1))]
+            queue = [entry.key for entry in await self._read_queue(end=self._key(token + 1))]
             if own not in queue:
                 raise LeaseExpired(f"the lease expired during the wait for the {self._title}: try again")
             self._is_queued = queue[0] != own
@@ -349,8 +353,8 @@ class LeaderElection(_Contender):
     async def leader(self) -> ElectedLeader | None:
         """Return the current leader, or None if there is no candidate."""
         with suppress(NotFound):  # Nobody has used a lock or an election yet.
-            for key, value in await self._db.scan(CONTAINER, self._prefix, limit=1):
-                return ElectedLeader(value, int(key.removeprefix(self._prefix)))
+            for first in await self._read_queue(limit=1):
+                return ElectedLeader(first.value, int(first.key.removeprefix(self._prefix)))
         return None
 
     leader_sync = sync_twin(leader)
