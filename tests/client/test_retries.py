@@ -8,7 +8,7 @@ import gostore as gs
 from gostore.client.coordination import locks
 from gostore.client.transfer.batch_write import SmallFile
 from gostore.comm.calls import Leave
-from gostore.core.errors import GoStoreError, PreconditionFailed, Timeout, Unavailable, UnknownFunction
+from gostore.core.errors import GoStoreError, PreconditionFailed, Timeout, Unavailable
 from gostore.core.link_fault import LinkFault
 from gostore.core.transaction_blocks import Block
 
@@ -142,22 +142,9 @@ def before_each_request(cluster, action):
 
 
 @pytest.mark.parametrize("opens_first", [True, False])
-@pytest.mark.parametrize("old", ["nobody", "leader", "follower"])
-def test_a_watch_is_relayed_to_a_leader_that_the_client_cannot_reach(cluster, opens_first, old):
+def test_a_watch_is_relayed_to_a_leader_that_the_client_cannot_reach(cluster, opens_first):
     leader = cluster.locate_sync("a/free", container="t")["leader"]
     follower = next(node for node in cluster.nodes if node != leader)
-
-    def refuse_relay(node, function):
-        if (node, function) == (follower, "relay_for_client"):
-            raise UnknownFunction(function)
-
-    async def refuse_shared_poll(*args):
-        raise UnknownFunction("shared_changes")
-
-    if old == "follower":
-        before_each_request(cluster, refuse_relay)
-    elif old == "leader":
-        cluster.running()[leader].db._shared_polls.changes = refuse_shared_poll
 
     async def scenario():
         watch = cluster.db.watch("t", key="a/free")

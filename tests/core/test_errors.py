@@ -26,7 +26,8 @@ def test_an_error_crosses_the_wire_unchanged(cls: type[errors.GoStoreError]) -> 
 
 def test_whether_an_operation_happened_is_never_guessed() -> None:
     # The errors after which it may have happened; everything else promises that it did not.
-    assert sorted(e.code for e in every_error() if not e.definite) == ["forgotten", "internal", "timeout"]
+    indefinite = sorted(e.code for e in every_error() if not e.definite)
+    assert indefinite == ["forgotten", "incomplete_copy", "internal", "timeout"]
 
 
 @pytest.mark.parametrize("wire", [None, 7, ["timeout"], ["timeout", 1, True, {}]])
