@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import shutil
@@ -210,6 +211,44 @@ def test_replace_node_keeps_the_last_majority_and_notes_too_few_machines(capsys,
         cluster.faults.lose_disk_sync(["n1", "n2"])
         with pytest.raises(BadRequest, match="restore a backup"):
             cluster.replace_node_sync("n1")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("replication", ["raft", "primary_backup", "quorum"])
+def test_replacements_without_a_pause_lose_no_file_and_no_object(replication):
+    files = {f"/{number}": os.urandom(4_000_000) for number in range(15)}
+    objects = {str(number): os.urandom(50_000) for number in range(200)}
+    options = {"db": {"shards": 2, "replication": replication}, "timeout_s": WAIT_S}
+
+    async def replace_all():
+        return await asyncio.gather(*map(cluster.replace_node, cluster.nodes), return_exceptions=True)
+
+    with connected(in_process_cluster(3)) as own, gs.launch(3, on=own, **options) as cluster:
+        cluster.db.create_container_sync("c")
+        for path, content in files.items():
+            cluster.fs.write_sync(path, content)
+        for key, value in objects.items():
+            cluster.db.set_sync("c", key, value)
+        cluster.wait_settled_sync(WAIT_S)
+        first, *later = asyncio.run(replace_all())
+        assert first is None
+        assert all(outcome is None or isinstance(outcome, BadRequest) for outcome in later)
+        cluster.wait_settled_sync(WAIT_S)
+        assert all(cluster.fs.read_sync(path) == content for path, content in files.items())
+        assert dict(cluster.db.scan_sync("c")) == objects
+
+
+@pytest.mark.slow
+def test_replace_node_keeps_the_only_copy_of_a_chunk(monkeypatch):
+    monkeypatch.setattr(store, "SETTLE_TIMEOUT_S", 2.0)
+    options = {"ring": {"replicas": 1}, "db": {"shards": 1}, "timeout_s": WAIT_S}
+    with connected(in_process_cluster(3)) as own, gs.launch(3, on=own, **options) as cluster:
+        for number in range(30):
+            cluster.fs.write_sync(f"/{number}", bytes([number]) * 70_000)
+        cluster.wait_settled_sync(WAIT_S)
+        (shard,) = cluster.snapshot_sync()["health"]["shards"]
+        with pytest.raises(BadRequest, match="no other running node has all of /"):
+            cluster.replace_node_sync(next(node for node in cluster.nodes if node not in shard["holders"]))
 
 
 @pytest.mark.slow
