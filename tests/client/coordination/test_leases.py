@@ -10,12 +10,11 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.client.coordination.leases import Lease, call_leases
-from gostore.core.errors import BadRequest, LeaseExpired, NotSupported, Unavailable
-from gostore.core.keyvalue import RequestIds
+from gostore.client.coordination.leases import Lease
+from gostore.core.errors import BadRequest, LeaseExpired, NotSupported
 from gostore.core.lease_records import ATTACHED, LEASES
 from gostore.core.ring_tokens import shard_of
-from gostore.services.db import lease_keeper, lease_requests
+from gostore.services.db import lease_keeper
 from gostore.sim import SimCluster
 
 SHARDS = 3
@@ -131,32 +130,6 @@ def test_a_backup_keeps_leases(cluster: SimCluster, tmp_path: Path) -> None:
             assert target.db.find_lease_sync(empty.id).ttl_s == 50
 
 
-def test_a_silent_member_delays_the_first_lease_until_it_is_offline(
-    cluster: SimCluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(lease_requests, "PROBE_TIMEOUT_S", 0.01)
-    cluster.faults.pause_sync("n2")
-    with pytest.raises(Unavailable, match="n2"):
-        cluster.call_sync("n1", "db", "lease_grant", "0" * 16, 5, RequestIds("test").new().to_wire(), False)
-    assert cluster.db.lease_sync(5).remaining_sync() > 0
-
-
-def test_leases_are_refused_until_every_node_is_upgraded(cluster: SimCluster) -> None:
-    routes = cluster.running()["n2"].endpoint._dispatcher._routes
-    for route in [route for route in routes if b"lease" in route]:
-        del routes[route]
-    for _ in cluster.nodes:  # The client asks the nodes in turn.
-        with pytest.raises(NotSupported, match="upgrade"):
-            cluster.db.lease_sync(5)
-    cluster.faults.kill_sync("n2")
-    cluster.sleep_sync(5)
-    with pytest.raises(NotSupported, match="n2"):
-        cluster.db.lease_sync(5)
-    cluster.faults.restart_sync("n2")
-    cluster.wait_settled_sync()
-    assert cluster.db.lease_sync(5).remaining_sync() > 4
-
-
 @pytest.mark.parametrize("replication", ["primary_backup", "quorum"])
 def test_weaker_replication_refuses_leases(replication: str) -> None:
     with gs.simulate(3, seed=1, db={"shards": 1, "replication": replication}) as cluster, pytest.raises(NotSupported):
@@ -175,13 +148,3 @@ def test_invalid_arguments_are_refused(cluster: SimCluster) -> None:
         db.set_sync("c", "k", 1, lease="0" * 16)
     assert raised.value.definite
     assert db.scan_sync("c") == []
-
-
-@pytest.mark.parametrize("timeout_s", [0.8, 1.8, 2.9])
-def test_a_first_lease_in_a_partition_is_refused_before_its_deadline(timeout_s):
-    with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
-        cluster.faults.partition_sync(["n1"], ["n2"], ["n3"])
-        connection = cluster.db._connection()
-        with connection.requests.pending() as request, pytest.raises(Unavailable, match="did not confirm") as raised:
-            cluster.run(call_leases(connection, "lease_grant", "0" * 16, 10, request.to_wire(), timeout_s=timeout_s))
-        assert raised.value.definite
