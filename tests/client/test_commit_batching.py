@@ -19,7 +19,7 @@ SHARDS = 4
 
 @pytest.fixture
 def cluster() -> Iterator[SimCluster]:
-    with gs.simulate(3, seed=1, db={"shards": SHARDS, "value_size_bytes_max": 10_000}) as cluster:
+    with gs.simulate(3, seed=1, routing="any", db={"shards": SHARDS, "value_size_bytes_max": 10_000}) as cluster:
         cluster.db.create_container_sync("a")
         cluster.wait_settled_sync()
         yield cluster
@@ -89,7 +89,7 @@ def test_each_commit_of_a_batch_has_its_own_outcome(cluster: SimCluster) -> None
 
 
 def test_a_batch_is_one_log_entry_unless_it_writes_an_object_twice() -> None:
-    with gs.simulate(3, seed=2, db={"shards": 1}) as cluster:
+    with gs.simulate(3, seed=2, routing="any", db={"shards": 1}) as cluster:
 
         async def scenario() -> None:
             await cluster.db.create_container("a")
@@ -173,7 +173,7 @@ def test_a_recreated_container_is_looked_up_again(cluster: SimCluster) -> None:
 
 def test_a_commit_that_waits_for_a_lock_does_not_delay_its_batch() -> None:
     """A transaction across shards holds its locks while a participant is cut off; the others of a batch pass it."""
-    with gs.simulate(3, seed=5, db={"shards": SHARDS}) as cluster:
+    with gs.simulate(3, seed=5, routing="any", db={"shards": SHARDS}) as cluster:
 
         async def scenario() -> None:
             await cluster.db.create_container("a")
@@ -205,7 +205,7 @@ def test_a_commit_that_waits_for_a_lock_does_not_delay_its_batch() -> None:
 
 @pytest.mark.parametrize("replication", ["primary_backup", "quorum"])
 def test_batches_work_under_a_policy_that_commits_one_at_a_time(replication: str) -> None:
-    with gs.simulate(3, seed=2, db={"shards": 2, "replication": replication}) as cluster:
+    with gs.simulate(3, seed=2, routing="any", db={"shards": 2, "replication": replication}) as cluster:
 
         async def scenario() -> None:
             await cluster.db.create_container("a")
@@ -231,7 +231,7 @@ def test_batches_are_bounded(cluster: SimCluster) -> None:
 
 def test_a_failed_or_indefinite_commit_of_a_batch_is_retried_separately() -> None:
     """One of a batch is lost with the lead, of another nobody knows: both go on alone, under their own ids."""
-    with gs.simulate(3, seed=3, db={"shards": 1}) as cluster:
+    with gs.simulate(3, seed=3, routing="any", db={"shards": 1}) as cluster:
 
         async def scenario() -> None:
             await cluster.db.create_container("a")
@@ -327,7 +327,7 @@ def test_a_retry_that_may_have_committed_is_not_refused_for_a_lock(cluster: SimC
 @pytest.mark.parametrize("writes", [None, 7, ["x"], [["set", 1, 2, [], b"1"]], [[[], {}, None]]])
 def test_malformed_writes_under_the_id_of_an_earlier_commit_stop_no_node(function: str, writes: Any) -> None:
     """From a node with a mistake: the outcome is that of the commit, and of these writes nothing can be told."""
-    with gs.simulate(1, seed=3, db={"shards": 1}) as cluster:
+    with gs.simulate(1, seed=3, routing="any", db={"shards": 1}) as cluster:
 
         async def scenario() -> None:
             await cluster.db.create_container("a")
@@ -347,7 +347,7 @@ def test_malformed_writes_under_the_id_of_an_earlier_commit_stop_no_node(functio
 
 def test_an_indefinite_first_attempt_is_remembered_when_the_retry_fails() -> None:
     """Nobody knows what became of the first attempt; the second one surely fails for one of the two."""
-    with gs.simulate(3, seed=3, db={"shards": 1}) as cluster:
+    with gs.simulate(3, seed=3, routing="any", db={"shards": 1}) as cluster:
 
         async def scenario() -> None:
             await cluster.db.create_container("a")

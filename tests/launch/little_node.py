@@ -87,6 +87,10 @@ class LittleAdmin:
         return {"incarnation": 1, "seq": 0, "machine_time_s": machine_time_s()}
 
     @remote
+    async def locate(self, call: Call, key: str) -> dict[str, Any]:
+        return {}
+
+    @remote
     async def exit(self, call: Call, status: int) -> None:
         os._exit(status)
 

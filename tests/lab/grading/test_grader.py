@@ -21,6 +21,7 @@ from gostore.lab.grading.grader import run_checks
 from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.results import NOT_RUN, ON_A_COMPUTER
 from gostore.lab.sandbox import client
+from gostore.lab.submissions import extract_class_source
 from gostore.system.process.confinement import LOADER_VARIABLES
 
 LABS = Path(__file__).parents[3] / "labs"
@@ -134,7 +135,7 @@ def test_a_forged_answer_is_no_verdict(small: Lab) -> None:
 def test_the_process_has_a_clean_environment(small: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GOSTORE_SECRET", "the-secret-of-the-grader")
     seen = GOOD.replace("tuple(self.names)", "[dict(__import__('os').environ)]")
-    code = client.SandboxProcess(__import__("gostore.lab.submissions", fromlist=["x"]).needed(seen, "Mine"))
+    code = client.SandboxProcess(extract_class_source(seen, "Mine"))
     with closing(code) as student:
         assert student.missing == [], "this system closes everything off"
         (found,) = student.new({}, 1).owners(b"")
