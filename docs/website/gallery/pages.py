@@ -87,7 +87,7 @@ _RULES: Final = """\
 The film's switch **Break a rule** plays the same counterexamples. Each [classic mistake](/protocols/mistakes.md) is a
 class that you can run yourself, as in `from {module} import {name}`.
 
-A [subclass](/protocols/algorithms.md#subclasses-and-later-releases) may override the callbacks and these rule methods:
+A [subclass](/protocols/algorithms.md#rule-methods) may override the callbacks and these rule methods:
 
 {methods}
 
