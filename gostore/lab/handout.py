@@ -191,7 +191,7 @@ def what_was_added_is_there(cls, rng):
     def items(self):
         return list(self.held)
 """,
-    "wrong.py": """from gostore.lab.proof import Mistake
+    "wrong.py": """from gostore.lab import Mistake
 
 MISTAKES = [
     Mistake("forgets", "what_was_added_is_there", "What did you put in?", ("self.held.append(item)", "pass")),
@@ -288,7 +288,7 @@ def survives_the_adversary(protocol, rng):
                 del self.waiting[message["number"]]
                 request.reply(list(echoes.values()))
 """,
-    "wrong.py": """from gostore.lab.proof import Mistake
+    "wrong.py": """from gostore.lab import Mistake
 
 MISTAKES = [
     Mistake("one is enough", "everybody_answers", "Who waits for an answer?", ("== len(self.me.peers)", "== 1")),

@@ -1,6 +1,6 @@
 """Common bugs in lab 01. ``gostore lab prove 01`` verifies that the named check catches each one with its hint."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 TOKEN = 'return int.from_bytes(hashlib.sha256(data).digest()[:8], "big")'
 POINTS = "self.points = sorted("

@@ -5,14 +5,23 @@ from contextlib import suppress
 from dataclasses import replace
 
 import gostore as gs
+from gostore import GoStoreError, NetConfig
 from gostore.check import Outcome
 from gostore.check.deliveries import Delivered
-from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, asked, check, last_message, request_events, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore.lab import (
+    Adversary,
+    FaultModel,
+    Target,
+    Wrong,
+    asked,
+    attack,
+    check,
+    last_message,
+    request_events,
+    simplest,
+)
 from gostore.protocol.values import pack
 from gostore.sim.machines.links import Link
-from gostore.sim.machines.net import NetConfig
 
 NODES = 4
 REACHED = "The receiver holds this text back. Which sequence number does it wait for, and is that one retransmitted?"

@@ -1,6 +1,6 @@
 """Common bugs in lab 02. ``gostore lab prove 02`` verifies that the named check catches each one with its hint."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 EARLY = """        if seq >= self.expected[sender]:
             self.buffer[sender][seq] = text

@@ -1,6 +1,6 @@
 """Common bugs in lab 03. ``gostore lab prove 03`` verifies that the named check catches each one with its hint."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 BEFORE = "a != b and all(one <= other for one, other in zip(a, b))"
 MERGED = "[max(own, received) for own, received in zip(self.vector, stamp)]"

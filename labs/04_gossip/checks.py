@@ -7,12 +7,10 @@ from contextlib import suppress
 from dataclasses import replace
 
 import gostore as gs
-from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, asked, check, request_events, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore import GoStoreError, NetConfig
+from gostore.lab import Adversary, FaultModel, Target, Wrong, asked, attack, check, request_events, simplest
 from gostore.sim.machines.errors import LimitError
 from gostore.sim.machines.links import Link
-from gostore.sim.machines.net import NetConfig
 
 NODES = 25
 SLOW = NetConfig(link=Link(latency_s=0.1, sigma=0.1))

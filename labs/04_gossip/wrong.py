@@ -1,6 +1,6 @@
 """Common bugs in lab 04. ``gostore lab prove 04`` verifies that the named check catches each one with its hint."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 COMPARE = "self.me.send(self.me.random.choice(self.me.peers), Digest(self.versions))"
 

@@ -4,9 +4,8 @@ import asyncio
 from contextlib import suppress
 
 import gostore as gs
-from gostore.core.errors import Timeout
-from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import FaultModel, Target, attack
+from gostore import Timeout
+from gostore.lab import FaultModel, Target, Wrong, asked, attack, check, last_fault, simplest
 
 NODES = 5
 SOON_S = 5.0  # so long after a change, every list is right

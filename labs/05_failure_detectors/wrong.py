@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 PROBES = (Path(__file__).parent / "second.py").read_text(encoding="utf-8")
 GOSSIP = (Path(__file__).parent / "third.py").read_text(encoding="utf-8")

@@ -4,12 +4,10 @@ import asyncio
 from itertools import product
 
 import gostore as gs
-from gostore.check.models import REFUSED
-from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, asked, check, simplest
-from gostore.lab.adversary import FaultModel, Target, attack
+from gostore import GoStoreError, NetConfig
+from gostore.check import REFUSED
+from gostore.lab import FaultModel, Target, Wrong, asked, attack, check, simplest
 from gostore.sim.machines.links import Link
-from gostore.sim.machines.net import NetConfig
 
 FIRST = 1000  # of every node
 PATIENCE_S = 30.0

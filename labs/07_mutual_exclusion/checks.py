@@ -4,9 +4,8 @@ import asyncio
 from dataclasses import replace
 
 import gostore as gs
-from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, asked, check, require, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore import GoStoreError
+from gostore.lab import Adversary, FaultModel, Target, Wrong, asked, attack, check, require, simplest
 
 NODES = 5
 TROUBLE = FaultModel(duplicate=[0.0, 0.1, 0.5], delay_s=[0.0, 0.002, 0.01], outlier_delay_s=[0.0, 0.0, 3.0])

@@ -1,6 +1,6 @@
 """Common bugs in lab 08. ``gostore lab prove 08`` verifies that the named check catches each one with its hint."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 UNION = """
 class Cart:

@@ -8,9 +8,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 import gostore as gs
-from gostore.core.errors import GoStoreError, Timeout
-from gostore.lab import Wrong, asked, check, last_fault, require, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore import GoStoreError, Timeout
+from gostore.lab import Adversary, FaultModel, Target, Wrong, asked, attack, check, last_fault, require, simplest
 
 NODES = ["n1", "n2", "n3", "n4", "n5"]
 PATIENCE_S = 30.0

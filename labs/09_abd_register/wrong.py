@@ -1,6 +1,6 @@
 """Common bugs of lab 09, as small edits of the reference. ``gostore lab prove 09`` tests that each is caught."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 MAJORITY = "if len(replies) >= self.majority:"
 # Asynchronous replication: a node forwards each write to its peers, and waits for no acknowledgement.

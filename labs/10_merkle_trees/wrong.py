@@ -1,6 +1,6 @@
 """Common bugs in lab 10. ``gostore lab prove 10`` verifies that the named check catches each one with its hint."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 DIGEST = "return hashlib.sha256(repr(value).encode()).digest()[:8]"
 PAIR = "digest((key, pairs[key]))"

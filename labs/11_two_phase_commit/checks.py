@@ -8,11 +8,9 @@ import itertools
 from dataclasses import replace
 
 import gostore as gs
-from gostore.check import Outcome
-from gostore.check.models import REFUSED
-from gostore.core.errors import GoStoreError, RequestFailed
-from gostore.lab import Wrong, asked, check, last_fault, request_events, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore import GoStoreError, RequestFailed
+from gostore.check import REFUSED, Outcome
+from gostore.lab import Adversary, FaultModel, Target, Wrong, asked, attack, check, last_fault, request_events, simplest
 
 NODES = 5
 START = 1000  # on every account

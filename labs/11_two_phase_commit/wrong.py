@@ -1,6 +1,6 @@
 """Common bugs of lab 11, as small edits of the reference. ``gostore lab prove 11`` tests that each is caught."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 AT_ONCE = """
 class Bank:

@@ -10,10 +10,21 @@ from functools import partial
 from itertools import product
 
 import gostore as gs
-from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, competing_candidates, hold_back_vote
-from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts
+from gostore import GoStoreError
+from gostore.lab import (
+    Adversary,
+    FaultModel,
+    ScriptedTimeouts,
+    Target,
+    Wrong,
+    asked,
+    attack,
+    check,
+    competing_candidates,
+    hold_back_vote,
+    last_fault,
+    simplest,
+)
 from gostore.lab.attacks.search import FORGOTTEN
 
 NODES = 5

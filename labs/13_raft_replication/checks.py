@@ -10,20 +10,24 @@ from functools import partial
 from itertools import product
 
 import gostore as gs
+from gostore import GoStoreError, Timeout
 from gostore.check.deliveries import Delivered
-from gostore.core.errors import GoStoreError, Timeout
-from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import (
+from gostore.lab import (
     Adversary,
     FaultModel,
+    ScriptedTimeouts,
     Target,
+    Wrong,
+    asked,
     attack,
+    check,
     competing_candidates,
     crash_after_vote,
     hold_back_vote,
+    last_fault,
     restart_around,
+    simplest,
 )
-from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts
 from gostore.lab.grading.endless_runs import describe_endless_run
 from gostore.sim.machines.errors import LimitError
 

@@ -1,7 +1,7 @@
 """Common bugs of lab 13, as small edits of the reference. ``gostore lab prove 13`` tests that each is caught."""
 
+from gostore.lab import Mistake
 from gostore.lab.attacks.search import FORGOTTEN
-from gostore.lab.proof import Mistake
 
 GUIDE = "Gjengset: Students' Guide to Raft (2016)"
 # This change alone is correct. Some bugs show only if a message does not reach the end of the log.

@@ -12,13 +12,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 import gostore as gs
+from gostore import GoStoreError
 from gostore.check import Operation
 from gostore.check.broadcasts import BroadcastRun, Submission
 from gostore.check.deliveries import BYZANTINE_BROADCAST, Delivered
-from gostore.core.errors import GoStoreError
 from gostore.explore.model.monitors import DeliveredValue
-from gostore.lab import Wrong, asked, check, request_events, simplest
-from gostore.lab.adversary import FaultModel, Target, attack
+from gostore.lab import FaultModel, Target, Wrong, asked, attack, check, request_events, simplest
 from gostore.lab.sandbox.client import RemoteProgram
 from gostore.protocol.node import CancelTimer, Reply, Send, SetTimer, Write
 from gostore.protocol.values import map_scalars

@@ -1,6 +1,6 @@
 """Common bugs of lab 14, as small edits of the reference. ``gostore lab prove 14`` tests that each is caught."""
 
-from gostore.lab.proof import Mistake
+from gostore.lab import Mistake
 
 ECHOES = "if echoes > (self.n + self.f) / 2:"
 DELIVER = "readies > 2 * self.f"

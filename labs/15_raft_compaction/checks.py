@@ -10,21 +10,24 @@ from functools import partial
 from itertools import pairwise, product
 
 import gostore as gs
-from gostore.check import Outcome
-from gostore.check.models import REFUSED
-from gostore.core.errors import GoStoreError, Timeout
-from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import (
+from gostore import GoStoreError, Timeout
+from gostore.check import REFUSED, Outcome
+from gostore.lab import (
     Adversary,
     FaultModel,
+    ScriptedTimeouts,
     Target,
+    Wrong,
+    asked,
     attack,
+    check,
     competing_candidates,
     crash_after_vote,
     hold_back_vote,
+    last_fault,
     restart_around,
+    simplest,
 )
-from gostore.lab.attacks.scripted_timeouts import ScriptedTimeouts
 
 NODES = 5
 THREE_OR_FIVE = None

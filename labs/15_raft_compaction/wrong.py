@@ -1,7 +1,7 @@
 """Common bugs of lab 15, as small edits of the reference. ``gostore lab prove 15`` tests that each is caught."""
 
+from gostore.lab import Mistake
 from gostore.lab.attacks.search import FORGOTTEN
-from gostore.lab.proof import Mistake
 
 RAFT = "Ongaro and Ousterhout, extended version (2014)"
 GUIDE = "Gjengset: Students' Guide to Raft (2016)"

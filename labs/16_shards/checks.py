@@ -10,11 +10,20 @@ from functools import partial
 from itertools import pairwise
 
 import gostore as gs
-from gostore.check import Outcome
-from gostore.check.models import REFUSED
-from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, asked, check, last_fault, simplest
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack, crash_after_vote
+from gostore import GoStoreError
+from gostore.check import REFUSED, Outcome
+from gostore.lab import (
+    Adversary,
+    FaultModel,
+    Target,
+    Wrong,
+    asked,
+    attack,
+    check,
+    crash_after_vote,
+    last_fault,
+    simplest,
+)
 
 GROUPS = {1: ["n1", "n2", "n3"], 2: ["n4", "n5", "n6"]}
 IMPATIENT_S = 0.25

@@ -1,7 +1,7 @@
 """Common bugs of lab 16, as small edits of the reference. ``gostore lab prove 16`` tests that each is caught."""
 
+from gostore.lab import Mistake
 from gostore.lab.attacks.search import FORGOTTEN
-from gostore.lab.proof import Mistake
 
 MIT = "MIT 6.824, lab 4, part B"
 UNCOMMITTED = "A leader was cut off and has entries that were never committed. Do they count, or win an election?"

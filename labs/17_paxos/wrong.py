@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
+from gostore.lab import Mistake
 from gostore.lab.attacks.search import RESTARTED
 from gostore.lab.labs import load_module
-from gostore.lab.proof import Mistake
 
 hints = load_module(Path(__file__).parent, "checks")
 

@@ -13,9 +13,8 @@ from itertools import pairwise, permutations, product
 from typing import NamedTuple
 
 import gostore as gs
-from gostore.core.errors import GoStoreError
-from gostore.lab import Wrong, check, last_fault, require
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore import GoStoreError
+from gostore.lab import Adversary, FaultModel, Target, Wrong, attack, check, last_fault, require
 
 NODES = ("n1", "n2", "n3")
 NETWORK = FaultModel(duplicate=[0.0, 0.3], delay_s=[0.01, 0.1, 0.3], outlier_delay_s=[0.0, 3.0])

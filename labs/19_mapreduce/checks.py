@@ -11,9 +11,8 @@ from math import ceil
 from typing import Any, NamedTuple
 
 import gostore as gs
-from gostore.core.errors import GoStoreError, Timeout
-from gostore.lab import Wrong, asked, check, simplest
-from gostore.lab.adversary import FaultModel, Target, attack
+from gostore import GoStoreError, Timeout
+from gostore.lab import FaultModel, Target, Wrong, asked, attack, check, simplest
 from gostore.protocol import prepare
 
 COORDINATOR, APP = "coordinator", "app"

@@ -10,9 +10,8 @@ from itertools import pairwise
 from typing import NamedTuple
 
 import gostore as gs
-from gostore.core.errors import GoStoreError, Timeout
-from gostore.lab import Wrong, asked, check, last_fault, require
-from gostore.lab.adversary import Adversary, FaultModel, Target, attack
+from gostore import GoStoreError, Timeout
+from gostore.lab import Adversary, FaultModel, Target, Wrong, asked, attack, check, last_fault, require
 
 DEADLINE_S = 10.0
 SILENCE_S = 4.5  # the view service has noticed a failure by then

@@ -3,8 +3,7 @@
 import networkx as nx
 
 import gostore as gs
-from gostore.lab import Wrong, check
-from gostore.lab.adversary import FaultModel, Target, attack
+from gostore.lab import FaultModel, Target, Wrong, attack, check
 
 INFINITY = 16
 COST_MAX = 9

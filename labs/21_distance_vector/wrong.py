@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from gostore.lab import Mistake
 from gostore.lab.labs import load_module
-from gostore.lab.proof import Mistake
 
 checks = load_module(Path(__file__).parent, "checks")
 

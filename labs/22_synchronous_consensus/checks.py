@@ -7,8 +7,7 @@ from typing import NamedTuple
 import networkx as nx
 
 import gostore as gs
-from gostore.lab import Wrong, check
-from gostore.lab.adversary import FaultModel, crash_in_round
+from gostore.lab import FaultModel, Wrong, check, crash_in_round
 
 NODES_MAX = 8
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import gostore as gs
-from gostore.lab.adversary import crash_in_round
+from gostore.lab import crash_in_round
 from gostore.lab.diagrams import outline
 from gostore.lab.labs import load_module
 
