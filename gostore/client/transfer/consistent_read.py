@@ -10,6 +10,7 @@ import hashlib
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
+from gostore.core.chunk_keys import digest_of
 from gostore.core.errors import Conflict
 
 
@@ -36,10 +37,10 @@ async def read_verified(
     pieces = []
     low = 0
     end = offset + size
-    for checksum, length in known["chunks"] or [(known["checksum"], known["size"])]:
+    for key, length in known["chunks"] or [(known["checksum"], known["size"])]:
         if low < end and low + length > offset:
             data = await read(low, length)
-            if hashlib.sha256(data).hexdigest() != checksum:
+            if hashlib.sha256(data).hexdigest() != digest_of(key):
                 raise _replaced(path)
             pieces.append(data[max(offset - low, 0) : end - low])
         low += length

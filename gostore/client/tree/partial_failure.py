@@ -40,7 +40,8 @@ class MultiStepCall:
         if not isinstance(error, GoStoreError) or (error.definite and not self.effects):
             return
         # The advice not to repeat a request would be wrong for the whole call.
-        cause = "its result was lost with a node" if retry_hints.IS_FINAL in error.details else error.message
+        is_lost = retry_hints.IS_FINAL in error.details and not error.definite
+        cause = "its result was lost with a node" if is_lost else error.message
         error.message = f"{self.what} may be incomplete, because one of its steps has failed: {cause}"
         error.args = (error.message,)
         error.definite = False

@@ -12,13 +12,14 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from gostore.cluster import GLOBAL_RING, NodeState, View, initial_shard_members
+from gostore.cluster import GLOBAL_RING, Member, NodeState, View, initial_shard_members
 from gostore.comm import Call
-from gostore.core.errors import GoStoreError, NotOwner, Unavailable
+from gostore.core.errors import GoStoreError, NotOwner, Unavailable, UnknownFunction
 from gostore.services.membership import state_machine
 from gostore.services.membership.decision_rules import (
     DeathReport,
     DepartureRequest,
+    FileReplicasRequest,
     Master,
     MembershipPlan,
     ReplicaCountRequest,
@@ -156,6 +157,28 @@ class MasterLoop:
                 "Add or start a node", name, len(view.online), replicas,
             )  # fmt: skip
         return epoch
+
+    async def open_gate(self, call: Call) -> int:
+        """Commit that files may have their own number of copies, like :meth:`decide`.
+
+        The live members are asked, because a master of the last release does not update the mark of a joining node.
+        """
+        self.require(call)
+        state = self._state
+        timeout_s = LAST_CALL_PERIODS * state.tunables.period_s
+        answers: dict[Member, bool] = {}
+
+        async def ask(member: Member) -> None:
+            try:
+                await state.endpoint.call(member.name, "cls", "format_version", timeout_s=timeout_s)
+                answers[member] = True
+            except UnknownFunction:
+                answers[member] = False
+            except GoStoreError as error:
+                state.env.log.info("%s has not named its format version: %s", member.name, error)
+
+        await asyncio.gather(*(ask(member) for member in state.committed.members.values() if member.live))
+        return await self.decide(call, FileReplicasRequest(answers))
 
     async def run(self) -> None:
         """Run a round of membership decisions each time this loop is woken, until the task is cancelled."""

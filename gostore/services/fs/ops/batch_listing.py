@@ -42,6 +42,7 @@ ANSWER_S: Final = 0.3
 """Seconds after which a batched listing replies with a partial result, so that several nodes share the work."""
 LOOKED_UP_AT_ONCE: Final = 16
 """Maximum number of concurrent path lookups for directories whose IDs a listing request did not supply."""
+_EXTRAS: Final = ("meta", "keep", "replicas", "encoding", "past")
 
 
 class PendingListing(NamedTuple):
@@ -72,7 +73,7 @@ def entry_of(name: str, value: Any) -> list[Any]:
     else:
         kind = "file"
     about = [kind, name, value.get("mode"), value.get("modified_ns", value.get("modified_far"))]
-    extras = [field for field in ("meta", "keep", "encoding", "past") if value.get(field) not in (None, [])]
+    extras = [field for field in _EXTRAS if value.get(field) not in (None, [])]
     if kind == "dir":
         return [*about, 0, 0, b"", extras]
     if kind == "file" and value["type"] != check_type(guess_type(name)):

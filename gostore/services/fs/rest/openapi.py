@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from gostore.core.chunk_keys import REPLICAS_MAX
 from gostore.services.fs.attributes import KEEP_MAX, MODE_MAX
 from gostore.services.fs.namespace.tree import LIST_LIMIT_MAX
 from gostore.services.fs.rest.query import OFFSET_MAX
@@ -13,6 +14,7 @@ _JSON: Final = {"application/json": {"schema": {"type": "object"}}}
 _BYTES: Final[dict[str, Any]] = {"*/*": {}}
 _FLAG: Final = {"type": "string", "enum": ["0", "1", "false", "true"]}
 _OFFSET: Final = {"type": "integer", "minimum": 0, "maximum": OFFSET_MAX}
+_REPLICAS: Final = {"type": "integer", "minimum": 1, "maximum": REPLICAS_MAX}
 
 _ERRORS: Final = {
     "400": "A parameter, the path or the body is wrong; `detail` says which and what is allowed",
@@ -62,7 +64,7 @@ _READ: Final[dict[str, Any]] = _answers(
     s308=("Redirect to the directory's path with a trailing slash, for an HTML listing", None),
 )  # fmt: skip
 _READ_PARAMETERS: Final = [
-    _part("data", "head", "versions", "place", "health", "ready", "metrics", "openapi"),
+    _part("data", "head", "versions", "place", "usage", "health", "ready", "metrics", "openapi"),
     _query("version", "the number of a retained previous version", _OFFSET),
     _query("start", "for a directory: the `next_start` of the previous page", {"type": "string"}),
     _query("limit", "for a directory: entries per page", {"type": "integer", "minimum": 1, "maximum": LIST_LIMIT_MAX}),
@@ -75,6 +77,7 @@ _WRITE: Final[dict[str, Any]] = {
         _query("type", "MIME type; guessed from the name by default", {"type": "string", "examples": ["text/plain"]}),
         _query("off", "write the body at this offset; `end` appends", {"anyOf": [_OFFSET, {"const": "end"}]}),
         _query("cut", "with `off`: truncate the file after the new bytes", _FLAG),
+        _query("replicas", "the number of copies of the content; by default the file keeps its number", _REPLICAS),
         _query("move", "source path to move to this path; send no body", {"type": "string"}),
         _query("copy", "source path to copy to this path; send no body", {"type": "string"}),
         _query("restore", "number of the previous version to restore; send no body", _OFFSET),
@@ -144,6 +147,7 @@ DOCUMENT: Final[dict[str, Any]] = {
                     "mode": {"type": ["integer", "null"], "minimum": 0, "maximum": MODE_MAX},
                     "meta": {"type": ["object", "null"], "additionalProperties": {"type": "string"}},
                     "keep": {"type": ["integer", "null"], "minimum": 0, "maximum": KEEP_MAX},
+                    "replicas": {**_REPLICAS, "type": ["integer", "null"]},
                 },
             },
             "Problem": {

@@ -25,7 +25,7 @@ from gostore.services.fs.rest.connection_limits import BoundedServer
 from gostore.services.fs.rest.listing import list_directory
 from gostore.services.fs.rest.problems import BEGUN, begin
 
-PARTS = ("data", "head", "versions", "place")
+PARTS = ("data", "head", "versions", "place", "usage")
 
 # Scripts in a stored file must not run with the rights of the user who opens it. Browsers run scripts in many types,
 # even text/xsl, so all types are sandboxed except those known to run nothing. PDF is exempt because browsers do not
@@ -49,6 +49,8 @@ class ReadHandler:
             header = await self._fs.find(path)
             if part == "place":
                 return web.json_response(await self._fs.locate(path))
+            if part == "usage":
+                return web.json_response({"path": header.path, "physical_bytes": await self._fs.physical_size(path)})
             if header.is_directory and part == "versions":
                 raise IsADirectory(f"{header.path} is a directory, which has no versions; list it")
             if header.is_directory:

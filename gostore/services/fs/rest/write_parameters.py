@@ -14,7 +14,7 @@ from gostore.core.errors import BadRequest
 
 _CONDITIONS: Final = ("if_match", "if_none_match")
 USED: Final = {
-    "write": ("part", "type", "off", "cut", "keep", "overwrite", "exist_ok", *_CONDITIONS),
+    "write": ("part", "type", "off", "cut", "keep", "replicas", "overwrite", "exist_ok", *_CONDITIONS),
     "part=head": ("part", *_CONDITIONS),
     "part=directory": ("part", "overwrite", "exist_ok", *_CONDITIONS),
     "part=flush": ("part",),
@@ -34,7 +34,7 @@ _IMPLIED: Final = {
 }  # fmt: skip
 """Values that ask for what a request does anyway."""
 
-_WITHOUT_EFFECT: Final = ("format", "local", "via", "timeout_s", "in_flight", "progress", "away")
+_WITHOUT_EFFECT: Final = ("format", "local", "via", "timeout_s", "in_flight", "progress", "away", "physical")
 """Parameters that concern how a request is served or answered, and never what it stores."""
 
 _REMEDIES: Final = {
@@ -46,7 +46,9 @@ _REMEDIES: Final = {
     "version": "restore a version with POST ?restore=N, or delete older ones with DELETE ?part=versions&keep=N",
     "keep": "set it as JSON with PUT ?part=head, or delete older versions with DELETE ?part=versions&keep=N",
     **dict.fromkeys(("size", "truncate"), "truncate with PUT ?off=SIZE&cut=1"),
-    **dict.fromkeys(("type", "mode", "meta", "modified_ns", "encoding"), "set it as JSON with PUT ?part=head"),
+    **dict.fromkeys(
+        ("type", "mode", "meta", "modified_ns", "encoding", "replicas"), "set it as JSON with PUT ?part=head"
+    ),
 }
 KNOWN: Final = frozenset({
     *_IMPLIED, *_REMEDIES, *(name for names in USED.values() for name in names), "start", "limit", "path", "paths",

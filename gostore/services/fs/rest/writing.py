@@ -15,6 +15,7 @@ from urllib.parse import quote
 
 from aiohttp import web
 
+from gostore.core.chunk_keys import REPLICAS_MAX
 from gostore.core.errors import AlreadyExists, BadRequest, GoStoreError, IsADirectory, NotFound
 from gostore.services.fs import path as paths
 from gostore.services.fs.attributes import ANY, KEEP_MAX, Attributes, Condition
@@ -135,6 +136,8 @@ class WriteHandler:
         attributes: dict[str, Any] = {}
         if "keep" in request.rel_url.query:
             attributes["keep"] = query.number(request, "keep", 0, 0, KEEP_MAX)
+        if "replicas" in request.rel_url.query:
+            attributes["replicas"] = query.number(request, "replicas", 0, 1, REPLICAS_MAX)
         existing = await self._known(path)
         if existing is None or not existing.is_directory:
             check(condition, path, existing)  # checked again at commit; failing early avoids the upload

@@ -160,7 +160,7 @@ def test_the_remote_functions_for_chunks_validate_their_arguments(kit: SimpleNam
     async def main() -> None:
         async with kit.Cluster(nodes=2) as cluster:
             call = cluster.nodes["n1"].endpoint.call
-            with pytest.raises(BadRequest, match="sha256"):
+            with pytest.raises(BadRequest, match="SHA-256"):
                 await call("n2", "chunks", "put", "../../etc/passwd", data=b"x")
             with pytest.raises(Corrupt):
                 await call("n2", "chunks", "put", KEY, data=b"x")
