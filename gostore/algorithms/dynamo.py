@@ -134,9 +134,10 @@ class Dynamo(QuorumRegister):
     Problem: A highly available key-value store. Any node accepts the paper's ``get()``, which returns ``[values,
     context]``, and ``put(value, context)``, which overwrites only those values; the context of a first write is None.
     Writes that have not seen each other become *siblings*. ``read()`` merges them with :meth:`reconcile`, and
-    ``write(value)`` uses the context of its client's last read at the same node or, without one, overwrites all. Each
-    request may begin with a key. By default, (n, r, w) is (3, 2, 2). With ``sloppy=True``, each timeout adds the next
-    node of the ring as a stand-in, which hands its versions to the owners when they are back.
+    ``write(value)`` uses the context of its client's last read at the same node. Without one, it overwrites all values
+    or, if a subclass has its own :meth:`reconcile`, becomes a sibling. Each request may begin with a key. By default,
+    (n, r, w) is (3, 2, 2). With ``sloppy=True``, each timeout adds the next node of the ring as a stand-in, which hands
+    its versions to the owners when they are back.
 
     Assumptions: A fixed set of nodes that crash and recover with their disks. Messages may be lost, duplicated,
     reordered and delayed.
@@ -282,6 +283,10 @@ class Dynamo(QuorumRegister):
         """Merge the values of siblings. This picks the last one written; a shopping cart would return their union."""
         return values[-1]
 
+    def _merges_values(self) -> bool:
+        """Return whether a subclass knows how to merge siblings, whereas :meth:`reconcile` drops all but one."""
+        return type(self).reconcile is not Dynamo.reconcile
+
     async def present_versions(self, key: str) -> list[Version]:
         """Return the versions that a write should rank above. A write never needs more than ``w`` replicas."""
         replies = None
@@ -296,6 +301,8 @@ class Dynamo(QuorumRegister):
     async def write(self, key: str, value: Any, write_id: Hashable) -> None:
         client = write_id[0] if isinstance(write_id, tuple) else None
         context = self.sessions.get((client, key))
+        if context is None and self._merges_values():
+            context = Version({}, None)  # the client may have read at another node, so the write becomes a sibling
         present = await self.present_versions(key)
         if context is None:
             version = Version(self.next_clock(present), value)
@@ -313,7 +320,7 @@ class Dynamo(QuorumRegister):
                 [Version(context["clock"], None, tuple(sorted(map(tuple, context["gaps"]))), context["rank"])]
             )
         version = self.successor_of(key, seen, value)
-        if type(self).reconcile is Dynamo.reconcile:  # it would drop values, whereas a subclass knows how to merge them
+        if not self._merges_values():
             version = PutVersion(version.clock, version.value, version.gaps, version.rank)
         await self.replicate(key, version, [seen])
 
@@ -393,7 +400,7 @@ class Dynamo(QuorumRegister):
             return versions
         self.me.explain("reconciles {} siblings, which are too many or too large to keep apart", len(written))
         version = merged(written, self.reconcile([version.value for version in written]))
-        if type(self).reconcile is not Dynamo.reconcile and version.value is written[-1].value:
+        if self._merges_values() and version.value is written[-1].value:
             self.me.notify(
                 f"{type(self).__name__}.reconcile has kept only the last of a key's siblings. An override also gets "
                 "the values of put, which Dynamo keeps apart; return a merged value, or remove the override."

@@ -5,7 +5,7 @@ the correction, and the release that repeats the run. Add a row whenever a chang
 timers, random draws or saved values for the same inputs.
 
 The *revision* in a token is the number of the last row that concerned its classes, so rows are only ever appended.
-The next row has the release ``0.3.0.post4014+ga0b60debe``.
+The next row has the release ``0.3.0.post4173+g0ea3ea4da``.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ class Correction(NamedTuple):
 FIRST_LIBRARY_RELEASE: Final = "0.3.0.post2572+g7f63e5d95"
 SECOND_LIBRARY_RELEASE: Final = "0.3.0.post3022+g7bdb763b7"
 THIRD_LIBRARY_RELEASE: Final = "0.3.0.post3265+g86cd62d8c"
+FOURTH_LIBRARY_RELEASE: Final = "0.3.0.post4173+g0ea3ea4da"
 
 CORRECTIONS: Final[list[Correction]] = [
     Correction("heartbeat_detector", FIRST_LIBRARY_RELEASE, "HeartbeatDetector now suspects a node that was removed"),
@@ -69,4 +70,5 @@ CORRECTIONS: Final[list[Correction]] = [
     Correction("shards", SECOND_LIBRARY_RELEASE, "Shards now has sessions, and trusts no single Byzantine replica"),
     Correction("kademlia", THIRD_LIBRARY_RELEASE, "a subclass of Kademlia now fills its buckets and joins like it"),
     Correction("dynamo", THIRD_LIBRARY_RELEASE, "a put of Dynamo no longer counts toward the 16 siblings of write"),
+    Correction("dynamo", FOURTH_LIBRARY_RELEASE, "with an own reconcile, a write without a context is now a sibling"),
 ]

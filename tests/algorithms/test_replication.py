@@ -229,6 +229,22 @@ def test_an_invalid_parameter_is_refused(name, parameters, message):
     assert message in str(raised.value)
 
 
+def test_a_write_at_a_node_without_the_clients_context_loses_no_item_of_a_merged_value():
+    class Basket(gs.algorithms.Dynamo):
+        def reconcile(self, values):
+            return sorted(set().union(*values))
+
+    with gs.simulate(Basket, 3, seed=1) as cluster:
+        cluster.ask_sync("n1", "write", ["bread"], client="ann")
+        of_ann = cluster.ask_sync("n1", "read", client="ann")
+        of_bob = cluster.ask_sync("n3", "read", client="bob")
+        cluster.ask_sync("n3", "write", [*of_bob, "tea"], client="bob")
+        cluster.ask_sync("n2", "write", [*of_ann, "milk"], client="ann")
+        assert cluster.ask_sync("n1", "read", client="ann") == ["bread", "milk", "tea"]
+        cluster.ask_sync("n1", "write", ["tea"], client="ann")
+        assert cluster.ask_sync("n3", "read") == ["tea"]
+
+
 def test_dynamo_keeps_concurrent_writes_as_siblings():
     class Cart(gs.algorithms.Dynamo):
         def reconcile(self, values):
