@@ -34,6 +34,23 @@ class LinkRule(Mapping[tuple[str, str], LinkFault]):
         self._groups = dict.fromkeys(self.nodes, self._unnamed) | dict(self._groups)
         self._unnamed = self._groups.get(neighbour, self._unnamed)
 
+    def exclude(self, other: LinkRule) -> bool:
+        """Stop covering the links that ``other`` covers, and return whether any are left. Neither is a partition."""
+        # A new group holds the nodes that share their group in both rules. OTHERS stands for the nodes of neither.
+        numbers = {(OTHERS, OTHERS): OTHERS}
+        groups = {}
+        for node in {**self._groups, **other._groups}:
+            pair = self._groups.get(node, OTHERS), other._groups.get(node, OTHERS)
+            groups[node] = numbers.setdefault(pair, len(numbers))
+        covered = {
+            (numbers[source], numbers[target])
+            for source, target in product(numbers, repeat=2)
+            if self._joins(source[0], target[0]) and not other._joins(source[1], target[1])
+        }
+        self._groups = groups
+        self._joins = lambda source, target: (source, target) in covered
+        return len(self) > 0
+
     def group_of(self, node: str) -> int | None:
         """Return the group of a node, or None if the rule does not apply to it."""
         return self._groups.get(node, self._unnamed) if node in self.nodes else None

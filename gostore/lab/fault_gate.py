@@ -50,7 +50,7 @@ class FaultGate:
     def _excess(self, kind: str, arguments: Mapping[str, Any]) -> str:
         amounts = [value for value in arguments.values() if type(value) in (int, float)]
         if amounts and not any(amounts) and kind in self._is_allowed:
-            return ""  # a probability or a delay of 0 has no effect
+            return ""  # a probability or a delay of 0 only ends faults
         if not self._is_allowed.get(kind):
             return f"the fault {kind!r}"
         if kind in (*CRASHES, "restart") and len(self._down | {arguments["node"]}) > self._model.max_down:

@@ -184,13 +184,29 @@ def test_real_nodes_get_the_launchers_timeout_and_their_events_its_clock() -> No
 
 
 @pytest.mark.parametrize("kind", ["loss", "delay", "duplicate", "reorder"])
-def test_a_zero_warns_only_on_top_of_an_active_fault(kind: str) -> None:
-    with gs.simulate(2, **SMALL) as cluster, warnings.catch_warnings(action="error"):
+def test_a_zero_ends_its_kind_of_fault_on_its_links(kind: str) -> None:
+    with gs.simulate(3, **SMALL) as cluster:
         inject = getattr(cluster.faults, f"{kind}_sync")
+        inject(0.1)
+        inject(0, source="n1")
+        inject(0, source="n2", target="n3")
+        assert list(cluster.faults.links()) == [("n2", "n1"), ("n3", "n1"), ("n3", "n2")]
+        other = cluster.faults.isolate_sync("n3")
         inject(0)
-        fault = inject(0.1, source="n1")
-        inject(0, source="n2")
-        with pytest.warns(RuntimeWarning, match=r"heal\(fault\)"):
-            inject(0)
+        assert cluster.faults.active == (other,)
+
+
+def test_a_zero_on_some_links_changes_the_simulated_network() -> None:
+    with gs.simulate(gs.algorithms.ABD, 3) as cluster:
+
+        def write_s(node: str) -> float:
+            began_s = cluster.time_s
+            cluster.ask_sync(node, "write", "x", 1)
+            return cluster.time_s - began_s
+
+        fault = cluster.faults.delay_sync(0.02)
+        assert write_s("n1") > 0.04
+        cluster.faults.delay_sync(0, source=["n1", "n2"], target=["n1", "n2"])
+        assert write_s("n1") < 0.02 < write_s("n3")
         cluster.faults.heal_sync(fault)
-        inject(0)
+        assert write_s("n3") < 0.02

@@ -156,11 +156,9 @@ class Links:
 
     def set_rules(self, rules: Iterable[LinkRule]) -> None:
         """Apply these injected faults from now on, in place of the earlier ones."""
-        rules = list(rules)
-        if list(map(id, rules)) != list(map(id, self.rules)):
-            self.rules[:] = rules  # the nodes of a protocol hold this list
-            self._groups.clear()
-            self._faulty.clear()
+        self.rules[:] = rules  # the nodes of a protocol hold this list
+        self._groups.clear()
+        self._faulty.clear()
         self.is_uniform = not (self.rules or self.special or self.edges)
 
     def set_edge(self, source: str, target: str, link: Link | None) -> None:
