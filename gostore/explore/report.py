@@ -77,7 +77,7 @@ def build_result(
     checked = report.checked()
     if broken:  # The search has shown which layers the nodes create.
         checked = replace(checked, bounds={**checked.bounds, OVERRIDDEN: broken})
-    caveats = [_describe_ignored_attributes(spec), describe_broken(broken)]
+    caveats = [describe_broken(broken)]
     summary = " ".join(filter(None, [report.summary(reason, remedies), *caveats]))
     is_complete = bool(searches) and all(part.covered is not None for part in searches)
     tried = None if violation or config is None else Tried.by(config, is_complete=is_complete)
@@ -327,14 +327,6 @@ def bounds_of(spec: Specification, budget: Budget) -> dict[str, Any]:
     if spec.prune is not None:
         bounds["prune"] = name_of(spec.prune)
     return bounds | spec.assumptions
-
-
-def _describe_ignored_attributes(spec: Specification) -> str:
-    """Return a caveat if the graph has attributes of a network, which the search ignores; otherwise ""."""
-    topology = topology_in(spec.names)
-    if topology is None or not (ignored := topology.network_attributes()):
-        return ""
-    return f"(The search does not honour the graph's {', '.join(ignored)}: channels= alone describes the network.)"
 
 
 def _requests_in(spec: Specification) -> int:

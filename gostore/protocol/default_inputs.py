@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from gostore.protocol.graph_attributes import ReceivedAttributes
 from gostore.protocol.object_attributes import PROBLEM_ATTRIBUTE
 
 if TYPE_CHECKING:
     from gostore.protocol.me import Me
 
 
-class _WithDefaults(dict[str, Any]):
+class _WithDefaults(ReceivedAttributes):
     """A node's attributes. Only indexing finds the ``defaults``, so that ``get`` keeps the class's own default."""
 
     defaults: dict[str, Any]

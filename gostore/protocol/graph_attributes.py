@@ -1,36 +1,75 @@
 """The attributes of a graph's nodes and edges: how they are copied, compared, and serialized for ``me.data``.
 
 An attribute reaches its node as a message would. One that cannot be sent stays in the topology, where the simulator and
-``cluster.graph()`` read it, and the user is warned that the node lacks it.
+``cluster.graph()`` read it. The node gets a mark in its place, so that reading it raises an error.
 """
 
 from __future__ import annotations
 
 import contextlib
 import copy
-import warnings
-from collections.abc import Iterable, Mapping
-from typing import Any, Final, NamedTuple
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
 
-from gostore.core.user_arguments import from_numpy_scalar
+from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.protocol.neighbourhood import NO_ATTRIBUTES
+from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.value_walk import ATOMS
-from gostore.protocol.values import pack
+from gostore.protocol.values import pack, unpack
 
 EDGE_ATTRIBUTES: Final = ("latency_s", "loss", "bandwidth")
-NODE_ATTRIBUTES: Final = ("region", "bandwidth")
-"""The attributes that describe the network, and that only the simulator can honour."""
+"""The attributes of an edge that describe the network."""
+
+_SCALED: Final = {
+    "latency_s": {"delay_s": 1, "latency_ms": 1e-3, "delay_ms": 1e-3, "latency_us": 1e-6, "delay_us": 1e-6},
+    "loss": {"loss_percent": 0.01},
+    "bandwidth": {"bandwidth_kbps": 125, "bandwidth_mbps": 125e3, "bandwidth_gbps": 125e6},
+}
+"""For each of these, the other names that state their unit, with the factor that converts it."""
 
 Attributes = Mapping[Any, Any]
 
 _EMPTY: Final[Attributes] = {}
 
 
-class _Selection(NamedTuple):
-    """The serialized attributes that reach a node, and for each other key the reason why it does not."""
+_UNSENT: Final = "\0unsent "
+"""On the wire, this text and the name of a type stand for a value that cannot be sent."""
+_UNSENT_BYTES: Final = _UNSENT.encode()
 
-    packed: bytes
-    left_out: dict[Any, str]
+
+@dataclass(frozen=True)
+class UnsentAttribute:
+    """What a copy of a node's attributes has in place of a value that cannot be sent."""
+
+    type_name: str
+
+
+class ReceivedAttributes(dict[str, Any]):
+    """The attributes of a node or an edge, as a node reads them. Looking up an unsent one raises ``TypeError``."""
+
+    def __getitem__(self, key: str) -> Any:
+        value = super().__getitem__(key)
+        if isinstance(value, UnsentAttribute):
+            raise TypeError(
+                f"the graph's attribute {key!r} is a {value.type_name} that cannot be sent to a node, because of its "
+                "type or its size; convert it in the graph, for example to a float, a string or a list"
+            )
+        return value
+
+    def get(self, key: str, default: Any = None) -> Any:
+        """Return the value of an attribute, or ``default`` if the graph has no such attribute."""
+        return self[key] if key in self else default  # noqa: SIM401 - this is get
+
+
+def link_setting(attributes: Attributes, setting: str) -> tuple[str, Any] | None:
+    """Return the key that gives an edge one of the :data:`EDGE_ATTRIBUTES`, and its value in that setting's unit."""
+    if attributes.get(setting) is not None:
+        return setting, attributes[setting]
+    for key, factor in _SCALED[setting].items():
+        if is_number(value := from_numpy_scalar(attributes.get(key))):
+            return key, value * factor
+    return None
 
 
 def copy_attributes(attributes: Attributes, defaults: Attributes = _EMPTY) -> Attributes:
@@ -60,41 +99,25 @@ def is_sendable(value: object) -> bool:
 
 
 def pack_sendable(attributes: Attributes) -> bytes:
-    """Serialize the attributes that can be sent. :func:`warn_of_unsendable` reports the others."""
-    return _select(attributes).packed if attributes else NO_ATTRIBUTES
+    """Serialize attributes, with a mark in place of each value that cannot be sent."""
+    with contextlib.suppress(TypeError, ValueError):  # the values are then tried one by one
+        return pack(attributes) if attributes else NO_ATTRIBUTES
+    kept = {key: _UNSENT + type(value).__name__ for key, value in attributes.items() if is_sendable(key)}
+    for key in kept:
+        if is_sendable({**kept, key: attributes[key]}):  # the limit on the size applies to the sum of the values
+            kept[key] = attributes[key]
+    return pack(kept)
 
 
-def warn_of_unsendable(attributes: Iterable[Attributes]) -> None:
-    """Warn of the attributes that the nodes cannot read, unless they are meant for the simulator."""
-    reasons: dict[Any, str] = {}
-    # Each key is reported once, however many nodes or edges have that attribute.
-    for data in filter(None, attributes):
-        left_out = _select(data).left_out
-        reasons |= {key: reason for key, reason in left_out.items() if key not in EDGE_ATTRIBUTES}
-    if reasons:
-        warnings.warn(
-            f"me.data and me.edge() leave out the values of {', '.join(map(repr, reasons))} that cannot be sent to a "
-            f"node ({next(iter(reasons.values()))}); convert them if the protocol reads them",
-            RuntimeWarning,
-            stacklevel=2,
-        )
-
-
-def _select(attributes: Attributes) -> _Selection:
-    """Serialize all attributes at once or, if that fails, as many as can be sent together."""
-    try:
-        return _Selection(pack(attributes), {})
-    except (TypeError, ValueError):
-        pass
-    kept: dict[Any, Any] = {}
-    left_out: dict[Any, str] = {}
+def unpack_received(packed: bytes, classes: ClassTable) -> dict[str, Any]:
+    """Return the result of :func:`pack_sendable` as a node reads it."""
+    attributes: dict[str, Any] = unpack(packed, classes)
+    if _UNSENT_BYTES not in packed:
+        return attributes
     for key, value in attributes.items():
-        try:
-            pack({**kept, key: value})  # together with the others, because the limit on the size applies to their sum
-            kept[key] = value
-        except (TypeError, ValueError) as error:
-            left_out[key] = str(error)
-    return _Selection(pack(kept), left_out)
+        if isinstance(value, str) and value.startswith(_UNSENT):
+            attributes[key] = UnsentAttribute(value.removeprefix(_UNSENT))
+    return ReceivedAttributes(attributes)
 
 
 def are_equal(one: Attributes, other: Attributes) -> bool:

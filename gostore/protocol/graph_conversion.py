@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
-from gostore.protocol.graph_attributes import copy_attributes, is_sendable, warn_of_unsendable
+from gostore.protocol.graph_attributes import copy_attributes, is_sendable
 from gostore.protocol.roles import NODES_MAX, Role, role_of, roles_in
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 
@@ -56,7 +56,6 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
     edge_default = _defaults_of(graph, "edge")
     nodes = [(name, label, copy_attributes(graph.nodes[label], node_default)) for label, name in names.items()]
     edges = [(names[source], names[target], copy_attributes(data, edge_default)) for source, target, data in links]
-    warn_of_unsendable(data for _, _, data in (*nodes, *edges))
     return Topology.build(nodes, edges, is_directed=graph.is_directed(), attributes=graph.graph)
 
 

@@ -29,6 +29,7 @@ from gostore.protocol.durable_state import (
 )
 from gostore.protocol.fixed_membership import is_reconfigurable
 from gostore.protocol.futures import Future
+from gostore.protocol.graph_attributes import unpack_received
 from gostore.protocol.hashed_nodes import in_hash_order
 from gostore.protocol.layer_messages import LayerAddress, path_of
 from gostore.protocol.message_labels import LABEL_CHARACTERS, label_of
@@ -164,7 +165,7 @@ class Me(Handle):
         If the class solves consensus or averaging, indexing finds the problem's default for a missing input.
         """
         graph = on_graph(self._core.given_peers)
-        return with_default_inputs({} if graph is None else unpack(graph.data, self._core.classes), self)
+        return with_default_inputs({} if graph is None else unpack_received(graph.data, self._core.classes), self)
 
     def edge(self, peer: Hashable) -> dict[str, Any]:
         """Return a copy of the attributes of the edge to ``peer`` or, if there is none, of the edge from it.
@@ -181,7 +182,7 @@ class Me(Handle):
         peer = self._core.name_of(peer)
         # The table lists only the edges that have attributes.
         if graph is not None and peer in graph.edges:
-            return dict(unpack(graph.edges[peer], self._core.classes))
+            return unpack_received(graph.edges[peer], self._core.classes)
         if peer not in self._core.peers and (graph is None or peer not in graph.predecessors):
             raise ValueError(f"me.edge({peer!r}): {self._core.why_unreachable(peer)}")
         return {}

@@ -14,7 +14,7 @@ from itertools import filterfalse
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from gostore.protocol.by_node import ByNode
-from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES, NODE_ATTRIBUTES, Attributes, are_equal, pack_sendable
+from gostore.protocol.graph_attributes import Attributes, are_equal, link_setting, pack_sendable
 from gostore.protocol.growing_map import extended
 from gostore.protocol.neighbourhood import Neighbourhood
 from gostore.protocol.rounds import SYNCHRONOUS
@@ -187,11 +187,9 @@ class Topology(tuple[str, ...]):
         """Return the pairs of sender and receiver that a link from ``source`` to ``target`` connects."""
         return [(source, target)] if self.is_directed else [(source, target), (target, source)]
 
-    def network_attributes(self) -> list[str]:
-        """Return those of :data:`EDGE_ATTRIBUTES` and :data:`NODE_ATTRIBUTES` that this graph has."""
-        of_edges = [key for key in EDGE_ATTRIBUTES if any(key in data for _, _, data in self.edges())]
-        of_nodes = [key for key in NODE_ATTRIBUTES if any(key in data for data in self.data.values())]
-        return list(dict.fromkeys(of_edges + of_nodes))
+    def link_settings(self, setting: str) -> list[tuple[str, Any]]:
+        """Return the key and the value of a setting such as ``latency_s`` for each edge that has it."""
+        return [found for _, _, data in self.edges() if data and (found := link_setting(data, setting))]
 
     def neighbourhood(self, name: str, *, is_synchronous: bool = False) -> Neighbourhood:
         """Return what the node ``name`` knows of the graph. Its neighbours are in the order of the nodes."""
@@ -320,7 +318,7 @@ class Topology(tuple[str, ...]):
     # serialization
 
     def to_wire(self) -> dict[str, Any]:
-        """Return the topology as plain values, without the attributes that cannot be serialized."""
+        """Return the topology as plain values, with a mark for each attribute that cannot be serialized."""
         return {
             "directed": self.is_directed,
             "nodes": [[name, pack(self.labels[name]), pack_sendable(self.data[name])] for name in self],

@@ -21,7 +21,6 @@ import enum
 import functools
 import sys
 import types
-import warnings
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
@@ -420,7 +419,7 @@ def _enum_encoder(code: int, name: str, cls: type) -> Encoder:
 def _tuple_encoder(name: str, cls: type) -> Encoder:
     """Return the encoder of a named tuple, which travels as its header and its items."""
     header = " ".join((name, *declared_fields(cls).values()))
-    if not cls.__dictoffset__:  # a tuple cannot have slots either, so there is no attribute to warn of
+    if not cls.__dictoffset__:  # a tuple cannot have slots either, so there is no attribute to lose
         return lambda value: (NAMED_TUPLE, [header, *value])
     return lambda value: (NAMED_TUPLE, [header, *without_attributes(value, tuple)])
 
@@ -451,15 +450,15 @@ def _dataclass_encoder(name: str, cls: type) -> Encoder:
 
 
 def without_attributes(value: Any, base: type) -> Any:
-    """Return an instance of a subclass of ``base``, with a warning if it has attributes, which are not sent."""
+    """Return an instance of a subclass of ``base``. Raises :class:`UnsupportedValue` if it would lose an attribute."""
     cls = type(value)
     if cls is base or isinstance(value, enum.Enum | StandIn) or is_standard(cls.__module__):
         return value
     # A dictionary may serve as its own __dict__, which makes its items readable as attributes.
     if getattr(value, "__dict__", None) is not value and (attributes := _attributes_of(value)):
-        warnings.warn(
-            f"a value of type {cls.__name__} arrives without its attribute {next(iter(attributes))!r}: {_remedy(base)}",
-            stacklevel=1,
+        raise UnsupportedValue(
+            f"a value of type {cls.__name__} cannot be sent, because it would arrive without its attribute "
+            f"{next(iter(attributes))!r}: {_remedy(base)}"
         )
     return value
 

@@ -386,7 +386,7 @@ def _expand_collection(value: Any) -> Opened | None:
         return None
     _, parts = opened
     if isinstance(value, dict):
-        without_attributes(value, dict)  # only warns
+        without_attributes(value, dict)
         return _serialized_map, parts
     without_attributes(value, list)
     return _serialized_list, parts

@@ -20,7 +20,7 @@ from gostore.core.sync_wrappers import sync_twin
 from gostore.core.tab_completion import hidden_members
 from gostore.core.usage_hints import suggests_keywords
 from gostore.core.user_arguments import is_exact_int
-from gostore.protocol.graph_attributes import Attributes, copy_attributes, warn_of_unsendable
+from gostore.protocol.graph_attributes import Attributes, copy_attributes
 from gostore.protocol.graph_change import Ends, GraphChange, GraphNode, change_of_link, difference
 from gostore.protocol.graph_conversion import names_for, plain_label
 from gostore.protocol.layer_views import HiddenLayers, Hide
@@ -265,7 +265,6 @@ class GraphCluster(UserCodeCluster):
             BadRequest: The link is invalid.
         """
         copied = copy_attributes(attributes)
-        warn_of_unsendable([copied])
         if copied:
             await self._change_link("add_link", source, target, attributes=copied)
         else:
@@ -292,7 +291,6 @@ class GraphCluster(UserCodeCluster):
             name, node = self._joining_node(name, label, copy_attributes(attributes), settings)
             # The user may give each neighbour by its label, but a link is a pair of names.
             links = {(name, self.nodes[peer].name): data for peer, data in _links_in(given_links).items()}
-            warn_of_unsendable([node.attributes, *links.values()])
             await self._join_with(name, node, links, settings)
         return name
 

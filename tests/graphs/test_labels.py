@@ -1,5 +1,7 @@
 """A label names its node wherever a name does, and the network uses or reports what a graph says about it."""
 
+from decimal import Decimal
+
 import networkx as nx
 import numpy as np
 import pandas as pd
@@ -111,18 +113,71 @@ class Weighted:
         self.cost = self.me.edge(self.me.peers[0])["delay"]
 
 
-@pytest.mark.parametrize("key", ["latency", "delay", "latency_ms", "LinkDelay", "RTT", "loss_rate", "bandwidth_mbps"])
-def test_an_attribute_that_resembles_a_setting_is_reported(key):
-    with pytest.warns(RuntimeWarning, match=f"'{key}' has no effect"):
-        gs.simulate(Hello, nx.Graph([(0, 1, {key: 0.05})]))
+class Reporter:
+    async def on_request(self, request):
+        began_s = self.me.now()
+        await self.me.call(self.me.peers[0], "ping")
+        return {"latency": self.me.now() - began_s}
+
+    def on_call(self, sender, message):
+        return None
 
 
-def test_such_an_attribute_of_a_new_link_is_reported_too():
-    with gs.simulate(Hello, nx.empty_graph(2)) as cluster, pytest.warns(RuntimeWarning, match="'latency' has no"):
-        cluster.add_link_sync(0, 1, latency=0.05)
+@pytest.mark.parametrize("key", ["latency", "delay", "rtt_ms", "LinkDelay", "RTT", "loss_rate", "bandwidth_MBps"])
+def test_an_attribute_that_resembles_a_setting_is_refused(key):
+    with pytest.raises(gs.ConfigError, match=f"'{key}' would have no effect"):
+        gs.simulate(Reporter, nx.Graph([(0, 1, {key: 0.05})]))
 
 
-def test_an_attribute_with_a_use_is_not_reported():
+@pytest.mark.parametrize("attributes", [{"latency_ms": 50}, {"delay_s": 0.05}, {"delay_us": 50_000}])
+def test_a_latency_whose_name_has_a_unit_is_used(attributes):
+    with gs.simulate(Reporter, nx.Graph([(0, 1, attributes)])) as cluster:
+        assert cluster.ask_sync(0, "ping")["latency"] == pytest.approx(0.1, abs=0.001)
+
+
+def test_a_loss_and_a_bandwidth_whose_names_have_a_unit_are_used():
+    with gs.simulate(Hello, nx.Graph([(0, 1, {"loss_percent": 5, "bandwidth_mbps": 8})])) as cluster:
+        link = cluster.sim.net.links.edges["n0", "n1"]
+    assert (link.loss, link.bandwidth) == (0.05, 1e6)
+
+
+def test_a_search_refuses_an_edge_that_it_does_not_cover():
+    with pytest.raises(gs.ConfigError, match="loses no message"):
+        gs.explore(Hello, nx.Graph([(0, 1, {"loss": 0.1})]), channels="synchronous")
+    with pytest.raises(gs.ConfigError, match=r"latency_ms is 2 s"):
+        gs.explore(Hello, nx.Graph([(0, 1, {"latency_ms": 2000})]), max_delay_s=1)
+
+
+def test_such_an_attribute_of_a_new_link_is_refused_too():
+    with gs.simulate(Hello, nx.empty_graph(2)) as cluster:
+        with pytest.raises(gs.ConfigError, match="'latency' would have no"):
+            cluster.add_link_sync(0, 1, latency=0.05)
+        assert not cluster.graph().edges
+
+
+@pytest.mark.parametrize("protocol", [Weighted, gs.role(gs.algorithms.BellmanFord, weight="delay")])
+@pytest.mark.parametrize("value", [Decimal("2.5"), object(), "x" * (2 << 20)], ids=["decimal", "object", "large"])
+def test_reading_an_attribute_that_cannot_be_sent_raises(protocol, value):
+    with pytest.raises(gs.GoStoreError, match=r"attribute 'delay' is a \w+ that cannot be sent"):
+        gs.simulate(protocol, nx.Graph([(0, 1, {"delay": value})])).start_sync()
+
+
+class Copier:
+    def on_start(self):
+        self.attributes = dict(self.me.data)
+        self.size = self.me.data.get("size", 0)
+
+
+def test_an_attribute_that_cannot_be_sent_harms_no_class_that_does_not_read_it():
+    graph = nx.Graph()
+    graph.add_node(0, size=3, shape=object())
+    with gs.simulate(Copier, graph) as cluster:
+        node = cluster.instances()[0]
+    assert (node.size, repr(node.attributes["shape"])) == (3, "UnsentAttribute(type_name='object')")
+    assert gs.explore(Copier, graph, always=lambda nodes: nodes[0].size == 3).outcome != "violated"
+
+
+def test_an_attribute_with_a_use_is_accepted():
     graph = nx.Graph([(0, 1, {"delay": 0.05, "weight": 2})])
     with gs.simulate(Weighted, graph) as cluster:
         assert cluster.instances()[0].cost == 0.05

@@ -134,9 +134,7 @@ def test_a_search_continues_after_a_link_failure():
             gs.explore(spec, nx.cycle_graph(3), start=cluster)
         cluster.wait_settled_sync()
         assert gs.play(cluster.recording_sync(), spec).game.now.wrong
-    result = gs.explore(spec)
-    assert result.outcome == "holds"
-    assert "latency_s" in result.summary
+    assert gs.explore(spec).outcome == "holds"
 
 
 @pytest.mark.slow_except("FloodSet")

@@ -25,10 +25,7 @@ def test_echo_sends_two_messages_on_each_edge(graph):
 @pytest.mark.parametrize("channels", ["fifo", "synchronous"])
 def test_routing_tables_follow_link_changes(channels):
     graph = nx.cycle_graph(["New York", "Zürich", 3, "lock"])
-    graph.edges[3, "lock"]["latency_s"] = 0.5
-    with pytest.warns(RuntimeWarning, match="latency_s"):
-        cluster = gs.launch(Routing, graph, channels=channels)
-    with cluster:
+    with gs.launch(Routing, graph, channels=channels) as cluster:
         for change, apply in (("fail", graph.remove_edge), ("restore", graph.add_edge)):
             getattr(cluster, f"{change}_link_sync")("New York", "Zürich")
             apply("New York", "Zürich")
@@ -75,3 +72,36 @@ def test_calls_saves_and_timers_work_in_rounds(start):
         cluster.wait_settled_sync()
         assert dict(cluster.graph().nodes(data="labels")) == {0: [0, 1], 1: [0, 1, 2], 2: [1, 2]}
         assert cluster.rounds == 2
+
+
+class Timed:
+    async def on_request(self, request):
+        began_s = self.me.now()
+        await self.me.call(self.me.peers[0], "ping", timeout_s=60)
+        return self.me.now() - began_s
+
+    def on_call(self, sender, message):
+        return None
+
+
+def test_real_processes_delay_the_messages_of_an_edge_with_a_latency():
+    with gs.launch(Timed, nx.Graph([(0, 1, {"latency_ms": 100})]), channels="fifo") as cluster:
+        assert cluster.ask_sync(0, "ping") >= 0.19
+        with pytest.raises(gs.ConfigError, match="'loss'"):
+            cluster.add_link_sync(0, 1, loss=0.5)
+        cluster.add_link_sync(0, 1, latency_s=0.2)
+        assert cluster.ask_sync(1, "ping") >= 0.39
+
+
+@pytest.mark.parametrize(
+    ("attributes", "channels"),
+    [
+        ({"loss": 0.1}, "lossy"),
+        ({"bandwidth_mbps": 1}, "fifo"),
+        ({"delay": 5}, "fifo"),
+        ({"latency_s": 1}, "synchronous"),
+    ],
+)
+def test_real_processes_refuse_an_attribute_that_they_cannot_follow(attributes, channels):
+    with pytest.raises(gs.ConfigError, match=next(iter(attributes))):
+        gs.launch(Timed, nx.Graph([(0, 1, attributes)]), channels=channels)

@@ -78,7 +78,7 @@ def test_a_round_includes_the_messages_that_wait_for_a_save():
 
 
 def test_rounds_need_synchronous_channels():
-    with pytest.warns(RuntimeWarning, match="synchronous"):
+    with pytest.raises(PolicyError, match="on_round is never called"):
         gs.simulate(Silent, 2)
     with pytest.raises(PolicyError, match="synchronous"):
         gs.simulate(Saving, 2).start_sync()

@@ -271,9 +271,7 @@ def test_a_refused_change_keeps_the_function_and_leaves_no_settings():
 
 
 def test_a_missing_value_of_pandas_can_be_replaced():
-    with pytest.warns(RuntimeWarning, match="leave out"):
-        cluster = gs.simulate(Observer, nx.Graph([(0, 1, {"weight": pd.NA})]))
-    with cluster:
+    with gs.simulate(Observer, nx.Graph([(0, 1, {"weight": pd.NA})])) as cluster:
         cluster.set_graph_sync(nx.Graph([(0, 1, {"weight": 2})]))
         assert cluster.ask_sync(0, "view")[1] == {1: {"weight": 2}}
 

@@ -156,15 +156,13 @@ def test_an_unusable_graph_is_refused_with_a_remedy(arguments, remedy):
 
 
 @pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
-def test_invalid_link_changes_and_attributes_are_refused():
+def test_invalid_link_changes_are_refused():
     with gs.simulate(Echo, nx.MultiGraph(nx.path_graph(3))) as cluster:
         for change, ends in (("fail", (0, 2)), ("restore", (0, 1)), ("add", (0, 0)), ("add", (0, 9))):
             with pytest.raises(BadRequest):
                 getattr(cluster, f"{change}_link_sync")(*ends)
         with pytest.raises(BadRequest, match="parent"):
             cluster.graph(edges="parnet")
-        with pytest.warns(RuntimeWarning, match="'shape'"):
-            cluster.add_link_sync(0, 2, shape=object())
     with gs.simulate(Echo, 3) as cluster, pytest.raises(NotSupported):
         cluster.fail_link_sync("n1", "n2")
 

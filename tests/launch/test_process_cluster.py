@@ -302,7 +302,7 @@ def test_a_new_node_that_does_not_start_is_forgotten(little: Little, tmp_path: P
         with pytest.raises(ConfigError, match="n3: services = 'typo:Counter': No module named 'typo'"):
             cluster.add_node_sync(services=["typo:Counter"])
         assert list(cluster.nodes) == ["n1", "n2"]
-        with pytest.raises(ConfigError, match="db.shards = 4: this cluster was created with 16, which cannot change"):
+        with pytest.raises(ConfigError, match=r"db\.shards differs from the cluster's"):
             cluster.add_node_sync(db={"shards": 4})
         assert cluster.add_node_sync().name == "n3"
         with pytest.raises(ConfigError, match="No module named 'typo'"):

@@ -33,8 +33,8 @@ class SwapsArguments:
 
 
 @pytest.mark.parametrize("protocol", [Indented, IndentedInLoop])
-def test_a_callback_inside_another_method_causes_a_warning(protocol):
-    with pytest.warns(RuntimeWarning, match="on_message is never called, because it is inside on_start"):
+def test_a_callback_inside_another_method_is_refused(protocol):
+    with pytest.raises(gs.PolicyError, match="on_message is never called, because it is inside on_start"):
         gs.simulate(protocol, 2).stop_sync()
 
 

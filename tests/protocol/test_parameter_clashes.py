@@ -31,26 +31,20 @@ class Narrow(Seeded):
 @pytest.mark.parametrize(
     "protocol", [Raft, Raft.example(), {"server": gs.role(Raft, 3)}], ids=["class", "spec", "roles"]
 )
-def test_an_option_with_the_name_of_a_parameter_warns(protocol, timeout_s):
-    with pytest.warns(RuntimeWarning, match=r"gs\.role\(Raft, timeout_s=\.\.\.\)") as caught:
-        gs.simulate(protocol, timeout_s=timeout_s).stop_sync()
-    assert [warning.filename for warning in caught] == [__file__]
+@pytest.mark.parametrize("engine", [gs.simulate, gs.launch])
+def test_an_option_with_the_name_of_a_parameter_is_refused(engine, protocol, timeout_s):
+    with pytest.raises(ConfigError, match=r"gs\.role\(Raft, timeout_s=\.\.\.\)"):
+        engine(protocol, timeout_s=timeout_s)
 
 
-@pytest.mark.slow
-@pytest.mark.processes
-def test_launch_warns_too():
-    with pytest.warns(RuntimeWarning, match="timeout_s is an option of gs.launch"), gs.launch(Raft, 1, timeout_s=60):
-        pass
+def test_an_option_is_accepted_if_the_role_sets_the_parameter():
+    with gs.simulate(gs.role(Raft, timeout_s=1), timeout_s=3) as cluster:
+        assert cluster.instances()["n1"].timeout_s == 1
 
 
-def test_a_parameter_that_the_role_sets_does_not_warn():
-    gs.simulate(gs.role(Raft, timeout_s=1), timeout_s=3).stop_sync()
-
-
-def test_only_the_users_own_seed_warns():
-    with pytest.warns(RuntimeWarning, match="the parameter seed of Seeded"):
-        gs.simulate(Seeded, seed=1).stop_sync()
+def test_only_the_users_own_seed_is_refused():
+    with pytest.raises(ConfigError, match="the parameter seed of Seeded"):
+        gs.simulate(Seeded, seed=1)
     assert not gs.search_faults(gs.Specification(Seeded, always=lambda nodes: None), seeds=1).violation
 
 

@@ -11,7 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import gostore as gs
+from gostore.protocol.graph_attributes import pack_sendable, unpack_received
 from gostore.protocol.message_labels import text_of
+from gostore.protocol.value_classes import NO_CLASSES
 from gostore.protocol.value_headers import ARRAY, WIDE_INTEGER
 from gostore.protocol.value_json import from_json_field, to_json_field
 from gostore.protocol.values import map_scalars, pack, unpack
@@ -120,8 +122,8 @@ def test_the_model_checker_compares_arrays():
 
 
 @pytest.mark.parametrize("data", [{"text": "x" * (2 << 20)}, {"a": bytes(600_000), "text": bytes(600_000)}])
-def test_an_attribute_beyond_the_limit_is_reported(data):
-    graph = learners()
-    graph.nodes[0].update(data)
-    with pytest.warns(RuntimeWarning, match="'text'.*at most 1,048,576"), gs.simulate(Learner, graph):
-        pass
+def test_an_attribute_beyond_the_limit_cannot_be_read(data):
+    received = unpack_received(pack_sendable(data | {"small": 1}), NO_CLASSES)
+    assert received["small"] == 1
+    with pytest.raises(TypeError, match="'text' is a .* that cannot be sent"):
+        received.get("text")

@@ -39,14 +39,14 @@ class Pair(NamedTuple):
 
 @pytest.mark.parametrize("depth", [0, 40])
 @pytest.mark.parametrize("base", [list, dict, set, frozenset, tuple, int, float, str, bytes, Pair])
-def test_a_subclass_with_attributes_gets_a_warning(base, depth):
+def test_a_subclass_with_attributes_is_refused(base, depth):
     value = type("Tagged", (base,), {})(*[1] * (base is Pair))
     nested = value
     for _ in range(depth):
         nested = (nested,)
     pack(nested)
     value.term = 7
-    with pytest.warns(UserWarning, match=r"Tagged .*attribute 'term': use a dataclass"):
+    with pytest.raises(TypeError, match=r"Tagged .*attribute 'term': use a dataclass"):
         pack(nested)
 
 
@@ -54,8 +54,7 @@ def test_a_subclass_with_attributes_gets_a_warning(base, depth):
 @pytest.mark.parametrize("base", [list, dict, deque])
 def test_a_dataclass_that_derives_from_a_collection_loses_nothing_silently(base, slots):
     cls = dataclass(slots=slots)(type("Entries", (base,), {"__annotations__": {"term": int}}))
-    expectation = pytest.raises(TypeError, match="Entries") if base is deque else pytest.warns(match="'term'")
-    with expectation:
+    with pytest.raises(TypeError, match="Entries"):
         pack(cls(7))
 
 

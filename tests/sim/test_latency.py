@@ -134,9 +134,9 @@ def test_a_frame_with_a_misspelled_region_names_it():
         gs.simulate(Ping, 2, latency=frame_of(",a,bb\na,1,2\nb,2,1\n"))
 
 
-def test_the_warning_recommends_the_region_that_contains_a_nodes_name():
+def test_the_error_recommends_the_region_that_contains_a_nodes_name():
     names = ["Cape Town af-south-1", "North Virginia us-east-1", "Ohio us-east-2", "X us-east-11"]
-    with pytest.warns(RuntimeWarning, match="resembles 'North Virginia us-east-1'"):
+    with pytest.raises(ConfigError, match="resembles 'North Virginia us-east-1'"):
         gs.simulate(Ping, ["us-east-1"], latency=pd.DataFrame(0.01, index=names, columns=names))
 
 
@@ -148,8 +148,8 @@ def test_a_load_draws_its_regions_at_random_only_on_request():
             assert (load.region == load.region.shift()).sum() in repeats
 
 
-def test_a_new_node_that_cannot_have_its_name_warns():
+def test_a_new_node_that_cannot_have_its_name_is_refused():
     with gs.simulate(Ping, 3) as cluster:
         cluster.remove_node_sync("n3")
-        with pytest.warns(RuntimeWarning, match="the new node is n4"):
+        with pytest.raises(gs.BadRequest, match="such as 'n4'"):
             cluster.add_node_sync("n3")

@@ -49,32 +49,32 @@ def test_separators_between_digits_matter():
     assert regions_of(["rack11_2", "rack1_12"], ["Rack 1-12", "Rack 11-2"]) == ["Rack 11-2", "Rack 1-12"]
 
 
-def test_a_name_that_fits_two_regions_is_dealt_out_unless_it_matches_one_exactly():
+def test_a_name_that_fits_two_regions_is_refused_unless_it_matches_one_exactly():
     assert regions_of(["eu", "us"], ["EU", "eu", "us"]) == ["eu", "us"]
-    with pytest.warns(RuntimeWarning, match="no region 'Eu'"):
-        assert regions_of(["Eu", "us"], ["EU", "eu", "us"]) == ["EU", "us"]
+    with pytest.raises(ConfigError, match="no region 'Eu'"):
+        regions_of(["Eu", "us"], ["EU", "eu", "us"])
     with pytest.raises(ConfigError, match="regions of latency= are EU, eu, us"):
         gs.simulate(Greeter, 2, latency=table_of(["EU", "eu", "us"]), regions="Eu")
 
 
-def test_the_warning_names_a_misplaced_node_and_its_most_similar_region():
-    with pytest.warns(RuntimeWarning, match="regions={'dc3_a': 'dc3'}"):
-        assert regions_of(["dc1_a", "dc3_a"], ["dc1", "dc2", "dc3"]) == ["dc1", "dc2"]
+def test_the_error_names_a_misplaced_node_and_its_most_similar_region():
+    with pytest.raises(ConfigError, match="regions={'dc3_a': 'dc3'}"):
+        regions_of(["dc1_a", "dc3_a"], ["dc1", "dc2", "dc3"])
 
 
 @pytest.mark.parametrize(("name", "meant"), [("Washington", "Washington DC"), ("Sao_Paolo", "São Paulo")])
-def test_a_name_that_nearly_matches_is_dealt_out_with_a_warning(name, meant):
-    with pytest.warns(RuntimeWarning, match=f"regions={{'{name}': '{meant}'}}"):
-        assert regions_of([name, "other"]) == CITIES[:2]
+def test_a_name_that_nearly_matches_is_refused(name, meant):
+    with pytest.raises(ConfigError, match=f"regions={{'{name}': '{meant}'}}"):
+        regions_of([name, "other"])
 
 
 def test_unrelated_names_are_dealt_out_silently():
     assert regions_of(["user1", "user2", "user3"], ["eu", "us"]) == ["eu", "us", "eu"]
 
 
-def test_a_node_beside_named_ones_shares_their_regions_with_a_warning():
-    with pytest.warns(RuntimeWarning, match="no region 'client'"):
-        assert regions_of(["US", "EU", "client"], ["eu", "us"]) == ["us", "eu", "eu"]
+def test_a_node_beside_named_ones_needs_a_region():
+    with pytest.raises(ConfigError, match="no region 'client'"):
+        regions_of(["US", "EU", "client"], ["eu", "us"])
 
 
 def test_the_diagonal_is_needed_only_where_two_nodes_lie():

@@ -1,4 +1,4 @@
-"""A setting of ``add_node`` takes effect, or a notice says that it does not."""
+"""A setting of ``add_node`` takes effect, or is refused."""
 
 import os
 import subprocess
@@ -27,39 +27,28 @@ OVERRIDDEN = {
 }
 
 
-def notices_of(cluster, capsys, /, **settings):
-    capsys.readouterr()
-    cluster.add_node_sync(**settings)
-    return [line for line in capsys.readouterr().err.splitlines() if line.startswith(NOTICE_MARK)]
-
-
 @pytest.mark.parametrize("name", OVERRIDDEN)
-def test_an_overridden_setting_gets_one_notice(capsys, name):
+def test_an_overridden_setting_is_refused(name):
     with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
-        (notice,) = notices_of(cluster, capsys, **OVERRIDDEN[name])
-    assert f"the setting {name} of n2" in notice
-    assert "another secret" not in notice
+        with pytest.raises(gs.ConfigError, match=f"the setting {name}") as caught:
+            cluster.add_node_sync(**OVERRIDDEN[name])
+        assert list(cluster.nodes) == ["n1"]
+    assert "another secret" not in str(caught.value)
 
 
-def test_the_notice_about_tokens_is_true(capsys):
+def test_a_setting_that_takes_effect_or_equals_the_clusters_is_accepted():
     with gs.simulate(1, seed=1, db={"shards": 1}, ring={"tokens_per_node": 8}) as cluster:
-        assert notices_of(cluster, capsys, ring={"tokens_per_node": 32})
-        assert sum(owner == "n2" for _, owner in cluster.graph("ring").nodes(data="node")) == 8
-
-
-def test_a_setting_that_takes_effect_or_equals_the_clusters_gets_none(capsys):
-    with gs.simulate(1, seed=1, db={"shards": 1}, ring={"tokens_per_node": 8}) as cluster:
-        assert notices_of(cluster, capsys, ring={"tokens_per_node": 8, "replicas": 3}, cls={"gossip_fanout": 5}) == []
+        assert cluster.add_node_sync(ring={"tokens_per_node": 8, "replicas": 3}, cls={"gossip_fanout": 5}).name == "n2"
 
 
 @pytest.mark.processes
-def test_real_processes_compare_with_the_tokens_that_the_cluster_was_created_with(capsys, tmp_path):
-    with gs.launch(1, path=tmp_path, db={"shards": 1}):
+def test_real_processes_compare_with_the_tokens_that_the_cluster_was_created_with(tmp_path):
+    with gs.launch(1, path=tmp_path, db={"shards": 1}, ring={"tokens_per_node": 8}):
         pass
-    with gs.launch(path=tmp_path, ring={"tokens_per_node": 128}) as cluster:
-        assert "ring.tokens_per_node = 128 has no effect" in capsys.readouterr().err
-        notices = notices_of(cluster, capsys, ring={"tokens_per_node": 128}, tcp_port=1, host="127.0.0.1")
-    assert [notice.split()[5] for notice in notices] == ["ring.tokens_per_node", "tcp_port"]
+    with pytest.raises(gs.ConfigError, match="created with 8"):
+        gs.launch(path=tmp_path, ring={"tokens_per_node": 128})
+    with gs.launch(path=tmp_path) as cluster, pytest.raises(gs.ConfigError, match=r"ring\.tokens_per_node"):
+        cluster.add_node_sync(ring={"tokens_per_node": 32})
 
 
 def notices_of_command(cluster, name, arguments, **variables):

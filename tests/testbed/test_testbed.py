@@ -58,7 +58,7 @@ def test_kill_settle_restart(cluster: Testbed) -> None:
 
 
 def test_a_node_can_be_added(cluster: Testbed) -> None:
-    added = cluster.add_node_sync(ring={"tokens_per_node": 32})
+    added = cluster.add_node_sync()
     assert (added.name, added.state) == ("n5", "online")
     cluster.wait_settled_sync()
     assert list(added.status_sync()["members"]) == ["n1", "n2", "n3", "n4", "n5"]

@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 
 def describe_network(net: Network, latency: Any, nodes: Nodes, faults: Iterable[Fault]) -> list[str]:
     """Return a line each for the latency, the loss and the bandwidth. ``latency`` is the user's argument."""
-    edges = [] if nodes.topology is None else [data for _, _, data in nodes.topology.edges()]
+    topology = nodes.topology
 
     def with_edges(key: str, describe: Callable[[Sequence[Any]], str], default: str) -> str:
-        values = [data[key] for data in edges if data.get(key) is not None]
-        if not values:
+        if topology is None or not (found := topology.link_settings(key)):
             return default
-        own = f"{describe(values)} on {plural(len(values), 'edge')} with {key}"
-        return own if len(values) == len(edges) else f"{own}, otherwise {default}"
+        keys, values = zip(*found, strict=True)
+        own = f"{describe(values)} on {plural(len(values), 'edge')} with {' or '.join(dict.fromkeys(keys))}"
+        return own if len(values) == len(list(topology.edges())) else f"{own}, otherwise {default}"
 
     def with_faults(text: str, kind: str, describe: Callable[[Fault], str]) -> str:
         return ", plus ".join([text, *(f"{describe(fault)} from a fault" for fault in faults if fault.kind == kind)])

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from typing import Any
 
 from gostore.core.durations import sampler_of
 from gostore.core.errors import BadRequest, ConfigError
 from gostore.core.link_fault import check_probability
-from gostore.protocol.graph_attributes import Attributes
+from gostore.protocol.graph_attributes import Attributes, link_setting
 from gostore.protocol.graph_change import Ends, GraphNode
 from gostore.protocol.topology import Edge, Topology
 from gostore.sim.machines.links import Link
-from gostore.sim.machines.net import Network
-from gostore.testbed.network.latency import ARGUMENTS
+from gostore.sim.machines.net import DEFAULT_BANDWIDTH, Network
+from gostore.testbed.network.latency import ARGUMENTS, EXPECTED_OF_EDGE
 from gostore.testbed.network.placement import checked_bandwidth
-
-_EXPECTED: Final = "expected seconds, a list of measured seconds, a distribution of scipy.stats, or a function"
 
 
 def links_of_edges(net: Network, edges: Iterable[Edge]) -> dict[Ends, Link]:
@@ -30,6 +28,17 @@ def links_of_edges(net: Network, edges: Iterable[Edge]) -> dict[Ends, Link]:
         if attributes and (changes := _changes(attributes, source, target, net)):
             links[source, target] = dataclasses.replace(net.links.default, **changes)
     return links
+
+
+def chosen_settings(net: Network) -> set[str]:
+    """Return the settings of the network that the user has passed as arguments, by the names of their attributes."""
+    is_chosen = {
+        "latency_s": net.latency is not None,
+        "region": net.latency is not None,
+        "loss": net.config.link.loss,
+        "bandwidth": net.placement.bandwidths or net.config.bandwidth_bytes_per_s != DEFAULT_BANDWIDTH,
+    }
+    return {key for key in is_chosen if is_chosen[key]}
 
 
 def set_edge_links(net: Network, topology: Topology, changed: Iterable[Ends], links: Mapping[Ends, Link]) -> None:
@@ -51,13 +60,17 @@ def _changes(attributes: Attributes, source: str, target: str, net: Network) -> 
     edge = f"of the edge from {source} to {target}"
     changes: dict[str, Any] = {}
     try:
-        if (latency := attributes.get("latency_s")) is not None:
-            where = f"latency_s {edge}"
-            changes["latency"] = sampler_of(latency, where, ARGUMENTS, _EXPECTED, net.placement.label_of, net.durations)
-        if (loss := attributes.get("loss")) is not None:
-            changes["loss"] = check_probability(f"loss {edge}", loss)
-        if (bandwidth := attributes.get("bandwidth")) is not None:
-            changes["bandwidth"] = checked_bandwidth(bandwidth, f"bandwidth {edge}")
+        if found := link_setting(attributes, "latency_s"):
+            key, latency = found
+            changes["latency"] = sampler_of(
+                latency, f"{key} {edge}", ARGUMENTS, EXPECTED_OF_EDGE, net.placement.label_of, net.durations
+            )
+        if found := link_setting(attributes, "loss"):
+            key, loss = found
+            changes["loss"] = check_probability(f"{key} {edge}", loss)
+        if found := link_setting(attributes, "bandwidth"):
+            key, bandwidth = found
+            changes["bandwidth"] = checked_bandwidth(bandwidth, f"{key} {edge}")
     except (BadRequest, ConfigError) as error:
         raise ConfigError(f"{error.message}; convert this attribute, or rename it if it means something else") from None
     return changes

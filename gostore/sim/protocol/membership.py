@@ -7,14 +7,12 @@ so the nodes *pull* the membership instead: they look it up in one shared table 
 from __future__ import annotations
 
 import asyncio
-import warnings
 from collections.abc import Iterable, Mapping
 from contextvars import Context
 from dataclasses import replace
 from typing import Any, Final, cast
 
 from gostore.client.nodes import NodeHandle
-from gostore.core.call_site import user_stacklevel
 from gostore.core.errors import BadRequest
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol.class_loading import Program, Runnable
@@ -25,14 +23,14 @@ from gostore.protocol.peer_names import NodeTable
 from gostore.protocol.topology import Topology, peers_for
 from gostore.protocol.values import pack
 from gostore.sim.machines.handles import SimHandle
-from gostore.sim.protocol.edge_links import links_of_edges, move_nodes, set_edge_links
-from gostore.sim.protocol.idle_attributes import warn_of_idle_attributes
+from gostore.sim.protocol.edge_links import chosen_settings, links_of_edges, move_nodes, set_edge_links
 from gostore.sim.protocol.input_logs import is_too_large_to_log
 from gostore.sim.protocol.link_history import LinkHistory, SendPosition
 from gostore.sim.protocol.machine import ProtocolMachine
 from gostore.sim.protocol.process import ProtocolNodeRecord
 from gostore.sim.protocol.recording import SimRecording
 from gostore.testbed.graph_cluster import SET_GRAPH, Announcement
+from gostore.testbed.network.idle_attributes import refuse_idle_attributes
 
 NODES_MAX: Final = 100_000
 
@@ -121,7 +119,7 @@ class SimMembership(SimRecording):
             raise BadRequest(f"there are {NODES_MAX} nodes already")
         links = links_of_edges(self.sim.net, ((*ends, data) for ends, data in change.working.items()))
         node_attributes = (node.attributes for node in change.nodes.values())
-        warn_of_idle_attributes(node_attributes, change.working.values(), self.sim.net, self._sources)
+        refuse_idle_attributes(node_attributes, change.working.values(), chosen_settings(self.sim.net), self._sources)
         move_nodes(self.sim.net, change.nodes)
         # Everything is valid. Nothing below lets a node run or time pass, until the nodes are notified.
         for name in change.left:
@@ -195,10 +193,10 @@ class SimMembership(SimRecording):
         # Only on a graph does a departed node return to its machine. Elsewhere, its name stays taken.
         returns_to_graph = self.topology is not None and name in self.topology.departed
         if name in self.sim.nodes and not returns_to_graph:
-            free = self._table.free_name()
-            text = f"add_node: the name {name} stays with an earlier node, so the new node is {free}; use that name"
-            warnings.warn(text, RuntimeWarning, stacklevel=user_stacklevel())
-            return free
+            raise BadRequest(
+                f"name = {name!r}: this name stays with an earlier node; leave it out, or choose another one, such as "
+                f"{self._table.free_name()!r}"
+            )
         return name
 
     async def _join_with(

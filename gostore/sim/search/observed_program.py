@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import warnings
 import weakref
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -14,13 +13,11 @@ from gostore.check.history import History
 from gostore.check.request_mapping import MODEL
 from gostore.client.nodes import ProcessState
 from gostore.client.operations import Operation, Proceed
-from gostore.core.call_site import user_stacklevel
-from gostore.core.errors import NotSupported
+from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.lease_records import LOCKS
 from gostore.core.plural import plural
 from gostore.faults.scripted_scenario import POLL_S
 from gostore.sim.machines import determinism_guard
-from gostore.sim.machines.errors import NoFaultWarning
 from gostore.sim.search.call_faults import CallFaults, is_call_fault
 from gostore.sim.search.call_log import ORIGIN_DEPTH, CallLog, OutputTap
 from gostore.sim.search.expiry_search import LeaseLog
@@ -166,12 +163,10 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
                 await cluster.sleep(POLL_S)
             await cluster._sim_runner.run(faults.end())
         if missed := len(faults.planned) - len(faults.injected):
-            warnings.warn(
-                f"perform has dropped {plural(missed, 'fault')} of the schedule, because no call that could have it "
-                f"came within {CALL_WAIT_S:g} s; run the program beside it, as in "
-                "gather(workload(cluster), cluster.perform(...))",
-                NoFaultWarning,
-                stacklevel=user_stacklevel(),
+            raise BadRequest(
+                f"perform could not inject {plural(missed, 'fault')} of the schedule, because no call that could have "
+                f"it came within {CALL_WAIT_S:g} s; run the program beside it, as in "
+                "gather(workload(cluster), cluster.perform(...))"
             )
 
     def end_if_abandoned() -> None:

@@ -1,14 +1,13 @@
-"""Warns of a graph's attributes that look like settings of the simulated network, but have no effect on it."""
+"""Refuses a graph's attributes that look like settings of the network, but would have no effect on it."""
 
 from __future__ import annotations
 
 import re
-import warnings
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES, Attributes
-from gostore.sim.machines.net import DEFAULT_BANDWIDTH, Network
+from gostore.core.errors import ConfigError
+from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES, Attributes, link_setting
 
 
 class _Setting(NamedTuple):
@@ -22,7 +21,7 @@ class _Setting(NamedTuple):
 _LATENCY: Final = _Setting(
     "latency_s",
     frozenset({"latency", "latencies", "delay", "delays", "rtt", "ping", "jitter"}),
-    "give the edges the attribute 'latency_s', in seconds, or pass latency=",
+    "give the edges their one-way delay as the attribute 'latency_s' or 'latency_ms', or pass latency=",
 )
 _LOSS: Final = _Setting(
     "loss", frozenset({"loss", "plr", "drop"}), "give the edges the attribute 'loss', a probability from 0 to 1"
@@ -35,34 +34,34 @@ _BANDWIDTH: Final = _Setting(
 _REGION: Final = _Setting("region", frozenset({"region"}), "pass the times between the regions as latency=")
 
 
-def warn_of_idle_attributes(
-    nodes: Iterable[Attributes], edges: Iterable[Attributes], net: Network, sources: Sequence[str]
+def refuse_idle_attributes(
+    nodes: Iterable[Attributes], edges: Iterable[Attributes], chosen: Collection[str], sources: Sequence[str]
 ) -> None:
-    """Warn of each attribute of ``nodes`` and ``edges`` that resembles a setting which the user has not made.
+    """Raise :class:`ConfigError` for an attribute that resembles a setting which the user has not made.
 
-    ``sources`` are the texts of the protocol's classes. An attribute that they mention is the protocol's own input.
+    ``chosen`` has the settings that the cluster's arguments make. ``sources`` are the texts of the protocol's classes.
+    An attribute that they may read is the protocol's own input.
     """
-    of_edges = _keys_of(edges)
-    of_nodes = _keys_of(nodes)
-    effective: set[str] = {key for key in EDGE_ATTRIBUTES if key in of_edges}
-    if net.latency is not None:
-        effective |= {_LATENCY.key, _REGION.key}
-    if net.config.link.loss:
-        effective.add(_LOSS.key)
-    if net.placement.bandwidths or net.config.bandwidth_bytes_per_s != DEFAULT_BANDWIDTH:
-        effective.add(_BANDWIDTH.key)
+    edges = list(filter(None, edges))
+    effective = {*chosen, *(key for key in EDGE_ATTRIBUTES if any(link_setting(data, key) for data in edges))}
     # On a node, "loss" is more often a result, as in learning, than a mistaken setting.
-    checks = (("edge", of_edges, (_LATENCY, _LOSS, _BANDWIDTH)), ("node", of_nodes, (_LATENCY, _BANDWIDTH, _REGION)))
-    for kind, keys, settings in checks:
-        for key in keys:
+    checks = (
+        ("edge", edges, ".edge", (_LATENCY, _LOSS, _BANDWIDTH)),
+        ("node", nodes, ".data", (_LATENCY, _BANDWIDTH, _REGION)),
+    )
+    for kind, attributes, reader, settings in checks:
+        for key in _keys_of(attributes):
             resembled = next((one for one in settings if one.words & _words_of(key)), None)
-            if resembled is not None and resembled.key not in effective and not _is_mentioned(key, sources):
-                message = f"the {kind} attribute {key!r} has no effect on the simulated network; {resembled.remedy}"
-                warnings.warn(message, RuntimeWarning, stacklevel=2)
+            if resembled is None or resembled.key in effective or _may_be_read(key, reader, sources):
+                continue
+            raise ConfigError(
+                f"the {kind} attribute {key!r} would have no effect on the network; {resembled.remedy}. If it means "
+                "something else, rename it"
+            )
 
 
 def _keys_of(attributes: Iterable[Attributes]) -> list[str]:
-    return list({key: None for data in attributes for key in data if isinstance(key, str)})
+    return list({key: None for data in attributes for key in data if isinstance(key, str) and data[key] is not None})
 
 
 def _words_of(key: str) -> set[str]:
@@ -70,5 +69,6 @@ def _words_of(key: str) -> set[str]:
     return {word.lower() for word in re.findall(r"[A-Z]+(?![a-z])|[A-Za-z][a-z]*", key)}
 
 
-def _is_mentioned(key: str, sources: Sequence[str]) -> bool:
-    return any(f'"{key}"' in source or f"'{key}'" in source for source in sources)
+def _may_be_read(key: str, reader: str, sources: Sequence[str]) -> bool:
+    """Return whether a class names ``key``, and uses ``reader``, the member of ``me`` that has such attributes."""
+    return any(reader in source and (f'"{key}"' in source or f"'{key}'" in source) for source in sources)

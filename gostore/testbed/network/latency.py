@@ -23,6 +23,7 @@ from gostore.testbed.network.placement import NodePlacement, region_name
 
 ARGUMENTS: Final = ("rng", "sender", "receiver", "message")
 
+EXPECTED_OF_EDGE: Final = "expected seconds, a list of measured seconds, a distribution of scipy.stats, or a function"
 EXPECTED: Final = (
     "expected seconds, a list of measured seconds, a distribution of scipy.stats, a function of "
     "rng, sender, receiver or message, or a table of regions such as {'eu': {'eu': 0.001, 'us': 0.045}}"

@@ -9,7 +9,6 @@ exactly a region: such a table is meant to list every node.
 from __future__ import annotations
 
 import re
-import warnings
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -127,7 +126,6 @@ class NodePlacement:
         self._shared = free or unreserved
         """The regions that any node may take: those not named after a node or a role, or else not exactly so."""
         self._has_free_region = bool(free)
-        self._has_warned = False
         self._turn = 0
         """The number of nodes that have taken a shared region in turn."""
         for node in nodes:
@@ -216,7 +214,7 @@ class NodePlacement:
                 f"the node with regions={{{label!r}: {next(iter(self._table))!r}}}"
             )
         region = self._next_shared_region(node)
-        self._warn_if_doubtful(label, role, region)
+        self._refuse_if_doubtful(label, role, region)
         return region
 
     def _next_shared_region(self, node: str) -> str:
@@ -232,10 +230,8 @@ class NodePlacement:
         self._turn += 1
         return region
 
-    def _warn_if_doubtful(self, label: Hashable, role: str | None, region: str) -> None:
-        """Warn of the first node that has taken ``region`` in turn although the table seems meant to name its place."""
-        if self._has_warned:
-            return
+    def _refuse_if_doubtful(self, label: Hashable, role: str | None, region: str) -> None:
+        """Raise :class:`ConfigError` if a node would take ``region`` in turn, but the table seems to name its place."""
         names = [name for name in (region_name(label), role) if name and not _NUMBERED.fullmatch(name)]
         similar = [other for name in names if (other := self._names.better_match(name, region))]
         if similar:
@@ -244,10 +240,8 @@ class NodePlacement:
             doubt = "other nodes lie in the regions of their names"
         else:
             return
-        self._has_warned = True
-        warnings.warn(
-            f"latency= has no region {label!r}, so this node was put into {region!r}, although {doubt}; "
-            f"place it with regions={{{label!r}: {(similar or [region])[0]!r}}}, and check cluster.regions",
-            RuntimeWarning,
-            stacklevel=1,
+        meant = (similar or [region])[0]
+        raise ConfigError(
+            f"latency= has no region {label!r}, but {doubt}; place this node with regions={{{label!r}: {meant!r}}}, "
+            f"or with region={meant!r} in add_node"
         )

@@ -602,9 +602,9 @@ def test_perform_injects_a_found_fault_into_the_program_that_runs_beside_it(foun
         assert (cluster.run if is_inside else asyncio.run)(repeat(cluster)) == 2
 
 
-def test_perform_warns_of_a_call_that_never_comes_and_leaves_no_fault_for_later_calls(found):
+def test_perform_raises_for_a_call_that_never_comes_and_leaves_no_fault_for_later_calls(found):
     with gs.simulate(1, db={"shards": 1}) as cluster:
-        with pytest.warns(NoFaultWarning, match="dropped 1 fault "):
+        with pytest.raises(gs.BadRequest, match="could not inject 1 fault "):
             cluster.perform_sync(found.schedule)
         cluster.run(create(cluster))
         cluster.run(add_until_acknowledged(cluster))
