@@ -157,7 +157,7 @@ def test_run_all_shows_the_kill_of_the_readme_and_saves_it(tools, lab, open_slow
 
     def saved_picture():
         page.command("docmanager:save")
-        return nbformat.read(lab.root / "slow.ipynb", 4).cells[0].outputs[0].data["image/svg+xml"]
+        return nbformat.read(lab.root / "slow.ipynb", 4).cells[0].outputs[-1].data["image/svg+xml"]
 
     tools.wait_for("the saved kill", lambda: "n2 is down" in saved_picture())
     assert "all healthy" in saved_picture()
