@@ -121,8 +121,10 @@ def lab_grade(
     entry = find_lab(folder, name)
     if schedules:
         entry = schedules_lab(entry)
-    is_own_work = not _names_submission(files, reference, program)
-    files = (_own_notebook(entry),) if is_own_work else files
+    is_named = _names_submission(files, reference, program)
+    files = files if is_named else (_own_notebook(entry),)
+    # The checks in the lab's folder run unconfined anyway. Any other folder may be a student's submission.
+    is_own_work = not is_named and files[0].parent.samefile(entry.folder)
     if roster is None and (roster_columns or roster_encoding):
         raise BadRequest("--roster-column and --roster-encoding describe a roster; name it with --roster")
     if program is not None:

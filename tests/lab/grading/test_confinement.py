@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import shutil
 import sys
 from pathlib import Path
 
@@ -63,6 +64,17 @@ def test_the_command_grades_the_students_own_notebook_without_a_sandbox(five: La
     result = CliRunner().invoke(main, ["lab", "grade", "20", "--labs", str(five.folder.parent)])
     assert "0 of 4 points" in result.output
     assert loaded
+
+
+def test_a_notebook_in_another_folder_is_not_taken_for_the_users_own(
+    five: Lab, loaded: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+):
+    (submitted := tmp_path / "ada").mkdir()
+    shutil.copy(five.folder / f"{five.name}.ipynb", submitted)
+    monkeypatch.chdir(submitted)
+    refused = CliRunner().invoke(main, ["lab", "grade", "20", "--labs", str(five.folder.parent)])
+    assert (refused.exit_code, loaded) == (2, [])
+    assert "--trusted" in refused.output
 
 
 def test_a_program_does_not_start_until_it_is_trusted(tmp_path: Path):
