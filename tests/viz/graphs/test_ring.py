@@ -183,6 +183,15 @@ def test_a_followed_key_names_a_join_that_has_not_moved_it(start):
     assert re.match(r"n5 has joined. The key “\w+” still goes to", ring.readings()[0].story)
 
 
+def test_with_zones_a_join_states_no_even_share(start):
+    """A zone has one copy of each key, so its third node can expect a third of the keys, and not 3/7."""
+    ring = start(6, zones=3)
+    ring.cluster.add_node_sync()
+    story = ring.check(1)
+    assert "of the keys get a copy on n7" in story
+    assert "even share" not in story
+
+
 @pytest.mark.parametrize("zones", [3, slow(["10.77.7.1", "W" * 255])])
 def test_a_walk_says_which_nodes_it_skips_for_their_zones(start, zones):
     ring = start(6, zones=zones)

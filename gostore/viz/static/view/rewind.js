@@ -266,7 +266,10 @@ class TimeBar {
     const last = marks[marks.length - 1];
     if (!last || last.t < this.film.start) return "";
     const fault = marks.filter((mark) => mark.tag === "fault").pop();
-    return fault && fault !== last ? `${(last.timeS - fault.timeS).toFixed(1)} s after "${fault.mark}": ${last.text}` : last.text;
+    if (fault && fault !== last) return `${(last.timeS - fault.timeS).toFixed(1)} s after "${fault.mark}": ${last.text}`;
+    // A fault that has struck several nodes has a line for each, and only its mark names them all.
+    const isShared = fault && marks.some((mark) => mark.mark === last.mark && mark.t === last.t && mark !== last);
+    return isShared ? last.mark : last.text;
   }
 
   // Return the position of the slider's thumb, from 0 to 1000.
@@ -330,7 +333,8 @@ class TimeBar {
       const left = Math.max(0, Math.min(spot.place * wide - 4, wide - width));
       if (width > wide || taken.some(([a, b]) => left < b && left + width > a)) continue;
       taken.push([left, left + width]);
-      labels.push(html("span", { "data-tag": spot.tag, style: `left: ${px(left)}px` }, spot.mark));
+      // The width is a generous estimate, so a label at the end would otherwise stand far from its marker.
+      labels.push(html("span", { "data-tag": spot.tag, style: left === wide - width ? "right: 0" : `left: ${px(left)}px` }, spot.mark));
     }
     this.labels.replaceChildren(...labels);
   }
