@@ -371,6 +371,9 @@ class Player(DebuggerWidget):
         else:
             self._keeper = loop.call_later(KEEP_S, self._keep)
 
+    def _exported_svg(self) -> str:
+        return self.space_time().svg()
+
     def still(self) -> str:
         diagram = self.space_time()
         return live_image(self.place, diagram.svg(), f"{diagram.title}. {'; '.join(self.steps[-BEFORE:])}")

@@ -3,7 +3,6 @@
 import shutil
 from pathlib import Path
 
-import nbformat
 import pytest
 
 from tests.browser.controls import save_screenshot, set_window
@@ -19,6 +18,17 @@ for path in {PATHS}:
     await cluster.fs.write(path, path * 2000)
 await cluster.fs.write("/a.txt", "tiny")
 await cluster.wait_settled()"""
+TWO_CLUSTERS = """import gostore as gs
+class Greeter:
+    def on_request(self, request):
+        self.me.send("n2", "hello")
+        return True
+    def on_message(self, sender, message):
+        self.heard = message
+store = await gs.simulate(2, seed=1, db={"shards": 1})
+cluster = await gs.simulate(Greeter, 2, seed=1)
+await cluster.ask("n1", "greet")
+await cluster.sleep(1)"""
 BOARD = 'board = cluster.view(["ring", "replicas", "gossip"])\nboard'
 SHOWN_IMAGES = """return [...document.querySelectorAll(".jp-OutputArea img")]
   .filter((image) => image.checkVisibility() && image.naturalWidth).map((image) => image.src)"""
@@ -130,6 +140,7 @@ def test_the_past_is_one_moment_or_is_said_to_be_missing(lecturer):
     user.click(".gs-dot[title*='n5 is killed']")
     user.expect(".gs-story", "No picture was recorded")
     assert not user.page.find(".gs-sketch svg")[0].is_displayed()
+    assert user.text(".gs-caption") == "kill zone z2"
     save_screenshot(user.driver, "board_unrecorded")
 
 
@@ -189,25 +200,56 @@ def test_after_a_reload_the_board_says_that_the_notebook_no_longer_saves_it(lect
     user.wait("the end of the hint", lambda: not any(one.is_displayed() for one in user.page.find(".gs-unsaved")))
 
 
-def test_the_first_notebook_has_each_picture_once_when_untrusted_and_when_exported(tools, lab, chromium, tmp_path):
-    name = "exported.ipynb"
-    shutil.copy(FIRST_NOTEBOOK, lab.root / name)
-    cells = [cell for cell in nbformat.read(FIRST_NOTEBOOK, 4).cells if cell.cell_type == "code"]
-    pictures = sum(any("image/svg+xml" in output.get("data", ()) for output in cell.outputs) for cell in cells)
-    set_window(chromium, 1366, 768)
-    page = tools.Page(chromium, lab, name)
-    tools.wait_for("the untrusted pictures", lambda: len(page.script(SHOWN_IMAGES)) == pictures == 11, 60)
-    assert sum(source.startswith("data:image/svg") for source in page.script(SHOWN_IMAGES)) == 3, "the views' films"
-    chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+def export(tools, page, folder):
+    """Export a notebook to HTML through JupyterLab's menu and dialog, and open the downloaded page."""
+    driver = page.driver
+    driver.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(folder)})
     for label in ("File", "Save and Export Notebook As", "HTML"):
         item = f"//*[contains(@class, '-itemLabel')][text() = '{label}']"
-        tools.wait_for(label, lambda item=item: any(map(page.click, chromium.find_elements("xpath", item))), 60)
+        tools.wait_for(label, lambda item=item: any(map(page.click, driver.find_elements("xpath", item))), 60)
     assert tools.wait_for("the dialog", lambda: page.find(".jp-Dialog input[type=checkbox]"), 60)[0].is_selected()
     page.click(page.find(".jp-Dialog .jp-mod-accept")[0])
-    tools.wait_for("the download", (tmp_path / "exported.html").exists, 120)
+    file = (folder / page.name).with_suffix(".html")
+    tools.wait_for("the download", file.exists, 120)
     offline = {"offline": True, "latency": 0, "downloadThroughput": 0, "uploadThroughput": 0}
-    chromium.execute_cdp_cmd("Network.emulateNetworkConditions", offline)  # The page would load MathJax.
-    chromium.get((tmp_path / "exported.html").as_uri())
-    assert len(page.script(SHOWN_IMAGES)) == pictures
+    driver.execute_cdp_cmd("Network.emulateNetworkConditions", offline)  # The page would load MathJax.
+    driver.get(file.as_uri())
     assert "base64" not in page.script("return document.body.innerText")
+
+
+@pytest.mark.parametrize("is_trusted", [False, True], ids=["untrusted", "trusted"])
+def test_the_first_notebook_has_each_picture_once_when_reopened_and_when_exported(
+    tools, lab, chromium, tmp_path, is_trusted
+):
+    name = f"reopened_{is_trusted}.ipynb"
+    shutil.copy(FIRST_NOTEBOOK, lab.root / name)
+    set_window(chromium, 1366, 768)
+    page = tools.Page(chromium, lab, name)
+    if is_trusted:
+        page.script("jupyterapp.commands.execute('notebook:trust');")
+        page.click(tools.wait_for("the dialog", lambda: page.find(".jp-Dialog .jp-mod-accept"), 60)[0])
+    views, stills = 3, 8
+    svgs = views + stills * is_trusted  # An untrusted notebook shows a still as PNG.
+
+    def formats():
+        return sorted(source[len("data:image/") :][:3] for source in page.script(SHOWN_IMAGES))
+
+    tools.wait_for("the pictures", lambda: formats() == ["png"] * (views + stills - svgs) + ["svg"] * svgs, 60)
+    page.click(page.find(".jp-OutputArea summary")[0])
+    tools.wait_for("the first view's film", lambda: formats().count("svg") == svgs + 1, 60)
+    export(tools, page, tmp_path)
+    assert len(page.script(SHOWN_IMAGES)) == views + stills
     lab.end_kernel(lab.kernel_of(name))
+
+
+def test_an_export_has_the_picture_of_each_kind_of_output(tools, lecturer, tmp_path):
+    outputs = [
+        "store.view()", "store.view(['ring', 'gossip'])", "store.view().still()", "cluster.view().film()",
+        "cluster.space_time()", "cluster.message_diagram()", "gs.play(Greeter, 2, ask={'n1': ['greet']})",
+        "gs.lab.bars([('Ann', 'write', 1, 1, 9)])", "gs.lab.practice('paxos', 'next-step', seed=1)",
+    ]  # fmt: skip
+    user = lecturer(TWO_CLUSTERS, f"display({', '.join(outputs)})")
+    assert user.page.errors() == []
+    export(tools, user.page, tmp_path)
+    save_screenshot(user.driver, "exported_kinds")
+    assert len(user.page.script(SHOWN_IMAGES)) == len(outputs) + 1, "the practice has two questions"

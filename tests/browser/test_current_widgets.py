@@ -5,6 +5,7 @@ from pathlib import Path
 import nbformat
 import pytest
 
+from tests.browser.controls import save_screenshot, set_window
 from tests.browser.test_a_lab_is_solved import WRITE
 from tests.browser.test_slow_loading import KINDS, OPEN, TEXT, WIDGETS, start
 from tests.lab.test_shown_failures import WITHOUT_TIE_BREAK
@@ -16,21 +17,17 @@ REFERENCE = (LABS / "07_mutual_exclusion" / "reference.py").read_text(encoding="
 RUDE = "class Turn:\n    def on_request(self, request):\n        request.reply()\n"
 REMEDY = "The kernel has ended; run the cells again, down to"
 
-CLICK = """
+OUTPUT = """
 const cell = jupyterapp.shell.currentWidget.content.widgets[arguments[0]].node;
-const output = cell.querySelectorAll(".jp-OutputArea-child:not(:has(.gostore-stand-in))")[arguments[1]];
-output?.scrollIntoView();
-const button = output?.querySelector(arguments[2]);
-const key = arguments[3];
-button?.dispatchEvent(key ? new KeyboardEvent("keydown", { key, bubbles: true }) : new MouseEvent("click"));
-return button ? output.textContent : "";
+const outputs = cell.querySelectorAll(".jp-OutputArea-child:not(:has(.gostore-stand-in, > .jp-RenderedSVG))");
+return outputs[arguments[1]];
 """
 
 
 @pytest.fixture
 def notebook(tools, lab, chromium):
     def open_and_run(*cells):
-        chromium.set_window_size(1366, 768)
+        set_window(chromium, 1366, 768)
         lab.write("current.ipynb", list(cells))
         page = tools.Page(chromium, lab, "current.ipynb")
         page.script("return jupyterapp.commands.execute('notebook:run-all-cells');")
@@ -59,6 +56,23 @@ def restart(page):
     page.script("return jupyterapp.shell.currentWidget.sessionContext.restartKernel()")
 
 
+def press(tools, page, cell, index, query):
+    """Click a button in one of a cell's outputs with the mouse, or drag a bar. Return that output."""
+
+    def use():
+        output = page.script(OUTPUT, cell, index)
+        for control in output.find_elements("css selector", query)[:1] if output else ():
+            page.script("arguments[0].scrollIntoView({ block: 'center' })", control)
+            if control.get_attribute("data-bar") is None:
+                control.click()
+            else:
+                tools.ActionChains(page.driver).drag_and_drop_by_offset(control, 80, 0).perform()
+            return output
+        return None
+
+    return tools.wait_for(f"a click on {query}", use, 60)
+
+
 def texts(page, query):
     return page.script("return [...document.querySelectorAll(arguments[0])].map((one) => one.textContent)", query)
 
@@ -78,7 +92,7 @@ def test_watch_goes_on_after_a_reload_and_says_when_it_has_stopped(tools, notebo
     page.expect_output(1, "no longer follows")
 
 
-def test_the_opened_row_and_its_marks_describe_one_run(tools, lab, notebook, tmp_path):
+def test_the_opened_row_and_its_marks_describe_one_run(tools, lab, notebook):
     starter = "gs.lab('02').lab.folder / '02_exactly_once.ipynb'"
     page = notebook(
         "import gostore as gs\n" + WITHOUT_TIE_BREAK, "gs.lab('07').grade(Turn, seeds=1)",
@@ -99,13 +113,13 @@ def test_the_opened_row_and_its_marks_describe_one_run(tools, lab, notebook, tmp
         debugger.find_element("css selector", f"button[data-kind={kind}]").text for kind in ("violation", "turning")
     ]
     assert chips == ["Violation 8", "Turning point 5"]
-    page.driver.save_screenshot(str(tmp_path / "deadlock.png"))
+    save_screenshot(page.driver, "widget_deadlock")
 
     title = show(2, "2 texts").find_element("css selector", ".gd-title").text
     opened = page.cell(2).find_element("xpath", ".//tr[contains(., 'In the graded run')]")
     assert title in opened.text.partition("In the graded run")[0]
     page.click(opened)
-    page.driver.save_screenshot(str(tmp_path / "opened.png"))
+    save_screenshot(page.driver, "widget_opened")
     opened.find_element("xpath", ".//button[.='Hide']").click()
     assert "In the graded run" not in page.output(2)
 
@@ -124,7 +138,7 @@ def test_debuggers_that_look_alike_keep_their_own_classes(tools, notebook):
     show = "gs.explore({}, 2, ask={{'n1': ['enter'], 'n2': ['enter']}}, check='lock').space_time()"
     page = notebook(f"import gostore as gs\n{RUDE}{RUDE.replace('Turn', 'Copy')}", *map(show.format, ["Turn", "Copy"]))
     tools.wait_for("two debuggers", lambda: len(page.find(".gd .gd-row")) and len(page.find(".gd")) == 2)
-    tools.wait_for("the button", lambda: page.script(CLICK, 1, 0, "[data-act=take-over]"))
+    press(tools, page, 1, 0, "[data-act=take-over]")
     tools.wait_for("the game", lambda: page.find(".gd[data-mode=game]"))
     assert [one.get_attribute("data-mode") for one in page.find(".gd")] == ["game", "run"]
     for index, name in enumerate(["Turn", "Copy"], 1):
@@ -135,12 +149,14 @@ def test_debuggers_that_look_alike_keep_their_own_classes(tools, notebook):
 BUTTONS = {
     "store": ".gs-close-view", "box": ".gs-close-view", "protocol": ".gs-close-view", "film": ".gs-take-over",
     "live graph": ".gs-close-view", "graph": ".gs-close-view", "game": "[data-act=save]", "question": "button",
-    "bars": "[data-focus]", "grade": "button", "situations": "button", "board": ".gs-close-view",
+    "bars": "[data-bar]", "grade": "button", "situations": "button", "board": ".gs-close-view",
     "debugger": "[data-act=take-over]",
 }  # fmt: skip
+ANSWERS = {"grade": ".gs-shown .gd", "debugger": ".gd [data-act=return]:not([hidden])"}
+BACK = {"grade": "button", "debugger": "[data-act=return]"}
 
 
-def test_without_its_kernel_every_kind_says_which_cell_to_run(tools, notebook, tmp_path):
+def test_without_its_kernel_every_kind_says_which_cell_to_run(tools, notebook):
     page = notebook(WIDGETS, OPEN.replace("block()", "display(cluster.space_time())").replace('change("alpha")', ""))
     kinds = (*KINDS, "debugger")
     assert set(kinds) == set(BUTTONS)
@@ -153,17 +169,21 @@ def test_without_its_kernel_every_kind_says_which_cell_to_run(tools, notebook, t
     page.script(tools.CODE_CELLS + "for (const cell of cells) cell.model.trusted = true;")  # as an HBox needs
     reload(page)
     wait_until_drawn()
+    for kind, answer in ANSWERS.items():  # test_slow_loading.py follows the kernel's own changes after a reload.
+        press(tools, page, 1, kinds.index(kind), BUTTONS[kind])
+        tools.wait_for(f"the answer of the {kind}", lambda answer=answer: page.find(answer), 60)
+        press(tools, page, 1, kinds.index(kind), BACK[kind])
     restart(page)
     for index, kind in enumerate(kinds):
         page.script("document.querySelectorAll('.gs-disconnected').forEach((notice) => notice.remove())")
-        answer = page.script(CLICK, 1, index, BUTTONS[kind], "ArrowRight" if kind == "bars" else "")
-        assert f"{REMEDY} this one" in answer, kind
+        notice = press(tools, page, 1, index, BUTTONS[kind]).find_element("css selector", ".gs-disconnected")
+        assert notice.text == f"{REMEDY} this one.", kind
         assert "…" not in "".join(texts(page, ".gs-graded button, .gs-take-over, .gs-predict button, .gd-note")), kind
-        page.driver.save_screenshot(str(tmp_path / f"{kind}.png"))
+        save_screenshot(page.driver, f"widget_{kind}")
 
 
 @pytest.mark.processes
-def test_the_ring_of_lab_01_says_that_its_cluster_has_stopped_and_can_be_closed(tools, notebook, tmp_path):
+def test_the_ring_of_lab_01_says_that_its_cluster_has_stopped_and_can_be_closed(tools, notebook):
     book = nbformat.read(LABS / "01_consistent_hashing" / "01_consistent_hashing.ipynb", as_version=4)
     starter, launch, *_ = (cell.source for cell in book.cells if cell.cell_type == "code")
     page = notebook(f"{starter}\n{launch}", "")
@@ -172,11 +192,11 @@ def test_the_ring_of_lab_01_says_that_its_cluster_has_stopped_and_can_be_closed(
     page.script(WRITE, 1, "await cluster.stop()")
     start(tools, page, 1)
     tools.wait_for("the status", lambda: texts(page, f"{docked} .gs-status") == ["stopped"])
-    page.driver.save_screenshot(str(tmp_path / "stopped.png"))
+    save_screenshot(page.driver, "widget_stopped")
     assert page.find(f"{docked} .gs-status")[0].is_displayed()
     reload(page)
     tools.wait_for("the dock again", lambda: page.find(f"{docked} .gs-sketch svg"))
-    page.driver.save_screenshot(str(tmp_path / "reloaded.png"))
+    save_screenshot(page.driver, "widget_reloaded")
     page.find(f"{docked} .gs-close-view")[0].click()
     tools.wait_for("the picture in its cell", lambda: not page.find(".gs-view"))
     reload(page)

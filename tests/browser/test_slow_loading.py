@@ -60,7 +60,8 @@ KINDS = ("store", "box", "protocol", "film", "live graph", "graph", "game", "que
 KINDS += ("board",)
 TEXT = """
 const cell = jupyterapp.shell.currentWidget.content.widgets[1];
-const output = cell.node.querySelectorAll(".jp-OutputArea-child:not(:has(.gostore-stand-in))")[arguments[0]];
+const outputs = cell.node.querySelectorAll(".jp-OutputArea-child:not(:has(.gostore-stand-in, > .jp-RenderedSVG))");
+const output = outputs[arguments[0]];
 output?.scrollIntoView();
 return output?.querySelector(".gs-view, .gd, .gs-predict, .gs-bars, .gs-graded, .gs-passed")?.textContent ?? "";
 """

@@ -134,6 +134,16 @@ def test_anywidget_returns_its_data_with_metadata(widget):
     assert data["application/vnd.jupyter.widget-view+json"]["model_id"] == widget.model_id
 
 
+def test_a_sanitized_export_can_hide_an_element_by_its_class():
+    from nbconvert import HTMLExporter
+
+    output = nbformat.v4.new_output("display_data", {"text/html": '<div class="jp-FileSize-hidden" style="top:0">'})
+    book = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(outputs=[output])])
+    page, _ = HTMLExporter(sanitize_html=True).from_notebook_node(book)
+    assert '<div class="jp-FileSize-hidden">' in page
+    assert re.search(r"\.jp-FileSize-hidden\s*\{\s*display: none;", page)
+
+
 def test_traitlets_sets_a_flag_while_it_holds_notifications():
     holder = traitlets.HasTraits()
     with holder.hold_trait_notifications():

@@ -11,7 +11,7 @@ from string import ascii_uppercase
 from typing import TYPE_CHECKING, Final
 
 from gostore.core.errors import BadRequest
-from gostore.core.notebook_markup import html_output, without_formulas
+from gostore.core.notebook_markup import html_output, volatile, without_formulas
 from gostore.core.user_arguments import is_exact_int
 from gostore.explore.model.step import StepKind
 from gostore.lab.exam.answer_text import HINTS
@@ -21,7 +21,7 @@ from gostore.lab.exam.executions import enabled_steps, is_allowed, setup_of, ste
 from gostore.lab.exam.marking import mark_part
 from gostore.lab.exam.questions import NONE, AnswerType, Part, Question, Scenario, listed
 from gostore.lab.exam.sheets import labelled_parts
-from gostore.viz.static_image import image
+from gostore.viz.static_image import image, with_exported_copy
 
 if TYPE_CHECKING:
     from gostore.play.game import Game
@@ -166,8 +166,9 @@ class Practice:
 
         for number, question in enumerate(self._questions, 1):
             heading = f"Question {number}: {question.title}"
-            figure = image(question.figure.svg, " ".join(question.figure.description))
+            figure = with_exported_copy(image(question.figure.svg, " ".join(question.figure.description)))
             show(heading, f"<p><b>{escape(heading)}</b></p>{question_text(question)}{figure}")
+            display({"image/svg+xml": volatile(question.figure.svg)}, raw=True)  # type: ignore[no-untyped-call]
             for label, part in labelled_parts(number, question.parts).items():
                 if part.answer_type is AnswerType.CHOICE:
                     right = part.choices[ascii_uppercase.index(part.key)]

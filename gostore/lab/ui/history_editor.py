@@ -93,6 +93,9 @@ class Bars(FallbackWidget):
         self.answer = check(self.history)
         self.svg = _svg(self.operations, order_of(self.operations, self.answer.initial), str(self.answer.violation))
 
+    def _exported_svg(self) -> str:
+        return self.svg
+
     def still(self) -> str:
         about = f"{len(self.drawn)} operations: {'not linearizable' if self._is_violated else 'linearizable'}"
         return live_image(self.place, self.svg, about)

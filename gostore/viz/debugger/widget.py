@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import traitlets
 
 from gostore.core.errors import GoStoreError
-from gostore.core.notebook_markup import volatile, without_formulas
+from gostore.core.notebook_markup import without_formulas
 from gostore.core.varying import NOTES
 from gostore.system.files.local_paths import expand_home
 from gostore.system.files.output_files import FileKind, write_output
@@ -229,8 +229,8 @@ class Debugger(DebuggerWidget):
             self._build()
         super().close()
 
-    def _bundle(self) -> dict[str, Any]:
-        return {**super()._bundle(), "image/svg+xml": volatile(self.svg)}
+    def _exported_svg(self) -> str:
+        return self.svg
 
     def still(self) -> str:
         diagram = self._diagram
