@@ -177,6 +177,7 @@ def test_only_the_buttons_that_apply_are_offered_and_each_has_its_effect(cluster
         assert (view.picture["chosen"]["state"], set(view.picture["can"])) == (state, offered)
     press(view, "restart")
     cluster.wait_settled_sync()
+    view.refresh()  # Otherwise the return of n2 may still be news.
     press(view, "add")
     cluster.wait_settled_sync()
     view.refresh()
