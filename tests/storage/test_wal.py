@@ -293,8 +293,8 @@ def test_a_group_that_is_never_truncated_does_not_pin_the_log(kit: Any) -> None:
                 sizes.append(log.statistics()["size_bytes"])
             statistics = log.statistics()
             live = statistics["live_bytes"]
-            # The bound, and one more segment and batch, which come before the cleaner does.
-            assert max(sizes) < wal.GARBAGE_FACTOR * live + (wal.SLACK_SEGMENTS + 2) * 4 * KIB
+            # The bound, and one more segment, because a batch here fills most of one.
+            assert max(sizes) < wal.GARBAGE_FACTOR * live + 3 * 4 * KIB
             assert statistics["copied"] > 0
             assert [*log.records(7), *log.records(8)] == slow
             await log.close()

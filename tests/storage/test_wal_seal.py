@@ -183,18 +183,22 @@ def test_the_marker_is_read_from_text():
         read_settings(["storage.marker_before_ack=maybe"])
 
 
-@pytest.mark.parametrize("segment_size", [4 * KIB, 64 * KIB])
-def test_the_cleaner_ends_within_its_bound_although_most_of_the_log_is_seals(kit, segment_size):
+@pytest.mark.parametrize(("segment_size", "excess"), [(4 * KIB, 8 * KIB), (64 * KIB, 0)])
+def test_the_cleaner_keeps_its_bound_although_most_of_the_log_is_seals(kit, segment_size, excess):
+    """In the smallest segments, the seal of the cleaner's own batch may be in ``excess`` of it, until the deletion."""
+
     async def main():
         disk = disk_with(kit, b"", 4096)
         async with kit.wal(disk, StorageConfig(segment_size_bytes_max=segment_size)) as wal:
             segment = max(segment_size, wal_module.SEGMENT_SECTORS_MIN * 4096)
             for count in range(1, 401):
                 await write(wal, [b"a single put" * 10])
-                for _ in range(100):  # The cleaner needs a few turns for each segment.
+                bound = 2 * count * (120 + wal_format.RECORD_SIZE_BYTES) + 2 * segment
+                for _ in range(60):  # The cleaner needs a few turns for each segment.
                     await asyncio.sleep(0)
-                on_disk = sum(disk.open(name).size() for name in disk.files())
-                assert on_disk <= 2 * count * (120 + wal_format.RECORD_SIZE_BYTES) + 2 * segment
+                    on_disk = sum(disk.open(name).size() for name in disk.files())
+                    assert on_disk <= bound + excess
+                assert on_disk <= bound
             assert wal.statistics()["copied"] > 0
             assert len(list(wal.records(1))) == 400
 
