@@ -55,7 +55,7 @@ _MODELLED_WORKLOADS: Final = {
 @click.option(
     "--steps", default=2_000_000, show_default=True, type=click.IntRange(min=1), help="Step limit for each key."
 )
-@click.option("--strict", is_flag=True, help="The same as --consistency strict-serializable.")
+@click.option("--strict/--no-strict", default=None, help="Short for --consistency strict-serializable or serializable.")
 @click.option(
     "--refused-cas", is_flag=True,
     help="Treat a failed :cas as proof that the register held another value. In Jepsen (the default) it has no effect.",
@@ -79,7 +79,7 @@ def check(
     consistency: str | None,
     diagram: Path | None,
     steps: int,
-    strict: bool,
+    strict: bool | None,
     refused_cas: bool,
     nil_unknown: bool,
     initial: str | None,
@@ -121,7 +121,7 @@ def check(
         if read.model in OPERATIONS and not isinstance(data_model, CustomModel):
             from gostore.workloads.recorded import check_workload_history
 
-            if consistency or strict or nil_unknown or initial is not None:
+            if consistency or strict is not None or nil_unknown or initial is not None:
                 options = "--consistency, --strict, --nil-unknown and --initial"
                 raise BadRequest(f"the workload {read.model} has its own requirements; omit {options}")
             return check_workload_history(read)
@@ -130,9 +130,7 @@ def check(
         if read.model == MODEL and model is None:
             raise BadRequest(f"{file} holds requests to a protocol: name their model, for example --model lock")
         prepared.append(prepare_history(read, data_model))
-        return check_history(
-            prepared[-1], data_model, consistency, strict=strict or None, steps_max=steps, initial=first_value
-        )
+        return check_history(prepared[-1], data_model, consistency, strict=strict, steps_max=steps, initial=first_value)
 
     prepared: list[History] = []
     answer = judge(read)

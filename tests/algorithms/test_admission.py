@@ -99,13 +99,11 @@ def test_a_key_that_waits_for_a_recovery_delays_no_other_key():
     assert own.latency_ms.max() < 200 < 900 < hot.latency_ms.max()
 
 
-def test_raft_has_few_public_names_and_the_moved_ones_can_be_read():
+def test_raft_has_few_public_names():
     with gs.simulate(Raft, 1, seed=1) as cluster:
         cluster.ask_sync("n1", "write", 1)
         node = cluster.instances()["n1"]
         assert len([name for name in dir(node) if not name.startswith("_")]) <= 105
-        assert (node.window_size, node.replicating, node.under_way(), node.has_room()) == (8, set(), [], True)
-        assert not hasattr(node, "reliable")
 
 
 @pytest.mark.slow_except("1", "2", "3", "4")

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
-from gostore.client import objects
+from gostore.client import range_scans
 from gostore.client.objects import DbHandle, TransactionHandle
 from gostore.core import optimistic_transaction
 from gostore.core.errors import Conflict, PreconditionFailed
@@ -23,7 +23,7 @@ KEYS = [f"{first}/{second}" for first in "abé" for second in range(5)]
 
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimCluster]:
-    for module in (objects, optimistic_transaction):
+    for module in (range_scans, optimistic_transaction):
         monkeypatch.setattr(module, "SCAN_LIMIT_MAX", 3)
     with gs.simulate(1, seed=1, db={"shards": 3}) as cluster:
         yield cluster

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
@@ -34,6 +35,7 @@ class Shard:
         self.replication = SimpleNamespace(role="primary", status=lambda: SimpleNamespace(generation=1))
         self.coordinator = Coordinator(env, self, self)  # type: ignore[arg-type]
         self.lock_queue = LockQueue(0, lambda: self.machine.locks)
+        self.attached = SimpleNamespace(amending=lambda reads, writes, until_s: nullcontext((reads, writes)))
         self._answer = answer
         self.refuse: Callable[[list[Any]], GoStoreError | None] = lambda command: None
         """What a proposal fails with, without having been applied."""
