@@ -108,6 +108,8 @@ class _Watched(NamedTuple):
     is_written: bool
     """Whether the nodes' code visibly changes it. Otherwise, it may be a constant, or change through an alias."""
     is_reset: bool
+    has_written_parts: bool
+    """Whether a statement of the nodes' code certainly changes one of the ``parts``, if it runs."""
 
 
 class NodeGlobals:
@@ -154,9 +156,14 @@ class NodeGlobals:
             parts = list(dict.fromkeys(part for _, part in reads))
             is_written = is_assigned or any(use.access is Access.UPDATE for use in of_nodes.uses(key))
             is_reset = any(use.access is Access.RESET for _, use in uses)
+            has_written_parts = any(
+                use.access in (Access.UPDATE, Access.RESET) and (use.part in parts or WHOLE in (use.part, *parts))
+                for use in of_nodes.uses(key)
+                if use.is_attribute == isinstance(variable.home, type)
+            )
             before = _contents(_selected(variable.get(), parts))
             readers = frozenset(name for name, _ in reads)
-            self._watched[key] = _Watched(variable, parts, before, readers, is_written, is_reset)
+            self._watched[key] = _Watched(variable, parts, before, readers, is_written, is_reset, has_written_parts)
 
     def __bool__(self) -> bool:
         return bool(self._watched)
@@ -188,6 +195,10 @@ class NodeGlobals:
             variable = self._watched[key].variable
             if (value := value_of(variable)) is not variable.get():
                 self._compare(process, key, value)
+
+    def assume_writes(self) -> None:
+        """Take each variable that the nodes' code writes for changed. The copies of real processes cannot be seen."""
+        self._changed |= {key: None for key, one in self._watched.items() if one.has_written_parts}
 
     def _due(self, *, is_last: bool) -> list[_Key]:
         """Return the variables to compare now. A likely constant is compared ever more rarely, because that is slow."""

@@ -39,6 +39,8 @@ class Use(NamedTuple):
 
     access: Access
     part: object
+    is_attribute: bool = False
+    """Whether the name follows a dot, as in ``self.limit``, and may therefore be that of another variable."""
 
 
 def uses_of(name: str, function: types.FunctionType) -> list[Use]:
@@ -47,7 +49,11 @@ def uses_of(name: str, function: types.FunctionType) -> list[Use]:
     parents = _parents_in("".join(linecache.getlines(code.co_filename, function.__globals__)))
     lines = {line for inner in codes_in(code) for _, _, line in inner.co_lines()}
     named = (node for node in parents if name == getattr(node, "id", getattr(node, "attr", None)))
-    uses = [_use_at(node, parents, function) for node in named if getattr(node, "lineno", None) in lines]
+    uses = [
+        _use_at(node, parents, function)._replace(is_attribute=isinstance(node, ast.Attribute))
+        for node in named
+        if getattr(node, "lineno", None) in lines
+    ]
     return uses or [Use(Access.READ, WHOLE)]
 
 

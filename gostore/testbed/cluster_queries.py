@@ -154,7 +154,7 @@ class ClusterQueries(ClusterState):
 
         Returns:
             A result whose ``time_s`` is the duration of the wait. It is inconclusive if a node has died of an
-            exception.
+            exception, or if the predicate reads a global variable of which the nodes change their own copies.
 
         Raises:
             Timeout: The predicate is still false after ``within_s``.
@@ -178,12 +178,13 @@ class ClusterQueries(ClusterState):
         self._check_running()
         subject = subject_of("eventually", predicate)
         waited_s = await self._wait_for_predicate(predicate, within_s, peek)
+        unseen = self._why_unseen(predicate)
         if waited_s is None:
             clause = with_witness(f"{subject} is still false after {within_s:g} s", predicate)
-            raise Timeout("; ".join([clause, *self._obstacles()]))
+            raise Timeout("; ".join(filter(None, [clause, unseen, *self._obstacles()])))
         # The predicate may be true only because a node has died of a bug, which proves nothing.
-        if node_failure := why_nodes_failed(failures_of(self)):
-            verdict = inconclusive(node_failure)
+        if reason := why_nodes_failed(failures_of(self)) or unseen:
+            verdict = inconclusive(reason)
         else:
             waited = self._noted(f"{waited_s:.3f}", ", true after ", " s")
             verdict = CheckResult("fine", f"true after {waited} s")
@@ -192,6 +193,10 @@ class ClusterQueries(ClusterState):
         return replace(verdict, time_s=self._noted(waited_s), checked=checked, run=self, properties=checked.properties)
 
     eventually_sync = sync_twin(eventually)
+
+    def _why_unseen(self, predicate: Callable[[Any], Any]) -> str:
+        """Return why a predicate cannot see what the nodes do to a variable that it reads, or ""."""
+        return ""
 
     def _obstacles(self) -> list[str]:
         """Describe what may keep the cluster from making progress: a known failure, and the active faults."""

@@ -110,6 +110,23 @@ def test_a_check_of_the_present_state_is_inconclusive(invariant):
         assert f"reads {UNSEEN[invariant]}" in gs.check(cluster, invariant).reason
 
 
+@pytest.mark.parametrize("engine", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.processes)])
+def test_a_wait_for_such_a_variable_is_inconclusive(engine):
+    with engine(Door, 1) as cluster:
+        cluster.ask_sync("n1", "enter")
+        assert "reads entries" in cluster.eventually_sync(reads_a_number).reason
+        assert "reads Door.visitors" in cluster.eventually_sync(reads_a_class_attribute).reason
+        with pytest.raises(gs.Timeout, match="reads entries"):
+            cluster.eventually_sync(lambda nodes: entries == 1, within_s=0.1)
+
+
+@pytest.mark.processes
+def test_a_wait_on_real_processes_may_read_constants():
+    with gs.launch(Guarded, 1) as cluster:
+        cluster.ask_sync("n1", "enter")
+        assert cluster.eventually_sync(reads_constants)
+
+
 def test_a_change_in_one_rare_branch_of_a_search_counts():
     class Receiver:
         count = 0

@@ -204,9 +204,11 @@ class SimInspection(SimNodeLives):
             self.watch_invariants(Invariants([refuse_unseen], (), lambda skipped: None))
         self.watch_invariants(self.invariant_log.watch(functions, self.nodes, warn))
 
-    def watch_globals(self, functions: Iterable[object]) -> NodeGlobals:
-        """Return a watch of the variables that ``functions`` read, although each node has its own copy of them."""
-        return NodeGlobals(functions, self.origin.classes() if self.origin else ())
+    def changed_globals(self, functions: Iterable[object]) -> NodeGlobals:
+        variables = self.watch_globals(functions)
+        if variables:
+            variables.look_at(self.instances().values(), is_last=True)
+        return variables
 
     def watch_invariants(self, invariants: Invariants, stride: int = 1) -> None:
         """Evaluate ``invariants`` after every ``stride`` callbacks of the nodes, as :meth:`always` does."""
