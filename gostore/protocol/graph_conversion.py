@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar
-from gostore.protocol.graph_attributes import copy_attributes, is_sendable
+from gostore.protocol.graph_attributes import are_equal, copy_attributes, is_sendable
 from gostore.protocol.roles import NODES_MAX, Role, role_of, roles_in
 from gostore.protocol.topology import NetworkxGraph, Topology, is_graph
 
@@ -49,7 +49,7 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
     # An edge is (source, target, attributes).
     links = [edge for edge in graph.edges(data=True) if edge[0] != edge[1]]
     if graph.is_multigraph():
-        _refuse_parallel_edges(graph, links)
+        links = _merge_parallel_edges(links)
     names = names_for([plain_label(label) for label in graph.nodes])
     # networkx's reader of GraphML keeps a file's defaults apart, and does not apply them.
     node_default = _defaults_of(graph, "node")
@@ -59,16 +59,16 @@ def convert_graph(graph: NetworkxGraph) -> Topology:
     return Topology.build(nodes, edges, is_directed=graph.is_directed(), attributes=graph.graph)
 
 
-def _refuse_parallel_edges(graph: NetworkxGraph, links: Sequence[Any]) -> None:
-    """Raise :class:`ConfigError` if two of the ``links`` of a multigraph have the same source and target."""
-    counts = Counter(link[:2] for link in links)
-    for (source, target), count in counts.most_common(1):
-        if count > 1:
+def _merge_parallel_edges(links: Sequence[Any]) -> list[Any]:
+    """Return one of each multigraph's parallel ``links``. Raises :class:`ConfigError` if their attributes differ."""
+    merged: dict[tuple[Hashable, Hashable], Any] = {}
+    for source, target, attributes in links:
+        if not are_equal(merged.setdefault((source, target), attributes), attributes):
             raise ConfigError(
-                f"the graph has {count} parallel edges between {source!r} and {target!r}, but two nodes have one link; "
-                f"nx.{'DiGraph' if graph.is_directed() else 'Graph'}(graph) merges them, but keeps the attributes of "
-                "the last one. If weights matter, remove all but the lightest edge first"
+                f"the graph has parallel edges between {source!r} and {target!r} whose attributes differ, but two "
+                "nodes have one link; keep one of them, such as the lightest"
             )
+    return [(*ends, attributes) for ends, attributes in merged.items()]
 
 
 def _defaults_of(graph: NetworkxGraph, kind: str) -> Mapping[Any, Any]:

@@ -141,6 +141,15 @@ def test_a_loss_and_a_bandwidth_whose_names_have_a_unit_are_used():
     assert (link.loss, link.bandwidth) == (0.05, 1e6)
 
 
+def test_each_edge_needs_a_latency_that_can_be_used():
+    with pytest.raises(gs.ConfigError, match="'latency_ms' would have no effect"):
+        gs.simulate(Hello, nx.Graph([(0, 1, {"latency_ms": 5}), (1, 2, {"latency_ms": "20"})]))
+
+
+def test_the_model_checker_needs_no_unit_because_it_tries_every_delay():
+    assert gs.explore(gs.algorithms.Echo, nx.Graph([(0, 1, {"latency": 5})]), always=lambda nodes: len(nodes) == 2)
+
+
 def test_a_search_refuses_an_edge_that_it_does_not_cover():
     with pytest.raises(gs.ConfigError, match="loses no message"):
         gs.explore(Hello, nx.Graph([(0, 1, {"loss": 0.1})]), channels="synchronous")

@@ -143,7 +143,7 @@ def test_roles_on_a_graph(by_attribute):
 @pytest.mark.parametrize(
     ("arguments", "remedy"),
     [
-        ((Echo, nx.MultiGraph([(0, 1), (1, 0)])), r"nx.Graph\(graph\)"),
+        ((Echo, nx.MultiGraph([(0, 1, {"weight": 1}), (1, 0, {"weight": 2})])), "keep one of them"),
         ((Echo, nx.Graph()), "between 1 and"),
         ((Echo, nx.path_graph([object(), 1])), "convert_node_labels_to_integers"),
         ((nx.path_graph(2),), "class first"),
@@ -157,7 +157,7 @@ def test_an_unusable_graph_is_refused_with_a_remedy(arguments, remedy):
 
 @pytest.mark.filterwarnings("ignore::gostore.protocol.assumptions.AssumptionWarning")
 def test_invalid_link_changes_are_refused():
-    with gs.simulate(Echo, nx.MultiGraph(nx.path_graph(3))) as cluster:
+    with gs.simulate(Echo, nx.MultiGraph([(0, 1), (1, 0), (1, 2)])) as cluster:
         for change, ends in (("fail", (0, 2)), ("restore", (0, 1)), ("add", (0, 0)), ("add", (0, 9))):
             with pytest.raises(BadRequest):
                 getattr(cluster, f"{change}_link_sync")(*ends)

@@ -111,6 +111,11 @@ class SimMembership(SimRecording):
 
     # changes of the graph
 
+    def _refuse_idle_attributes(self, nodes: Iterable[Attributes], edges: Iterable[Attributes]) -> None:
+        # A model checker, a replay and a grader pass prepared programs instead of classes, and measure no network.
+        if self.origin is not None and self.origin.classes():
+            refuse_idle_attributes(nodes, edges, chosen_settings(self.sim.net), self._sources)
+
     async def _change_graph(self, change: GraphChange, announcement: Announcement | None) -> None:
         """Validate a change of the graph, apply it at one virtual instant, and wait for the joining nodes to start."""
         before = self._checked_topology(SET_GRAPH)
@@ -119,7 +124,7 @@ class SimMembership(SimRecording):
             raise BadRequest(f"there are {NODES_MAX} nodes already")
         links = links_of_edges(self.sim.net, ((*ends, data) for ends, data in change.working.items()))
         node_attributes = (node.attributes for node in change.nodes.values())
-        refuse_idle_attributes(node_attributes, change.working.values(), chosen_settings(self.sim.net), self._sources)
+        self._refuse_idle_attributes(node_attributes, change.working.values())
         move_nodes(self.sim.net, change.nodes)
         # Everything is valid. Nothing below lets a node run or time pass, until the nodes are notified.
         for name in change.left:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from gostore.core.errors import ConfigError
-from gostore.protocol.graph_attributes import EDGE_ATTRIBUTES, Attributes, link_setting
+from gostore.protocol.graph_attributes import Attributes, link_setting
 
 
 class _Setting(NamedTuple):
@@ -42,26 +42,23 @@ def refuse_idle_attributes(
     ``chosen`` has the settings that the cluster's arguments make. ``sources`` are the texts of the protocol's classes.
     An attribute that they may read is the protocol's own input.
     """
-    edges = list(filter(None, edges))
-    effective = {*chosen, *(key for key in EDGE_ATTRIBUTES if any(link_setting(data, key) for data in edges))}
     # On a node, "loss" is more often a result, as in learning, than a mistaken setting.
     checks = (
         ("edge", edges, ".edge", (_LATENCY, _LOSS, _BANDWIDTH)),
         ("node", nodes, ".data", (_LATENCY, _BANDWIDTH, _REGION)),
     )
-    for kind, attributes, reader, settings in checks:
-        for key in _keys_of(attributes):
+    for kind, given, reader, settings in checks:
+        attributes = list(filter(None, given))
+        for key in dict.fromkeys(key for data in attributes for key in data if isinstance(key, str)):
             resembled = next((one for one in settings if one.words & _words_of(key)), None)
-            if resembled is None or resembled.key in effective or _may_be_read(key, reader, sources):
+            if resembled is None or resembled.key in chosen or _may_be_read(key, reader, sources):
                 continue
-            raise ConfigError(
-                f"the {kind} attribute {key!r} would have no effect on the network; {resembled.remedy}. If it means "
-                "something else, rename it"
-            )
-
-
-def _keys_of(attributes: Iterable[Attributes]) -> list[str]:
-    return list({key: None for data in attributes for key in data if isinstance(key, str) and data[key] is not None})
+            having = (data for data in attributes if data.get(key) is not None)
+            if any(kind == "node" or link_setting(data, resembled.key) is None for data in having):
+                raise ConfigError(
+                    f"the {kind} attribute {key!r} would have no effect on the network; {resembled.remedy}. If it "
+                    "means something else, rename it"
+                )
 
 
 def _words_of(key: str) -> set[str]:
