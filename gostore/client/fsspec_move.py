@@ -49,8 +49,9 @@ class CheckedMove(LiteralPaths):
                 if not await self._exists(target):
                     await self._mv_file(source, target)
                     return
-        moves = await self._plan_move(path1, path2, recursive, maxdepth)
-        is_directory = {source: (await self._info(source))["type"] == "directory" for source in moves}
+        pairs, types = await self._plan_copy(path1, path2, recursive, maxdepth)
+        moves = await self._plan_move(path1, path2, pairs, recursive, maxdepth)
+        is_directory = {one: (types.get(one) or (await self._info(one))["type"]) == "directory" for one in moves}
         await self._check_move(moves, is_directory)
         for source, target in moves.items():
             if is_directory[source]:
@@ -62,14 +63,16 @@ class CheckedMove(LiteralPaths):
                 await self._rmdir(source)
         return
 
-    async def _plan_move(self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None) -> dict[str, str]:
-        """Return the target of each file and directory that is to be moved."""
+    async def _plan_move(
+        self, path1: Any, path2: Any, pairs: list[tuple[str, str]], recursive: bool, maxdepth: int | None
+    ) -> dict[str, str]:
+        """Return the target of each file and directory that is to be moved, given the ``pairs`` of a copy."""
         if isinstance(path1, list):
             for path in path1:
                 if not await self._is_pattern(path):
                     await self._info(path)  # A recursive expansion would skip a missing path.
         moves: dict[str, str] = {}
-        for source, target in zip(*await self._plan_copy(path1, path2, recursive, maxdepth), strict=True):
+        for source, target in pairs:
             if moves.setdefault(source, target) != target:
                 raise OSError(
                     errno.EINVAL, f"cannot move to two targets, {moves[source]} and {target}; use copy", source

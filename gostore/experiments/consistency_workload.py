@@ -6,7 +6,8 @@ part            client operations                             property checked
 ``registers``   write, read and delete database objects,      linearizability of each key
                 singly and with ``set_many`` and ``get_many``
 ``files``       write, read and delete files, also in         linearizability of each file
-                directories that are created and removed
+                directories that are created and removed;
+                recursive copies of a fixed directory
 ``cells``       transactions that read some objects, or a     strict serializability: no dependency cycle
                 range, and write some of those objects;
                 half of the objects are in one shard
@@ -52,6 +53,8 @@ TOKEN_PLACES: Final = ("p/token", "q/token")
 COUNTERS: Final = 3
 FILES: Final = ("f0", "f1", "f2", "f3", "d0/f", "d1/f")
 """The names of the files that clients use. A subdirectory is created and removed together with its file."""
+ORIGINALS: Final = {"small": b"1:".ljust(10, b"."), "large": b"2:".ljust(20_000, b".")}
+"""The files of the directory that clients copy. Each content stands for its position, counted from 1."""
 
 WRITES_TOGETHER_MAX: Final = 4
 SCANS_MAX: Final = 4
@@ -116,6 +119,7 @@ class Workload:
         self._rng = rng
         self._next = 0
         self._position = 0
+        self._copies: list[str] = []
         self.registers = History("register", now=now)
         self.files = History("register", now=now)
         self.cells: list[Attempt] = []
@@ -138,6 +142,8 @@ class Workload:
         await db.create_container("cells", separator="/")
         await db.create_container("tokens", separator="/")
         await db.set("tokens", TOKEN_PLACES[0], True)
+        for value, (name, data) in enumerate(ORIGINALS.items(), 1):
+            await self.files.record("first", "write", f"tree/{name}", value, self._write_file(f"tree/{name}", data))
         async with db.transaction() as transaction:
             for number in range(ACCOUNTS):
                 transaction.set("accounts", f"a{number}", BALANCE)
@@ -155,7 +161,7 @@ class Workload:
             *(self._write, self._write_together, self._set_many, self._read, self._read, self._get_many, self._delete),
             *(self._transfer, self._sum, self._transact, self._transact, self._count, self._chase_token),
             *(self._scan_accounts, self._list_tokens),
-            *(self._store, self._store, self._load, self._load, self._remove),
+            *(self._store, self._store, self._load, self._load, self._remove, self._copy_tree),
         )
         while (left_s := stop_s - loop.time()) > 0:
             try:
@@ -411,6 +417,16 @@ class Workload:
         # Anything but a whole written file counts as a value that was never written.
         return int(value) if value.isdigit() and len(data) in FILE_SIZES and not rest.strip(b".") else -1
 
+    async def _copy_tree(self, client: str) -> None:
+        """Copy a directory, whose files travel as one batch. The final phase reads the copies."""
+        target = f"copy{self._unique()}"
+        names = [f"{target}/{name}" for name in ORIGINALS]
+        self._copies += names
+        writes = [self.files.invoke(f"{client}.{value}", "write", name, value) for value, name in enumerate(names, 1)]
+        await self._testbed.fs.copy("/load/tree", f"/load/{target}", recursive=True)  # After an error, they stay open.
+        for write in writes:
+            self.files.ok(write)
+
     async def _remove(self, client: str) -> None:
         name = self._rng.choice(FILES)
         await self.files.record(client, "write", name, None, self._delete_file(name))
@@ -440,7 +456,7 @@ class Workload:
         db = self._testbed.db
         for number in range(REGISTERS):
             await self.registers.record("last", "read", f"r{number}", None, db.get("registers", f"r{number}"))
-        for name in FILES:
+        for name in (*FILES, *self._copies):
             await self.files.record("last", "read", name, None, self._read_file(name))
         for name, counter in self.counters.items():
             counter.final = await db.get("counters", name, default=0)

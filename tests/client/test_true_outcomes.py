@@ -95,7 +95,7 @@ FILES = {"/t/a": b"a", "/t/b": b"b", "/t/sub/c": b"c", "/t/sub/d": b"d"}
 STORES = ("store", "store_together")
 READS = ("read", "read_together")
 TREE_CALLS = {
-    "copy": (["duplicate"], 1, lambda fs, local: fs.copy_sync("/t", "/u", recursive=True)),
+    "copy": (["duplicate", "duplicate_together"], 1, lambda fs, local: fs.copy_sync("/t", "/u", recursive=True)),
     "delete": (["delete"], 1, lambda fs, local: fs.delete_sync("/t", recursive=True)),
     "write_many": (STORES, 1, lambda fs, local: fs.write_many_sync([("/u/a", b""), ("/v/a", b"")])),
     "mkdir_many": (["mkdir_together"], 1, lambda fs, local: fs.mkdir_many_sync(f"/u{n}" for n in range(129))),

@@ -11,7 +11,7 @@ import pytest
 import gostore as gs
 from tests.formats import releases
 from tests.hosts.conftest import SECRET, WAIT_S
-from tests.support.checked_load import CALLS, COMPOUND_CALLS
+from tests.support.checked_load import BULK_CALLS, CALLS, COMPOUND_CALLS
 from tests.support.liveness import OtherClient, Processes
 
 NODES = ("n1", "n2", "n3")
@@ -51,7 +51,8 @@ class MixedCluster:
         await wait_until_empty(self.status_problems)
         self.observer = await stack.enter_async_context(gs.connect(self.addresses, SECRET))
         for seed, (name, source) in enumerate({"old": self.last, "new": releases.ROOT}.items()):
-            client = OtherClient.start(source, self.addresses[seed], name, seed, CALLS + COMPOUND_CALLS)
+            calls = CALLS + COMPOUND_CALLS + (BULK_CALLS if name == "new" else ())
+            client = OtherClient.start(source, self.addresses[seed], name, seed, calls)
             self.clients[name] = await stack.enter_async_context(client)
 
     async def status_problems(self):

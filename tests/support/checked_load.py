@@ -20,6 +20,9 @@ from gostore.core.transaction_blocks import Block
 CALLS = ("get", "add", "transaction", "read", "write", "copy", "append", "move", "delete", "run", "lock", "watch")
 COMPOUND_CALLS = ("scan", "leased", "copy_tree")
 """The kinds that take several calls, and therefore have no bound on their time."""
+BULK_CALLS = ("bulk",)
+"""The kinds that the last release's client lacks."""
+BULK_KEYS = 100
 TREE = {"large": b"large" * 9000, "small": b"small", "deep/er/file": b""}
 DIRECTORIES = 8
 KEYS = 16
@@ -241,6 +244,14 @@ class CheckedLoad:
                 self.wrong_effects.append(f"{target} differs from its original")
             if number:
                 await self.fs.delete(f"/{self.name}-copy{number - 1}", recursive=True)
+
+    async def bulk(self):
+        number = len(self.took_s["bulk"])
+        values = {f"many{index}": [number, index] for index in range(BULK_KEYS)}
+        async with self._timed("bulk"):
+            await self.db.set_many(self.name, values)
+            if await self.db.get_many(self.name, [*values, "none"]) != values:
+                self.wrong_effects.append(f"get_many differs from round {number} of set_many")
 
     # the phases
 

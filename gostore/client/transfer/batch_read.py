@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterable, Sequence
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from gostore.client.connection import Connection
+from gostore.client.operations import observed
 from gostore.client.transfer.batch_write import batch_small_files
 from gostore.client.transfer.bounded_tasks import run_all
 from gostore.client.transfer.upload import Header, stored_path
+
+if TYPE_CHECKING:
+    from gostore.client.file_operations import FileOperations
 
 T = TypeVar("T")
 
@@ -19,16 +22,19 @@ ODD_NAMES: Final = ("", ".", "..")
 """Final path components that do not name a directory entry. Paths that end in one are never batched."""
 
 
-async def read_together(connection: Connection, paths: Sequence[str]) -> list[Known]:
+async def read_together(fs: FileOperations, paths: Sequence[str]) -> list[Known]:
     """Read files of one directory with one request. Return ``(metadata, content)`` or None for each path.
 
     None means that the file must be read individually. Raises the same errors as :meth:`Connection.call`.
     """
-    if len(paths) < 2:
-        return [None] * len(paths)
+    return await _read_together(fs, paths) if len(paths) > 1 else [None] * len(paths)
+
+
+@observed("fs.read_together", is_read=True)
+async def _read_together(fs: FileOperations, paths: Sequence[str]) -> list[Known]:
     folder = stored_path(paths[0]).rpartition("/")[0] or "/"
     wanted = [stored_path(path).rpartition("/")[2] for path in paths]
-    reply = await connection.call("fs", "read_together", folder, wanted, near=f"{folder}/")
+    reply = await fs._connection().call("fs", "read_together", folder, wanted, near=f"{folder}/")
     results: list[Known] = []
     offset = 0
     for header in reply.value:
@@ -54,7 +60,7 @@ def folder_of(path: Any) -> tuple[str, int] | None:
 
 
 async def read_each(
-    connection: Callable[[], Connection],
+    fs: FileOperations,
     items: Iterable[T],
     file: Callable[[T], tuple[str, int]],
     use: Callable[[T, Known], Coroutine[Any, Any, None]],
@@ -70,7 +76,7 @@ async def read_each(
         return path.rpartition("/")[0], size
 
     async def work(group: list[T]) -> None:
-        results = await read_together(connection(), [file(item)[0] for item in group])
+        results = await read_together(fs, [file(item)[0] for item in group])
         for item, prefetched in zip(group, results, strict=True):
             await use(item, prefetched)
 

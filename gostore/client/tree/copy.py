@@ -311,7 +311,7 @@ async def _get_tree(
     for link in (False, True):
         selected = [file for file in files if (file[2].kind == "link") is link]
         with MultiStepCall(f"the download of {top}"):
-            await read_each(fs._connection, selected, lambda file: (file[0], file[2].size), fetch, in_flight)
+            await read_each(fs, selected, lambda file: (file[0], file[2].size), fetch, in_flight)
     return total
 
 

@@ -2,8 +2,8 @@
 
 A *call* is an operation (:mod:`gostore.client.operations`) that the user's code has asked for, in the workload or in a
 service. The operations by which GoStore performs a call are no calls. A transaction is the exception: its reads and its
-commit are calls of their own, because faults may come between them. So are the commits of ``set_many``, and the
-attempts of ``call_owner``.
+commit are calls of their own, because faults may come between them. So are the commits of ``set_many``, the
+batches of fsspec's calls, and the attempts of ``call_owner``.
 
 A method of a lock, a lease or an election may make several calls, or none. Tokens address these calls, so they keep
 their names. The story instead has one row for the method, under the name that the user wrote.
@@ -43,7 +43,8 @@ if TYPE_CHECKING:
 CALLERS_MAX: Final = 3
 """How many of the user's lines identify a call. With one, all calls through a helper for retries would look alike."""
 
-COMPOSITE: Final = ("db.transact", "db.set_many", "transaction.commit", "transaction.exit", "service.call_owner")
+_BULK: Final = ("db.set_many", "fs.batches")
+COMPOSITE: Final = (*_BULK, "db.transact", "transaction.commit", "transaction.exit", "service.call_owner")
 _WAITING: Final = ("lock.acquire", "watch.next")
 """The calls that wait for other clients, and therefore stand in the story where they end."""
 
@@ -221,7 +222,7 @@ class CallLog:
         if not self.lines.own(lines) and origin and not is_library_file(origin[0][0]):
             return _Callers((*dict.fromkeys(lines), self.lines.at(*origin[0])), is_origin=not lines)
         parent = operation.parent
-        if not lines and parent is not None and (operation.name == "service.call" or parent.name == "db.set_many"):
+        if not lines and parent is not None and (operation.name == "service.call" or parent.name in _BULK):
             return _Callers(_CALLERS.get())
         return _Callers(tuple(dict.fromkeys(lines)))
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar, cast
 
@@ -24,7 +24,9 @@ TEXT_LENGTH_MAX: Final = 40
 """The longest string that the history holds as it is. Longer ones, bytes, lists and dictionaries become hashes."""
 
 _FILE_CALLS: Final = ("fs.read", "fs.write", "fs.delete")
+_FILE_BATCHES: Final = ("fs.read_together", "fs.write_together")
 _UNRECORDABLE: Final = {
+    "fs.copy_together": "a copy",
     "kv.scan": "a scan",
     "db.drop_container": "the removal of a container",
     **{f"db.{name}": f"this call of db.{name}" for name in ("run", "restore")},
@@ -75,12 +77,14 @@ class RequestRecording:
         """Record an operation, or refuse it if the history cannot describe it."""
         if call.name in _UNRECORDABLE:
             raise _unrecordable(_UNRECORDABLE[call.name])
-        if call.name not in (*_FILE_CALLS, "kv.get", "kv.get_many", "kv.commit"):
+        if call.name not in (*_FILE_CALLS, *_FILE_BATCHES, "kv.get", "kv.get_many", "kv.commit"):
             return await proceed()
         if call.handle._connection().endpoint is not self.load.connection.endpoint:
             raise _unrecordable("a call through another cluster or client")
         if call.name in _FILE_CALLS:
             return await self._record_file_call(call.name, call.arguments, proceed)
+        if call.name in _FILE_BATCHES:
+            return await self._record_file_batch(call.arguments, proceed)
         if call.handle not in self._stores:
             self._stores[call.handle] = _StoreRecording(call.handle.via, self)
         store = self._stores[call.handle]
@@ -92,19 +96,40 @@ class RequestRecording:
 
     async def finish(self, operation: Operation, reply: Awaitable[T]) -> T:
         """Await the reply to an operation, and record its outcome. The caller fills in what was read."""
-        try:
-            result = await reply
-        except BaseException as error:
-            self.load.history.raised(operation, error)
-            raise
+        result = await self.await_reply([operation], reply)
         self.load.history.ok(operation)
         return result
+
+    async def await_reply(self, pending: Iterable[Operation], reply: Awaitable[T]) -> T:
+        """Await the common reply to some operations. An error is recorded for each of them."""
+        try:
+            return await reply
+        except BaseException as error:
+            for operation in pending:
+                self.load.history.raised(operation, error)
+            raise
+
+    def _file_key(self, path: object) -> str:
+        return posixpath.normpath("/" + str(path).lstrip(" /")) + self.load.suffix
+
+    async def _record_file_batch(self, arguments: Mapping[str, Any], send: Proceed) -> Any:
+        """Record one operation for each file. One that the batch declines fails, and is repeated by a single call."""
+        reads = [("read", [self._file_key(path)]) for path in arguments.get("paths", ())]
+        writes = [("write", [self._file_key(one.path), _fingerprint(one.data)]) for one in arguments.get("files", ())]
+        pending = [self.invoke(kind, args, None, None) for kind, args in reads or writes]
+        reply = await self.await_reply(pending, send())
+        for operation, answer in zip(pending, reply if reads else [reply] * len(writes), strict=True):
+            if answer:
+                self.load.history.ok(operation, _fingerprint(answer[1]) if reads else None)
+            else:
+                self.load.history.fail(operation, "declined in a batch")
+        return reply
 
     async def _record_file_call(self, name: str, arguments: Mapping[str, Any], send: Proceed) -> Any:
         is_partial = any(arguments.get(option) for option in ("offset", "version", "local", "recursive"))
         if is_partial or arguments.get("size") is not None:
             raise _unrecordable(f"this call of {name}")
-        key = posixpath.normpath("/" + str(arguments["path"]).lstrip(" /")) + self.load.suffix
+        key = self._file_key(arguments["path"])
         if name != "fs.read":
             content = arguments.get("content")  # A deletion writes None.
             if not isinstance(content, str | bytes | bytearray | None):
@@ -175,12 +200,7 @@ class _StoreRecording:
         """Record one read for each key, because they may see different moments."""
         names = {key: self._name(arguments["container"], key) for key in arguments["keys"]}
         reads = {key: self._invoke("read", name) for key, name in names.items()}
-        try:
-            found: dict[str, VersionedValue] = await send()
-        except BaseException as error:
-            for read in reads.values():
-                self._load.history.raised(read, error)
-            raise
+        found: dict[str, VersionedValue] = await self._request.await_reply(reads.values(), send())
         for key, read in reads.items():
             self._load.history.ok(read, _fingerprint(found[key].value))
             read.argument[VERSIONS]["reads"].append([names[key], found[key].version])
