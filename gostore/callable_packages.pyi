@@ -15,7 +15,7 @@ class check(_check.CheckResult):  # noqa: N801
         check: Property | Specification | None = ...,
         *,
         consistency: str | None = ...,
-        strict: bool = ...,
+        strict: bool | None = ...,
         kinds: Mapping[str, str | None] | None = ...,
         steps_max: int = ...,
         initial: object = ...,
@@ -39,9 +39,6 @@ class check(_check.CheckResult):  # noqa: N801
     Unmet: TypeAlias = _check.Unmet
     Linearizable: TypeAlias = _check.Linearizable
     InvariantViolation: TypeAlias = _check.InvariantViolation
-    Invariant: TypeAlias = _check.EventInvariant
-    Verdict: TypeAlias = _check.Linearizable
-    Violation: TypeAlias = _check.InvariantViolation
     check_journal = staticmethod(_check.check_journal)
     check_linearizable = staticmethod(_check.check_linearizable)
     check_serializable = staticmethod(_check.check_serializable)
@@ -57,20 +54,38 @@ class check(_check.CheckResult):  # noqa: N801
 
 class lab(_lab.OpenLab):  # noqa: N801
     def __init__(self, name: str | int, folder: str | None = ...) -> None: ...
+    CLOCKS_S = _lab.CLOCKS_S
+    LATE = _lab.LATE
+    Adversary: TypeAlias = _lab.Adversary
     Check: TypeAlias = _lab.Check
-    GradedCheck: TypeAlias = _lab.GradedCheck
+    ClassSubject: TypeAlias = _lab.ClassSubject
+    DelayedLink: TypeAlias = _lab.DelayedLink
+    FaultModel: TypeAlias = _lab.FaultModel
     Grade: TypeAlias = _lab.Grade
+    GradedCheck: TypeAlias = _lab.GradedCheck
     GraderError: TypeAlias = _lab.GraderError
     Inconclusive: TypeAlias = _lab.Inconclusive
     Lab: TypeAlias = _lab.Lab
+    Mistake: TypeAlias = _lab.Mistake
     OpenLab: TypeAlias = _lab.OpenLab
     Practice: TypeAlias = _lab.Practice
+    ProtocolSubject: TypeAlias = _lab.ProtocolSubject
+    ScriptedNetwork: TypeAlias = _lab.ScriptedNetwork
+    ScriptedTimeouts: TypeAlias = _lab.ScriptedTimeouts
+    SkewedClocks: TypeAlias = _lab.SkewedClocks
+    Target: TypeAlias = _lab.Target
     Wrong: TypeAlias = _lab.Wrong
     asked = staticmethod(_lab.asked)
+    attack = staticmethod(_lab.attack)
     bars = staticmethod(_lab.bars)
     check = staticmethod(_lab.check)
+    competing_candidates = staticmethod(_lab.competing_candidates)
+    crash_after_vote = staticmethod(_lab.crash_after_vote)
+    crash_in_round = staticmethod(_lab.crash_in_round)
     find_labs = staticmethod(_lab.find_labs)
     # Without `grade`, which must remain the method of an opened lab. Import that function from gostore.lab.
+    grade_files = staticmethod(_lab.grade_files)
+    hold_back_vote = staticmethod(_lab.hold_back_vote)
     labs_folder = staticmethod(_lab.labs_folder)
     last_fault = staticmethod(_lab.last_fault)
     last_message = staticmethod(_lab.last_message)
@@ -80,4 +95,6 @@ class lab(_lab.OpenLab):  # noqa: N801
     read_submission = staticmethod(_lab.read_submission)
     request_events = staticmethod(_lab.request_events)
     require = staticmethod(_lab.require)
+    restart_around = staticmethod(_lab.restart_around)
     simplest = staticmethod(_lab.simplest)
+    skeleton = staticmethod(_lab.skeleton)

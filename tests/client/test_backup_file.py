@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import errno
 import io
 import os
 import random
@@ -51,6 +52,11 @@ def test_a_path_of_no_file_is_refused(
     assert os.listdir() == ["directory"]
 
 
+class FullFile(io.FileIO):
+    def write(self, data):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
 def test_a_disk_that_is_full_or_broken_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with gs.simulate(1, seed=7, db={"shards": 1}) as cluster:
 
@@ -62,8 +68,7 @@ def test_a_disk_that_is_full_or_broken_is_said(tmp_path: Path, monkeypatch: pyte
             def full(path: Any, mode: str, **_: Any) -> Any:
                 if mode == "rb":
                     return builtins.open(path, mode)
-                os.symlink("/dev/full", path)
-                return builtins.open(path, "wb")
+                return io.BufferedWriter(FullFile(path, "wb"))
 
             monkeypatch.setattr(backup, "open", full, raising=False)
             with pytest.raises(ConfigError, match="x: cannot be written: No space left on device"):

@@ -22,7 +22,7 @@ import time
 import warnings
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from pathlib import Path
 from random import Random
@@ -32,6 +32,7 @@ from entry_mutants import SAMPLE_SIZE, EntryMutant, sample_of, source_of
 
 import gostore as gs
 from gostore.core.errors import PolicyError
+from gostore.core.verdict import CheckCoverage
 from gostore.explore.bugs import search as bug_search
 from gostore.explore.sampling import fault_sampler, model_checks
 from gostore.problems.declaration import declared_problem
@@ -94,6 +95,7 @@ class _NoViolation:
     stopped: str = ""
     summary: str = ""
     _display: str = ""
+    checked: CheckCoverage = field(default_factory=CheckCoverage)
 
 
 @contextlib.contextmanager

@@ -48,6 +48,7 @@ explore echo.py:Echo --nodes 2 --ask n1:read --check register
 explore echo.py:Echo --graph ring.txt --ask n1:read --check register
 find-bugs election.py:Election --runs 2
 glossary quorum
+init --data-dir first
 lab list
 lab grade 03 --reference --seeds 1 --csv grades.csv --feedback pages
 lab grade 21 --reference --seeds 1

@@ -31,7 +31,7 @@ import inspect, gostore as gs
 assert "protocol" in inspect.signature(gs.launch).parameters
 assert "check" in inspect.signature(gs.check).parameters
 import gostore.launch.process_cluster as processes
-assert gs.check.History and gs.launch.processes is processes
+assert gs.check.History and gs.launch.process_cluster is processes
 """
     subprocess.run([sys.executable, "-c", code], check=True)
 

@@ -7,6 +7,7 @@ import random
 from typing import Any
 
 from gostore.core.events import Event
+from gostore.core.health import chunk_summary
 from gostore.core.hlc import LOGICAL_BITS
 
 STARTED_MS = 1_790_000_000_000
@@ -87,6 +88,12 @@ def snapshot(count: int = 5, *, time_s: float = 134.0, gone: tuple[str, ...] = (
         "repair": {"active": False, "missing": 0, "copied": 0},
     }
     return {**found, **changes}
+
+
+def lacking(copies: int) -> dict[str, Any]:
+    """Return the fields of a snapshot in which repair is making this many missing copies."""
+    chunks = chunk_summary(copies=2 * copies, missing=copies, unreachable=0, lost=0, exact=True)
+    return {"health": {"chunks": chunks}, "repair": {"active": True, "missing": copies, "copied": 0}}
 
 
 def replica(last: int | None, **changes: Any) -> dict[str, Any]:

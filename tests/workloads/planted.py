@@ -52,7 +52,7 @@ def _plant(workloads: str | tuple[str, ...], requirement: str, mistake: str, **s
 
 
 def _isolation(level: str, **settings: Any) -> dict[str, Any]:
-    return {"consistency_model": level, **settings}
+    return {"consistency": level, **settings}
 
 
 _ALL = tuple(WORKLOADS)

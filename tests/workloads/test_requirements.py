@@ -34,7 +34,7 @@ def is_quick(node: Planted) -> bool:
 
 
 def test_every_requirement_is_documented_and_has_a_planted_node() -> None:
-    options = {"clients": 2, "consistency_model": "strict-serializable", "key_count": 1}
+    options = {"clients": 2, "consistency": "strict-serializable", "key_count": 1}
     declared = {
         (name, requirement)
         for name, kind in WORKLOADS.items()
@@ -118,6 +118,6 @@ def test_permitted_behaviour_passes(workload: str, habit: str, settings: dict[st
 )
 def test_an_anomaly_passes_at_a_level_that_permits_it(workload: str, mistake: str, level: str) -> None:
     node = next(node for node in SPECIFIC if (node.workload, node.mistake) == (workload, mistake))
-    result = run(workload, mistake, **node.settings | {"consistency_model": level})
+    result = run(workload, mistake, **node.settings | {"consistency": level})
     assert result, result
     assert node.requirement not in result.checked.properties

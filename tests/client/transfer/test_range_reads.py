@@ -27,12 +27,13 @@ def cluster() -> Iterator[Testbed]:
 
 @pytest.fixture
 def asked(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The functions that the client called."""
+    """The functions of fs that the client called."""
     connection, found = cluster.fs._connection(), list[str]()
     call = connection.call
 
     async def counted(service: str, function: str, *args: Any, **options: Any) -> Any:
-        found.append(function)
+        if service == "fs":
+            found.append(function)
         return await call(service, function, *args, **options)
 
     monkeypatch.setattr(connection, "call", counted)

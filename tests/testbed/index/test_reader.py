@@ -5,8 +5,7 @@ import random
 import pytest
 
 import gostore as gs
-from gostore import testbed
-from gostore.core.errors import BadRequest, UnknownFunction
+from gostore.core.errors import BadRequest
 from gostore.services.admin import inventory
 from gostore.services.db import mvcc
 from gostore.storage import blobs
@@ -131,22 +130,6 @@ def test_a_key_is_found_in_each_container_without_changing_the_run():
         index.refresh(snapshot)
         assert index.find_key("bob:age") == [("users", shards[0], True), ("empty", shards[1], False)]
         assert cluster.sim.scheduler.trace.sha256 == before
-
-
-def test_nodes_without_an_inventory_give_the_same_answers(cluster, monkeypatch):
-    def refuse(*_):
-        raise UnknownFunction("admin has no remote function 'inventory'")
-
-    cluster.db.create_container_sync("bank")
-    cluster.db.set_sync("bank", "bob", 1)
-    index = cluster_index(cluster)
-    index.read_all()
-    expected = index.files(None), index.find_key("bob")
-    monkeypatch.setattr(inventory.Inventory, "answer", refuse)
-    monkeypatch.setattr(type(cluster), "_ask_inventories", testbed.Testbed._ask_inventories)
-    earlier = type(index)(cluster)
-    earlier.read_all()
-    assert (earlier.files(None), earlier.find_key("bob")) == expected
 
 
 @pytest.mark.parametrize(("question", "argument"), [("all", None), ("headers", [[99, None]]), ("chunks", [1])])

@@ -197,7 +197,7 @@ def test_a_change_of_state_shows_at_once_and_the_next_snapshot_confirms_it(
     watch.until(lambda: state_of(view, "n4") == "suspected")
     assert view.picture["time_s"] == source.at_s  # where the time bar shows it
     before = view.ring
-    cluster.found = feed.snapshot(5, gone=("n4",), time_s=140.0) | {"repair": {"missing": 153}}
+    cluster.found = feed.snapshot(5, gone=("n4",), time_s=140.0) | feed.lacking(153)
     watch.until(lambda: state_of(view, "n4") == "down")
     watch.until(lambda: view.ring != before)
     assert view.picture["chips"] == [["ok", "4 online"], ["gone", "1 down"], ["repair", "153 copies missing"]]

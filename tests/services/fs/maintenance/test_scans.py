@@ -5,7 +5,7 @@ import random
 import pytest
 
 import gostore as gs
-from gostore.core.errors import BadRequest, Unavailable
+from gostore.core.errors import Unavailable
 from gostore.services.db.shard import Shard
 from gostore.services.fs.maintenance.gc import Collector
 
@@ -63,7 +63,7 @@ def test_a_check_names_a_node_that_fails_after_it_has_listed_its_chunks(monkeypa
         assert (check["unreached"], check["health"]["exact"]) == (["n3"], False)
 
 
-@pytest.mark.parametrize("error", [None, BadRequest("an earlier release"), Unavailable("an incomplete scan")])
+@pytest.mark.parametrize("error", [None, Unavailable("an incomplete scan")])
 def test_a_collection_keeps_the_chunks_of_every_version_among_small_files(monkeypatch, error):
     monkeypatch.setattr("gostore.services.fs.maintenance.gc.SCAN_PAGE", 3)
     rng = random.Random(1)
