@@ -64,8 +64,10 @@ class ObjectReader(ObservedHandle, ABC):
             *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
                 is meant.
             default: The result if the object or its part does not exist.
-            consistency: ``"linearizable"`` returns the latest value. ``"stale"``, which a transaction refuses, returns
-                the value that the nearest replica has applied; this may be outdated, but works without a majority.
+            consistency: ``"linearizable"`` reads the latest value. ``"stale"`` reads what the nearest replica has
+                applied; this may be outdated, but works without a majority. The levels ``"one"``, ``"quorum"`` and
+                ``"all"`` say how many replicas take part; if too many are known to be down, the call fails at once with
+                ``Unavailable``. A transaction accepts only the default.
             via: The name of the node that the client asks. By default the client chooses one.
         """
         try:
@@ -80,7 +82,13 @@ class ObjectReader(ObservedHandle, ABC):
     @read_only
     @varies(VERSION)
     async def get_versioned(
-        self, container: str, key: str, *path: Step, default: Value = None, via: str | None = None
+        self,
+        container: str,
+        key: str,
+        *path: Step,
+        default: Value = None,
+        consistency: str = "linearizable",
+        via: str | None = None,
     ) -> tuple[Value, int]:
         """Return the result of :meth:`get` and the object's committed version, for ``if_version``; 0 if it is absent.
 
@@ -92,10 +100,14 @@ class ObjectReader(ObservedHandle, ABC):
             *path: The dictionary keys and list indexes that lead to a part of the object. Without any, the whole object
                 is meant.
             default: The result if the object or its part does not exist.
+            consistency: ``"linearizable"`` reads the latest value. ``"stale"`` reads what the nearest replica has
+                applied; this may be outdated, but works without a majority. The levels ``"one"``, ``"quorum"`` and
+                ``"all"`` say how many replicas take part; if too many are known to be down, the call fails at once with
+                ``Unavailable``. A transaction accepts only the default.
             via: The name of the node that the client asks. By default the client chooses one.
         """
         try:
-            result = await self._read(container, key, path, "linearizable", via)
+            result = await self._read(container, key, path, consistency, via)
         except (BadRequest, WrongType) as error:
             _mention_default(error, path)
             raise
@@ -104,15 +116,21 @@ class ObjectReader(ObservedHandle, ABC):
     get_versioned_sync = sync_twin(get_versioned)
 
     @read_only
-    async def exists(self, container: str, key: str, *, via: str | None = None) -> bool:
+    async def exists(
+        self, container: str, key: str, *, consistency: str = "linearizable", via: str | None = None
+    ) -> bool:
         """Return whether the object exists.
 
         Args:
             container: The name of the container.
             key: The key of the object.
+            consistency: ``"linearizable"`` reads the latest value. ``"stale"`` reads what the nearest replica has
+                applied; this may be outdated, but works without a majority. The levels ``"one"``, ``"quorum"`` and
+                ``"all"`` say how many replicas take part; if too many are known to be down, the call fails at once with
+                ``Unavailable``. A transaction accepts only the default.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        return (await self._read(container, key, (), "linearizable", via)).found
+        return (await self._read(container, key, (), consistency, via)).found
 
     exists_sync = sync_twin(exists)
 
@@ -142,7 +160,7 @@ class ObjectReader(ObservedHandle, ABC):
             limit: The largest number of pairs to return, or None for all.
             consistency: ``"linearizable"`` reads the latest state. ``"stale"``, which a transaction refuses, reads each
                 key from the nearest replica at a moment of its own; this pauses no writer, and works without a
-                majority.
+                majority. A level (``"one"``, ``"quorum"`` or ``"all"``) applies to each shard, as in :meth:`get`.
             via: The name of the node that the client asks. By default the client chooses one.
         """
         if limit is not None:
@@ -175,7 +193,7 @@ class ObjectReader(ObservedHandle, ABC):
             limit: The largest number of pairs on a page.
             consistency: ``"linearizable"`` reads the latest state. ``"stale"``, which a transaction refuses, reads each
                 key from the nearest replica at a moment of its own; this pauses no writer, and works without a
-                majority.
+                majority. A level (``"one"``, ``"quorum"`` or ``"all"``) applies to each shard, as in :meth:`get`.
             via: The name of the node that the client asks. By default the client chooses one.
         """
         _check_limit(limit, 1)
@@ -223,7 +241,7 @@ class ObjectReader(ObservedHandle, ABC):
             end: The first key that is no longer included, or None for no limit.
             consistency: ``"linearizable"`` reads the latest state. ``"stale"``, which a transaction refuses, reads each
                 key from the nearest replica at a moment of its own; this pauses no writer, and works without a
-                majority.
+                majority. A level (``"one"``, ``"quorum"`` or ``"all"``) applies to each shard, as in :meth:`get`.
             via: The name of the node that the client asks. By default the client chooses one.
         """
         source = self._key_pages(container, prefix, start=start, end=end, consistency=consistency, via=via)

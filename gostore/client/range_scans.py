@@ -15,7 +15,15 @@ from typing import NamedTuple
 from gostore.client.cut_reader import CutReader, read_cut
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import Conflict, NotFound, NotSupported, TooLarge, UnknownFunction
-from gostore.core.keyvalue import LINEARIZABLE, SCAN_LIMIT_MAX, Entry, Value, check_consistency
+from gostore.core.keyvalue import (
+    LEVELS,
+    LINEARIZABLE,
+    SCAN_LIMIT_MAX,
+    Entry,
+    Value,
+    check_consistency,
+    level_unknown_to,
+)
 from gostore.core.limits import ProvisionalLimits
 from gostore.core.optimistic_transaction import Transaction
 from gostore.core.values import unpack
@@ -54,7 +62,9 @@ async def scan_range(store: RemoteKeyValue, keys: KeyRange, consistency: str) ->
     with suppress(Conflict):
         try:
             return await _read_pages(store, keys, consistency)
-        except (UnknownFunction, NotSupported):
+        except (UnknownFunction, NotSupported) as error:
+            if consistency in LEVELS:
+                raise error if isinstance(error, NotSupported) else level_unknown_to(store.via or "a node") from None
             return await _read_beside_last_release(store, keys, consistency)
     return await read_cut(store._connection(), partial(_read_from_cut, keys), "the scan")
 

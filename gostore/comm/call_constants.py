@@ -87,6 +87,9 @@ FRESH_S: Final = 5.0
 DOUBTED_FRESH_S: Final = 0.5
 """The same age for leaders once one has declined an operation, which is about the time of an election."""
 
+SECOND_OPINION_S: Final = 0.05
+"""How long a client waits for a sign of life from the replicas that a refusal of a consistency level calls down."""
+
 LOOKUP_WAIT_S: Final = 0.3
 """The longest wait for one node's list of members or leaders. Another node may be quicker, and calls need no list."""
 

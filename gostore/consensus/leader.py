@@ -109,6 +109,7 @@ class Leadership:
         """Local reads that a quorum has confirmed, as (context, read index)."""
         self.progress: dict[str, Progress] = {}  # by follower; includes learners and removed members that are leaving
         self._round = 0  # the number of the latest heartbeat round
+        self._confirmed_round = 0  # the round that has confirmed the latest read
         self._heartbeat_round = 0  # the latest regular heartbeat round, as opposed to a round only for reads
         self._quiet_round: int | None = None  # the first round that proposed quiescence, while the group stays idle
         self._active_s = now_s  # the time of the latest activity
@@ -558,6 +559,7 @@ class Leadership:
             if read_round > confirmed_round:
                 break
             self._reads.popleft()
+            self._confirmed_round = read_round
             self._answer(readers, read_index)
         if not self._reads:  # No round is open, so no further voters need to be asked.
             self._ask_others_s = math.inf
@@ -573,6 +575,10 @@ class Leadership:
                 # The follower can serve the read only when it knows that the read index is committed.
                 self._send_heartbeat(source, progress, 0)
             self._send(source, ReadReply(self._term, number, index))
+
+    def confirmers(self) -> list[str]:
+        """Return the followers that have replied to the round of the latest confirmed read."""
+        return [name for name, progress in self.progress.items() if progress.round >= self._confirmed_round]
 
     def take_confirmed(self) -> list[tuple[int, int]]:
         """Return and clear this node's reads for which a quorum has confirmed the leadership, as (id, read index)."""

@@ -30,6 +30,8 @@ class Outbox:
         self.messages: list[tuple[str, Message]] = []
         self.messages_synced: list[tuple[str, Message]] = []
         self.chunks: list[Chunk] = []
+        self.commit_to_save = 0
+        """A committed index that must be written now. Otherwise the commit index is written only now and then."""
         self._number = 0
         self._written = 0  # number of the last Ready that had something to write
         self._synced = 0
@@ -52,6 +54,7 @@ class Outbox:
         changed = known != self._known
         save_hard_state = changed and (term, vote) != (hard.term, hard.vote)
         save_hard_state = save_hard_state or log.committed >= hard.commit + COMMIT_HINT_ENTRIES
+        save_hard_state = save_hard_state or self.commit_to_save > hard.commit
         writes = save_hard_state or self.chunks or log.unwritten
         # Fast path: this is called after every input, and usually there are only messages or nothing at all.
         if not (writes or changed or log.applied < log.committed or reads.answerable(log.applied)):

@@ -258,6 +258,22 @@ class Raft:
         if not accepted:
             raise Unavailable(f"{self._tunables.reads_max} reads wait for the leader already: try again later")
 
+    def save_commit(self, entry: Point) -> bool:
+        """Learn that ``entry`` is committed, and write that to disk. Return False if that is not possible yet.
+
+        A log that has the entry equals the leader's up to it, so all of that part is committed (Raft, 5.3).
+        """
+        if self._leading is None and self.log.holds(entry):
+            self.log.commit(entry.index)
+        if self.log.committed < entry.index:
+            return False
+        self._out.commit_to_save = max(self._out.commit_to_save, entry.index)
+        return True
+
+    def confirmers(self) -> list[str]:
+        """Return the followers whose replies have confirmed this leader's latest read."""
+        return [] if self._leading is None else self._leading.confirmers()
+
     def campaign(self, now_s: float) -> bool:
         """Start an election before the election timeout. Return False if this replica is the leader or not a voter.
 

@@ -304,7 +304,7 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
         "The node has removed a chunk that no file uses any more.",
         {"chunk": ("hash", "name of the chunk")},
     ),
-    # the steps of a write, published only while one is followed
+    # the steps of a write or a read, published only while one is followed
     "shard_asked": (
         "write",
         "The node passes a request to the node that it believes to be the shard's leader, which may be itself.",
@@ -323,6 +323,21 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
             "to": ("node", "as in `shard_asked`"),
             "error": ("name", "class of the error, such as NotOwner or Timeout; empty after a success"),
         },
+    ),
+    "replica_read": (
+        "write",
+        "A replica takes part in the read of an object.",
+        {"shard": ("number", "the shard"), "value": ("text", "its own value, shortened; empty if it has none")},
+    ),
+    "read_confirmed": (
+        "write",
+        "Enough replicas have answered the node that serves a read.",
+        {"shard": ("number", "the shard"), "replicas": ("nodes", "the other replicas whose answers have counted")},
+    ),
+    "read_repaired": (
+        "write",
+        "After a read, the node has sent a replica the writes that it lacked.",
+        {"shard": ("number", "the shard"), "replica": ("node", "the repaired replica")},
     ),
     "entry_proposed": (
         "write",

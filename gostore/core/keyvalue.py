@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal, NamedTuple, Protocol
 
-from gostore.core.errors import BadRequest
+from gostore.core.errors import BadRequest, NotSupported
 from gostore.core.lease_records import is_lease_id
 
 Value = Any
@@ -42,16 +42,44 @@ A larger value means fewer round trips; a smaller one means smaller replies that
 
 
 LINEARIZABLE: Final = "linearizable"
-CONSISTENCIES: Final = (LINEARIZABLE, "stale")
-"""The consistency levels of a read. A ``stale`` read needs no message if the node has a replica, but may lag freely."""
+STALE: Final = "stale"
+ONE: Final = "one"
+QUORUM: Final = "quorum"
+ALL: Final = "all"
+LEVELS: Final = (ONE, QUORUM, ALL)
+"""The consistency levels, which say how many replicas take part in a read or a write."""
+
+CONSISTENCIES: Final = (LINEARIZABLE, STALE, *LEVELS)
+"""The choices of a read. A ``stale`` read needs no message if the node has a replica, but may lag freely."""
+
+
+def level_of(consistency: str) -> str | None:
+    """Return the consistency level that a read has chosen, if any."""
+    return consistency if consistency in LEVELS else None
+
+
+def level_unknown_to(node: str) -> NotSupported:
+    """Return the error of a call whose consistency level a node of the last release could not obey."""
+    return NotSupported(f"{node} runs the last release, which has no consistency levels: finish the upgrade first")
+
+
+def check_write_level(level: object, is_conditional: bool) -> None:
+    """Raise ``BadRequest`` unless ``level`` is a consistency level, and the write depends on no version or lease."""
+    if level not in LEVELS:
+        raise BadRequest(
+            f"consistency = {level!r:.50}: for a write, choose one of {', '.join(LEVELS)}, or leave it out"
+        )
+    if is_conditional:
+        raise BadRequest(
+            f"consistency = {level!r}: a write with if_version or lease is a transaction, and has no level"
+        )
 
 
 def check_consistency(consistency: object, snapshot: Mapping[int, int] | None = None) -> None:
-    if consistency not in CONSISTENCIES or (consistency != LINEARIZABLE and snapshot):
-        raise BadRequest(
-            f"consistency = {consistency!r:.50}: choose one of {', '.join(CONSISTENCIES)}, "
-            f"and with a snapshot only {LINEARIZABLE}"
-        )
+    if consistency not in CONSISTENCIES:
+        raise BadRequest(f"consistency = {consistency!r:.50}: choose one of {', '.join(CONSISTENCIES)}")
+    if snapshot and consistency in (STALE, ONE):
+        raise BadRequest(f"consistency = {consistency!r}: such a read cannot have a snapshot")
 
 
 def path_from_wire(wire: Any) -> Path:

@@ -22,6 +22,9 @@ LEFT: Final = "left"
 IS_FINAL: Final = "is_final"
 """Every further attempt would get the same answer, so the call ends at once."""
 
+DOWN: Final = "down"
+"""The replicas without which a consistency level cannot be met. If one of them answers the client, it is asked too."""
+
 NO_LEADER: Final = "no_leader"
 """The request has waited for its shard. If the value is true, it lacks a leader, so the attempt was not late."""
 

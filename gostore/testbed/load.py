@@ -92,6 +92,7 @@ class LoadOptions:
     steps_max: int = 4
     insert: bool = True
     keep_results: bool = True
+    consistency: Any = None
 
     def __post_init__(self) -> None:
         attempt_timeout_of(self.retry)  # raises if it is invalid

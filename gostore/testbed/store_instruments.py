@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, Literal, cast
 
 from gostore.client.status.varying_reports import TOTALS
@@ -119,6 +119,7 @@ class StoreInstruments(Cluster):
         record: bool = False,
         insert: bool = True,
         keep_results: bool = True,
+        consistency: str | Mapping[str, str] | None = None,
     ) -> pd.DataFrame:
         """Send requests to ``db`` or ``fs``, and return a table with one row for each.
 
@@ -157,6 +158,8 @@ class StoreInstruments(Cluster):
                 its keys meanwhile. A check does not compare its reads with the writes of another load.
             insert: Whether a YCSB workload first inserts its records. Otherwise it uses those of an earlier load.
             keep_results: Whether the column ``result`` keeps the replies. It always keeps the errors' texts.
+            consistency: The level of the calls of ``db``: ``"one"``, ``"quorum"`` or ``"all"``, or one for each kind,
+                as in ``{"read": "one", "write": "all"}``. An async function passes the level to its own calls instead.
 
         Returns:
             A table with the columns ``time_s``, ``client``, ``region``, ``node``, ``kind``, ``key``, ``outcome``
@@ -191,6 +194,7 @@ class StoreInstruments(Cluster):
             record=record,
             insert=insert,
             keep_results=keep_results,
+            consistency=consistency,
         )
         return await generator.run()
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from gostore.core.errors import ConfigError
+from gostore.core.keyvalue import LEVELS
 
 LINEARIZABLE: Final = "linearizable"
 SEQUENTIAL: Final = "sequential"
@@ -58,5 +59,11 @@ def weakest_of(models: Sequence[str]) -> list[str]:
 
 def validate_consistency(consistency: object) -> None:
     """Raise :class:`ConfigError` unless ``consistency`` is None or one of :data:`NAMES`."""
+    if consistency in LEVELS:
+        raise ConfigError(
+            f"consistency = {consistency!r} is a level, which says how many replicas take part in a call: pass it to "
+            "db.get, db.set or cluster.load. Here, consistency= names the model that the results are checked against: "
+            f"choose one of {', '.join(NAMES)}"
+        )
     if consistency is not None and consistency not in NAMES:
         raise ConfigError(f"consistency = {consistency!r:.100}: choose one of {', '.join(NAMES)}")

@@ -7,12 +7,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from typing import Final, Literal
 
-from gostore.cluster.member_state import NodeState
 from gostore.cluster.view import View
-from gostore.services.db.rebalance import KEPT
 
 FLAPPING_S: Final = 60.0
 """A node is *flapping* if it fails twice within this many seconds."""
@@ -68,9 +65,7 @@ class LeaderBalancer:
 
     def _plan(self, view: View) -> dict[int, str]:
         """Balance as if no member were away, and then only the shards of those that are. Other leaders stay."""
-        returned = {name: replace(view.members[name], state=NodeState.ONLINE) for name in view.in_states(*KEPT)}
-        complete = replace(view, members={**view.members, **returned})
-        usual = balance_leaders([self._owners(complete, shard) for shard in self._shards])
+        usual = balance_leaders([self._owners(view.with_all_online(), shard) for shard in self._shards])
         owners = [self._owners(view, shard) for shard in self._shards]
         return balance_leaders([[usual[n]] if usual.get(n) in owners[n] else owners[n] for n in self._shards])
 

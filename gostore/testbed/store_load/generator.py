@@ -7,6 +7,7 @@ import functools
 import inspect
 import warnings
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from contextvars import ContextVar
 from random import Random
 from types import CoroutineType
@@ -17,7 +18,9 @@ from gostore.client.status.varying_reports import TOTALS
 from gostore.comm.call_constants import BACKOFF_S
 from gostore.core import errors, retry_hints
 from gostore.core.errors import BadRequest, ConfigError, GoStoreError
+from gostore.core.keyvalue import ALL
 from gostore.core.limits import size_at_least
+from gostore.core.sync_wrappers import is_read_only
 from gostore.core.user_arguments import accepted_arguments
 from gostore.core.varying import NOTES, are_notes_wanted
 from gostore.testbed.load import ARGUMENTS, BaseLoadGenerator, LoadOptions, RequestRow, is_request
@@ -55,11 +58,16 @@ class StoreLoadGenerator(BaseLoadGenerator):
     def __init__(self, cluster: Testbed, to: Any, request: Any, options: LoadOptions, number: int) -> None:
         self._workload = None
         self._writes_ycsb = False
+        self._levels = workloads.parse_levels(options.consistency)
+        if any(self._levels) and request in ("ycsb-f", "transaction"):
+            raise ConfigError(f"consistency: {request} runs transactions, which have no consistency level")
         if isinstance(request, str) and request in workloads.YCSB_READ_SHARES:
             if options.keys > workloads.YCSB_RECORDS_MAX:
                 raise ConfigError(f"keys = {options.keys:,}: {request} inserts at most {workloads.YCSB_RECORDS_MAX:,}")
             self._writes_ycsb = workloads.YCSB_READ_SHARES[request] < 1
-            request = self._workload = workloads.YcsbWorkload(cluster.db, request, f"load{number}-", options.insert)
+            request = self._workload = workloads.YcsbWorkload(
+                cluster.db, request, f"load{number}-", options.insert, self._levels
+            )
         elif not options.insert:
             raise ConfigError("insert=False applies only to YCSB's workloads; other loads insert nothing")
         self._parameters: tuple[str, ...] = ()
@@ -99,7 +107,10 @@ class StoreLoadGenerator(BaseLoadGenerator):
             keys = range(self._options.keys)
             for first in keys[::INSERTS_IN_FLIGHT]:
                 batch = keys[first : first + INSERTS_IN_FLIGHT]
-                await asyncio.gather(*(self._workload.update(key, 0, None) for key in batch))
+                await asyncio.gather(*map(self._workload.insert, batch))
+            if self._levels.read:  # Bring all replicas up to date, unless one is down, so that no read misses a record.
+                with suppress(errors.Unavailable):
+                    await cluster.db.scan(workloads.YCSB_CONTAINER, limit=1, consistency=ALL)
         if record:
             self._options.check_room(cluster.history)
             separators = {name: options["separator"] for name, options in (await cluster.db.containers()).items()}
@@ -172,6 +183,9 @@ class StoreLoadGenerator(BaseLoadGenerator):
                     "to= needs a function that takes `node` and passes it on as via=node; "
                     "or use to=None without nearest"
                 )
+            if any(self._levels) and self._workload is None:
+                given.close()
+                raise ConfigError("consistency: an async function makes its own calls; pass the level to each of them")
             return [(given.__name__, given)]
         if isinstance(given, list) and given:
             return [request for item in given for request in self._requests_in(item)]
@@ -192,7 +206,11 @@ class StoreLoadGenerator(BaseLoadGenerator):
             raise _unknown_request(kind)
         if self._chooses_node and "via" not in inspect.signature(method).parameters:
             raise ConfigError(f"{kind} cannot be sent to a chosen node; use to=None without nearest")
-        return method
+        if not any(self._levels):
+            return method
+        if "consistency" not in inspect.signature(method).parameters:
+            raise ConfigError(f"consistency: {kind} has no consistency level")
+        return functools.partial(method, **(self._levels.read if is_read_only(method) else self._levels.write))
 
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
         self._cluster._check_running()

@@ -6,12 +6,13 @@ the whole record, as with YCSB's ``writeallfields=true``, and a read-modify-writ
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Mapping
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.client.objects import DbHandle
-from gostore.core.errors import NotFound
+from gostore.core.errors import ConfigError, NotFound
+from gostore.core.keyvalue import LEVELS
 
 YCSB_READ_SHARES: Final = {"ycsb-a": 0.5, "ycsb-b": 0.95, "ycsb-c": 1.0, "ycsb-f": 0.5}
 YCSB_SKEW: Final = 0.99
@@ -26,10 +27,29 @@ STEPS_CONTAINER: Final = "load"
 """The container of the request ``"transaction"``, which runs the steps that a load draws."""
 
 
+class Levels(NamedTuple):
+    """The keyword arguments that give a load's reads and writes their consistency levels."""
+
+    read: dict[str, str]
+    write: dict[str, str]
+
+
+def parse_levels(given: object) -> Levels:
+    """Parse the argument ``consistency`` of a load. Raises :class:`ConfigError`."""
+    chosen = given if isinstance(given, Mapping) else dict.fromkeys(() if given is None else Levels._fields, given)
+    if not all(kind in Levels._fields and level in LEVELS for kind, level in chosen.items()):
+        raise ConfigError(
+            f"consistency = {given!r:.80}: expected one of {', '.join(LEVELS)}, or a level for each kind of call, such "
+            "as {'read': 'one', 'write': 'all'}"
+        )
+    return Levels(*({"consistency": chosen[kind]} if kind in chosen else {} for kind in Levels._fields))
+
+
 class YcsbWorkload:
     """One of YCSB's workloads. Each written record has the ``prefix`` and its request's number, and so is unique."""
 
-    def __init__(self, db: DbHandle, name: str, prefix: str, inserts: bool = True) -> None:
+    def __init__(self, db: DbHandle, name: str, prefix: str, inserts: bool, levels: Levels) -> None:
+        self._levels = levels
         self._inserts = inserts
         self._db = db
         self._read_share = YCSB_READ_SHARES[name]
@@ -45,12 +65,15 @@ class YcsbWorkload:
         return dict.fromkeys(FIELDS, f"{self._prefix}{number}".ljust(FIELD_BYTES))
 
     async def read(self, key: int, node: str | None) -> None:
-        record = await self._db.get(YCSB_CONTAINER, f"user{key}", via=node)
+        record = await self._db.get(YCSB_CONTAINER, f"user{key}", via=node, **self._levels.read)
         if record is None and not self._inserts:
             raise NotFound(f"the record user{key} does not exist; insert=False needs an earlier load with as many keys")
 
+    async def insert(self, key: int) -> None:
+        await self._db.set(YCSB_CONTAINER, f"user{key}", self._record(0))
+
     async def update(self, key: int, number: int, node: str | None) -> None:
-        await self._db.set(YCSB_CONTAINER, f"user{key}", self._record(number), via=node)
+        await self._db.set(YCSB_CONTAINER, f"user{key}", self._record(number), via=node, **self._levels.write)
 
     async def read_modify_write(self, key: int, number: int, node: str | None) -> None:
         async with self._db.transaction(via=node) as transaction:
