@@ -8,7 +8,10 @@ import click
 
 _ADVICE: Final[dict[tuple[str, ...], str]] = {
     ("start", "launch", "serve", "cluster"): "To start a cluster, use `gostore up --nodes 3`.",
-    ("stop", "down", "shutdown"): "To stop a cluster, press Ctrl-C in the terminal of `gostore up`.",
+    (
+        "down",
+        "shutdown",
+    ): "To stop a cluster, press Ctrl-C in the terminal of `gostore up`; for a node, `gostore stop`.",
     ("members", "nodes", "ps", "info"): "To list a cluster's nodes, use `gostore status`.",
     ("kill", "crash", "partition"): "Faults are injected from Python: `gs.connect(path)` has `faults`.",
     ("algorithms",): "To list the library's algorithms, call `dir(gs.algorithms)` in Python.",

@@ -35,7 +35,7 @@ from gostore.core.verdict import EXIT_STATUS
     "swarm (random kinds of faults for each seed), disks (lost and copied disks), busy (nodes starved of CPU), "
     "full (swarm with power failures, failed syncs and flipped bits) "
     "or admin (nodes are added, removed and replaced during faults). "
-    "A list of kinds, such as kill,loss, works too. "
+    "A list of kinds, such as kill,loss, works too; the kind stop is a graceful stop. "
     "With --zones, the kind zone strikes whole zones, as in full,zone.",
 )
 @click.option(

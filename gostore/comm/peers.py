@@ -83,6 +83,7 @@ class Peer:
     room: int = 0  # bytes available for frames in one datagram
     target: tuple[str, int] | None = None  # UDP destination, if the host is an IP address
     incarnation: int = 0
+    has_stopped: bool = False  # whether this incarnation has announced its graceful stop
     founding: int = 0  # the founding id in its last hello; see Outbox.founding
     dialect: int | None = None
     link: int = 0
@@ -144,6 +145,7 @@ class Peer:
     def reborn(self, incarnation: int) -> None:
         """Reset a peer's duplicate-detection state and anti-replay windows, because the peer has restarted."""
         self.incarnation = incarnation
+        self.has_stopped = False
         self.session = None
         self.dialect = None
         self._windows = (ReplayWindow(), ReplayWindow())

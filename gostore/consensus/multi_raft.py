@@ -34,7 +34,7 @@ import asyncio
 import heapq
 import math
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from contextvars import copy_context
 from dataclasses import dataclass
 from itertools import islice
@@ -161,18 +161,19 @@ class Groups:
         self._running = True
         self._schedule()
 
-    async def hand_over(self, timeout_s: float) -> None:
+    async def hand_over(self, timeout_s: float, running: Container[str] = ()) -> None:
         """Transfer this node's Raft leaderships before a shutdown, so that its groups need not wait for a timeout.
 
-        From now on this node ignores messages from leaders. Otherwise a new leader could transfer the leadership back
-        to it.
+        Successors among the ``running`` nodes are preferred. From now on this node ignores messages from leaders.
+        Otherwise a new leader could transfer the leadership back to it.
         """
         self._leaving = True
         deadline_s = self._loop.time() + timeout_s
         led = [group for group in self._groups.values() if group.role == LEADER and len(group.configuration.voters) > 1]
         for group in led:
             try:
-                group.transfer()
+                ready = (name for name in group.configuration.voters if name in running and group.caught_up(name))
+                group.transfer(next(ready, None))
             except GoStoreError as error:
                 self.env.log.info("the leadership of %s could not be transferred: %s", group.name, error.message)
         try:

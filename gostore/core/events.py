@@ -327,7 +327,11 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     "replica_read": (
         "write",
         "A replica takes part in the read of an object.",
-        {"shard": ("number", "the shard"), "value": ("text", "its own value, shortened; empty if it has none")},
+        {
+            "shard": ("number", "the shard"),
+            "value": ("text", "its own value, shortened; empty if it has none"),
+            "serves": ("flag", "whether it serves the read, or was asked by the replica that does"),
+        },
     ),
     "read_confirmed": (
         "write",
@@ -336,8 +340,12 @@ SCHEMA: Final[dict[str, tuple[str, str, dict[str, tuple[str, str]]]]] = {
     ),
     "read_repaired": (
         "write",
-        "After a read, the node has sent a replica the writes that it lacked.",
-        {"shard": ("number", "the shard"), "replica": ("node", "the repaired replica")},
+        "A read has given a replica writes that it lacked.",
+        {
+            "shard": ("number", "the shard"),
+            "replica": ("node", "the repaired replica"),
+            "source": ("node", "the replica that had the writes"),
+        },
     ),
     "entry_proposed": (
         "write",

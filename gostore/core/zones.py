@@ -83,6 +83,13 @@ def assign_zones(names: Sequence[str], zones: Zones | None) -> dict[str, str]:
     return {name: check_zone_name(f"the zone of {name}", given[name]) for name in names}
 
 
+def check_leader_zone(zone: str, zones: Mapping[str, str]) -> None:
+    """Raise :class:`ConfigError` if the setting ``db.leader_zone`` names none of the nodes' ``zones``."""
+    if zone and zone not in zones.values():
+        existing = ", ".join(sorted(set(zones.values()))) or "none; pass zones=3, for example"
+        raise ConfigError(f"db.leader_zone = {zone!r:.80}: no node is in this zone; existing zones: {existing}")
+
+
 def parse_zones(text: str) -> int | tuple[str, ...]:
     """Parse the option ``--zones``: a number of zones, or their names separated by commas."""
     return int(text) if text.isdecimal() else tuple(name.strip() for name in text.split(","))

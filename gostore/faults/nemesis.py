@@ -28,7 +28,7 @@ Timeline = list[tuple[float, Callable[[], Awaitable[None]]]]
 CRASH_STOP: Final = "crash_stop"
 """The kind of fault that cuts a node's power for good. It is the only one that a nemesis never undoes."""
 
-STOPPING: Final = ("kill", "power_cut", "pause", "lose_disk", CRASH_STOP)
+STOPPING: Final = ("kill", "stop", "power_cut", "pause", "lose_disk", CRASH_STOP)
 """The kinds of fault that keep a node from responding while they last."""
 
 _METHODS: Final = {"one_way": "partition", CRASH_STOP: "power_cut"}

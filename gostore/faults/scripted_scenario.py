@@ -38,7 +38,7 @@ CALM_S: Final = 5.0
 """The time that the nodes get to recover after the last step, once all faults are healed."""
 
 POLL_S: Final = 0.2
-_DOWN: Final = ("kill", "power_cut")
+_DOWN: Final = ("kill", "stop", "power_cut")
 
 Schedule = Sequence[Any]
 

@@ -15,6 +15,7 @@ from gostore.client.nodes import ProcessState
 from gostore.core.durations import waiting_time_of
 from gostore.core.errors import ConfigError, NotSupported
 from gostore.core.sync_wrappers import SyncTwins, sync_twin
+from gostore.faults.injector import ONLY_THE_STORE_STOPS
 from gostore.protocol.node_positions import NodePositions
 from gostore.testbed.sampling import import_pandas
 
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from gostore.testbed.base import Cluster
     from gostore.testbed.graph_cluster import GraphCluster
 
-FAULTS: Final = ("kill", "power_cut", "lose_disk", "pause", "replace")
+FAULTS: Final = ("kill", "stop", "power_cut", "lose_disk", "pause", "replace")
 """The ways in which a node can leave. All but "replace" are methods of ``cluster.faults``."""
 
 
@@ -182,5 +183,7 @@ def _check_fault(cluster: Cluster, fault: str) -> None:
         raise ConfigError(f"fault = {fault!r:.60}: expected one of {', '.join(FAULTS)}")
     if fault == "replace" and not hasattr(cluster, "protocol"):  # only a protocol cluster has this attribute
         raise NotSupported("churn replaces only the nodes of a protocol; use fault='lose_disk'")
+    if fault == "stop" and not hasattr(cluster, "db"):
+        raise NotSupported(f"churn with stop: {ONLY_THE_STORE_STOPS}")
     if fault == "power_cut" and cluster.backend != "simulation":
         raise NotSupported(f"churn with {fault} needs a simulation; use fault='kill'")

@@ -1,4 +1,4 @@
-"""Performs one write while all events are captured, for ``cluster.follow_write``.
+"""Performs one write or read while all events are captured, for ``cluster.follow_write`` and ``follow_read``.
 
 If the user gives no value, the write must not change any of the user's data. An existing file is therefore copied to a
 temporary name in its directory: the copy has the same chunks and the same shard, so its write takes the same way. A key
@@ -10,23 +10,28 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import enum
+import reprlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
 
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.client.status.data_health import is_leaderless
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, Timeout, Unavailable, Unreachable
 from gostore.core.events import EventId, current_cause
-from gostore.core.keyvalue import Write
+from gostore.core.keyvalue import LINEARIZABLE, VersionedValue, Write, check_consistency, check_write_level
 from gostore.testbed.base import check_number
 from gostore.testbed.event_capture import EventCapture
-from gostore.trace.followed_write import FollowedWrite, WriteEvents
+from gostore.trace.followed_write import FollowedRead, FollowedWrite, WriteEvents
 from gostore.trace.journal import Journal
-from gostore.trace.write_hops import hops_of
+from gostore.trace.read_hops import ReadNarrator
+from gostore.trace.write_hops import Narrator
 
 if TYPE_CHECKING:
     from gostore.testbed.store_cluster import Testbed
+
+N = TypeVar("N", bound=Narrator)
 
 CONTAINER: Final = "gostore.followed"
 """The container of the keys that are followed without a value."""
@@ -44,6 +49,9 @@ PREPARE_TIMEOUT_S: Final = 3.0
 LAGGING_TIMEOUT_S: Final = 0.3
 """Seconds to wait, after the acknowledgement, for the replicas that were not part of the majority."""
 
+REPAIR_DURATIONS: Final = 4
+"""How long to wait for read repair on a slow network, as a multiple of the read's own duration."""
+
 
 class _Missing(enum.Enum):
     VALUE = enum.auto()
@@ -58,65 +66,113 @@ NO_VALUE: Final = _Missing.VALUE
 
 @dataclass(frozen=True, slots=True)
 class _Plan:
-    """A write to perform: its ``subject`` for captions, a ``note`` for the user, and a ``temporary`` file to delete."""
+    """A call to make: its ``subject`` for captions, a ``note`` for the user, and a ``temporary`` file to delete."""
 
     subject: str
-    write: Callable[[], Awaitable[Any]]
+    call: Callable[[], Awaitable[Any]]
     note: str = ""
     temporary: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class _CapturedCall(Generic[N]):
+    narrator: N
+    result: Any
+    error: GoStoreError | None
+    duration_s: float
+    notes: tuple[str, ...]
+
+
 async def follow_write(
-    cluster: Testbed, target: str, value: Any, container: str | None, via: str | None, timeout_s: float
+    cluster: Testbed,
+    target: str,
+    value: Any,
+    container: str | None,
+    via: str | None,
+    timeout_s: float,
+    consistency: str | None,
 ) -> FollowedWrite:
     """Perform a write and return its hops; see :meth:`gostore.testbed.store_cluster.Testbed.follow_write`."""
-    connection = cluster._connected()
-    _check_arguments(cluster, target, value, container, via, timeout_s)
-    if container is None and target.startswith("/"):
-        plan = await _plan_file(cluster, target, value, via)
-    else:
-        plan = await _plan_key(cluster, target, value, container, via, timeout_s)
-    running = [name for name in cluster.nodes if cluster.process_state(name).answers]
-    capture = EventCapture(connection, cluster.events, Journal(cluster._runner), running, cluster._event_buses())
-    origin: EventId = ("followed write", id(capture))  # an invented cause that marks the events of this write
-    loop = asyncio.get_running_loop()
-    async with capture:
-        begun_s = loop.time()
-        # A task has its own context, so only the write's requests get `origin` as their cause.
-        error = await asyncio.ensure_future(_perform(plan, origin, timeout_s))
-        duration_s = loop.time() - begun_s
-        await capture.flush()
-        if error is None:
-            await _wait_for_lagging(capture.journal, origin, running)
-    events = WriteEvents(capture.journal, origin)
-    # An error without any request is raised, unless it only says that the cluster could not be reached.
-    if error is not None and not events.requests and not isinstance(error, Timeout | Unavailable | Unreachable):
-        raise error  # the client has refused the arguments, so there is nothing to follow
-    notes = [plan.note] if plan.note else []
-    if plan.temporary:
-        notes += await _delete_copy(cluster, plan.temporary, error)
-    notes += [f"Steps at {node} may be missing: it {why}." for node, why in capture.unobserved.items()]
-    down = [name for name in cluster.nodes if not cluster.process_state(name).answers]
-    down_states = {name: str(cluster.process_state(name)) for name in down}
-    leaderless = any(map(is_leaderless, cluster._statuses.values()))
-    hops = hops_of(
-        events, plan.subject, error, duration_s, down_states, shared_clock=cluster.shares_clock, leaderless=leaderless
-    )
-    return FollowedWrite(plan.subject, hops, error, tuple(notes))
-
-
-def _check_arguments(
-    cluster: Testbed, target: Any, value: Any, container: str | None, via: str | None, timeout_s: float
-) -> None:
-    """Raise an error if the arguments of ``follow_write`` are invalid, or contradict each other."""
-    if not isinstance(target, str) or not target:
-        raise BadRequest(f"target = {target!r:.100}: expected a key, or a path that starts with /")
-    if via is not None and via not in cluster.nodes:
-        raise BadRequest(f"via = {via!r}: this node does not exist; existing nodes: {', '.join(cluster.nodes)}")
+    _check_arguments(cluster, target, via, timeout_s)
     if container is not None and value is NO_VALUE:
         raise BadRequest(f"container = {container!r} needs a value to write; give one, or omit container")
     if container is None and value is not NO_VALUE and not target.startswith("/"):
         raise BadRequest(f"a value for the key {target!r:.100} needs container=...; the path of a file starts with /")
+    if container is None and target.startswith("/"):
+        if consistency is not None:
+            raise BadRequest(f"consistency = {consistency!r} applies only to a key, not to a file")
+        plan = await _plan_file(cluster, target, value, via)
+    else:
+        plan = await _plan_key(cluster, target, value, container, via, timeout_s, consistency)
+    call = await _capture(cluster, plan, Narrator, timeout_s)
+    notes = [plan.note] if plan.note else []
+    if plan.temporary:
+        notes += await _delete_copy(cluster, plan.temporary, call.error)
+    hops = call.narrator.tell(call.error, call.duration_s)
+    return FollowedWrite(plan.subject, hops, call.error, (*notes, *call.notes))
+
+
+async def follow_read(
+    cluster: Testbed, target: str, container: str | None, consistency: str, via: str | None, timeout_s: float
+) -> FollowedRead:
+    """Perform a read and return its hops; see :meth:`gostore.testbed.store_cluster.Testbed.follow_read`."""
+    _check_arguments(cluster, target, via, timeout_s)
+    check_consistency(consistency)
+    if container is not None:
+        store = RemoteKeyValue(cluster._connected, via)
+        read = partial(store.get, container, target, consistency=consistency, timeout_s=timeout_s)
+        plan = _Plan(f"the key {target!r}", read)
+    elif not target.startswith("/"):
+        raise BadRequest(f"the key {target!r:.100} needs container=...; the path of a file starts with /")
+    elif consistency != LINEARIZABLE:
+        raise BadRequest(f"consistency = {consistency!r} applies only to a key, not to a file")
+    else:
+        plan = _Plan(target, partial(cluster.fs.read, target, via=via))
+    call = await _capture(cluster, plan, ReadNarrator, timeout_s)
+    value = call.result
+    if isinstance(value, VersionedValue):
+        call.narrator.answer = f"the value {reprlib.repr(value.value)}" if value.found else "no value"
+        value = value.value
+    elif value is not None:
+        call.narrator.answer = f"{len(value):,} bytes"
+    return FollowedRead(plan.subject, call.narrator.tell(call.error, call.duration_s), call.error, call.notes, value)
+
+
+async def _capture(cluster: Testbed, plan: _Plan, narrator: type[N], timeout_s: float) -> _CapturedCall[N]:
+    """Make a call while all events are captured."""
+    running = [name for name in cluster.nodes if cluster.process_state(name).answers]
+    journal = Journal(cluster._runner)
+    capture = EventCapture(cluster._connected(), cluster.events, journal, running, cluster._event_buses())
+    origin: EventId = ("followed write", id(capture))  # an invented cause that marks the events of this call
+    leaderless = any(map(is_leaderless, cluster._statuses.values()))
+    loop = asyncio.get_running_loop()
+    async with capture:
+        begun_s = loop.time()
+        # A task has its own context, so only the call's requests get `origin` as their cause.
+        result, error = await asyncio.ensure_future(_perform(plan, origin, timeout_s))
+        duration_s = loop.time() - begun_s
+        if leaderless and narrator is ReadNarrator:  # No event says that no more replicas will be repaired.
+            await asyncio.sleep(min(max(LAGGING_TIMEOUT_S, REPAIR_DURATIONS * duration_s), PREPARE_TIMEOUT_S))
+        await capture.flush()
+        if error is None:
+            await _wait_for_lagging(journal, origin, running)
+    events = WriteEvents(journal, origin)
+    # An error without any request is raised, unless it only says that the cluster could not be reached.
+    if error is not None and not events.requests and not isinstance(error, Timeout | Unavailable | Unreachable):
+        raise error  # the client has refused the arguments, so there is nothing to follow
+    notes = tuple(f"Steps at {node} may be missing: it {why}." for node, why in capture.unobserved.items())
+    down = {name: str(state) for name in cluster.nodes if not (state := cluster.process_state(name)).answers}
+    return _CapturedCall(
+        narrator(events, plan.subject, down, cluster.shares_clock, leaderless), result, error, duration_s, notes
+    )
+
+
+def _check_arguments(cluster: Testbed, target: Any, via: str | None, timeout_s: float) -> None:
+    """Raise an error if one of the arguments that a followed write and a followed read share is invalid."""
+    if not isinstance(target, str) or not target:
+        raise BadRequest(f"target = {target!r:.100}: expected a key, or a path that starts with /")
+    if via is not None and via not in cluster.nodes:
+        raise BadRequest(f"via = {via!r}: this node does not exist; existing nodes: {', '.join(cluster.nodes)}")
     check_number("timeout_s", timeout_s)
 
 
@@ -164,9 +220,11 @@ async def _plan_copy(cluster: Testbed, path: str, size: int, sample: bytes, via:
 
 
 async def _plan_key(
-    cluster: Testbed, key: str, value: Any, container: str | None, via: str | None, timeout_s: float
+    cluster: Testbed, key: str, value: Any, container: str | None, via: str | None, timeout_s: float, level: str | None
 ) -> _Plan:
     """Plan the write of a key. Without a ``container``, the key is written in :data:`CONTAINER`."""
+    if level is not None:
+        check_write_level(level, is_conditional=False)
     note = ""
     if container is None:
         container = CONTAINER
@@ -178,7 +236,7 @@ async def _plan_key(
     write = Write("set", container, key, "followed" if value is NO_VALUE else value)
     store = RemoteKeyValue(cluster._connected, via)
     # A commit with its own timeout is not batched with others.
-    return _Plan(f"the key {key!r}", lambda: store.commit((), [write], timeout_s=timeout_s), note)
+    return _Plan(f"the key {key!r}", lambda: store.commit((), [write], timeout_s=timeout_s, level=level), note)
 
 
 async def _briefly(request: Awaitable[Any], timeout_s: float = PREPARE_TIMEOUT_S) -> Any:
@@ -190,14 +248,13 @@ async def _briefly(request: Awaitable[Any], timeout_s: float = PREPARE_TIMEOUT_S
         raise Timeout(f"no answer within {timeout_s:g} s") from None
 
 
-async def _perform(plan: _Plan, origin: EventId, timeout_s: float) -> GoStoreError | None:
-    """Write, with ``origin`` as the cause of the client's requests, and return the error if there is one."""
+async def _perform(plan: _Plan, origin: EventId, timeout_s: float) -> tuple[Any, GoStoreError | None]:
+    """Make the call, with ``origin`` as the cause of the client's requests, and return its result or its error."""
     current_cause.set(origin)
     try:
-        await _briefly(plan.write(), timeout_s)
+        return await _briefly(plan.call(), timeout_s), None
     except GoStoreError as error:
-        return error
-    return None
+        return None, error
 
 
 async def _wait_for_lagging(journal: Journal, origin: EventId, running: list[str]) -> None:

@@ -20,6 +20,8 @@ from gostore.core.events import Event
 from gostore.trace.followed_write import CLIENT, Arrow, Hop, WriteEvents, seconds_between
 
 COMMITS: Final = ("commit", "commits", "coordinate")
+IN_BACKGROUND: Final = ("answers", "repair")
+"""The stages of a read that may go on after the client has its answer."""
 INTENTS: Final = "fs.intents"
 
 
@@ -59,38 +61,15 @@ class _Attempt:
         return proposals[-1] if proposals else None
 
 
-def hops_of(
-    events: WriteEvents,
-    subject: str,
-    error: GoStoreError | None,
-    duration_s: float,
-    silent: Mapping[str, str],
-    *,
-    shared_clock: bool,
-    leaderless: bool = False,
-) -> tuple[Hop, ...]:
-    """Return the hops of a write that ended after ``duration_s`` with ``error``, or with an acknowledgement.
+class Narrator:
+    """Derives hops from the events of one write.
 
     ``silent`` maps the nodes that do not run to their states, such as ``killed``. ``leaderless`` says that the
     replication policy lets any replica serve a shard.
     """
-    narrator = _Narrator(events, subject, silent, shared_clock, leaderless)
-    hops = list(narrator.hops())
-    counts = Counter(hop.caption for hop in hops)
-    merged: list[Hop] = []
-    for hop in hops:
-        if count := counts.pop(hop.caption, 0):
-            # Concurrent events may be slightly out of order.
-            time_s = max(hop.time_s, merged[-1].time_s if merged else 0.0)
-            if not shared_clock:  # Another node's timestamp may be skewed, but the client's own duration is not.
-                time_s = min(time_s, duration_s)
-            merged.append(replace(hop, caption=hop.caption + (f" ({count} times)" if count > 1 else ""), time_s=time_s))
-    last = narrator.ending(error)
-    return (*merged, replace(last, time_s=max(duration_s, merged[-1].time_s if merged else 0.0)))
 
-
-class _Narrator:
-    """Derives hops from the events of one write."""
+    _sends = "sends {subject} to {node}, which coordinates the write"
+    _looks_up = "where the write belongs"
 
     def __init__(
         self, events: WriteEvents, subject: str, silent: Mapping[str, str], shared_clock: bool, leaderless: bool
@@ -105,6 +84,24 @@ class _Narrator:
         self._client = events.requests[0].node if events.requests else CLIENT
         self._caused: dict[object, Event] = {event.cause: event for event in events.of_kind("recv")}
         """Maps the id of each ``send`` event to the arrival of its message."""
+
+    def tell(self, error: GoStoreError | None, duration_s: float) -> tuple[Hop, ...]:
+        """Return the hops of a call that ended after ``duration_s``, with ``error`` or successfully."""
+        hops = list(self.hops())
+        counts = Counter(hop.caption for hop in hops)
+        merged: list[Hop] = []
+        for hop in hops:
+            if count := counts.pop(hop.caption, 0):
+                # Concurrent events may be slightly out of order.
+                time_s = max(hop.time_s, merged[-1].time_s if merged else 0.0)
+                if not self._shared_clock:  # Another node's timestamp may be skewed, but the client's duration is not.
+                    time_s = min(time_s, duration_s)
+                caption = hop.caption + (f" ({count} times)" if count > 1 else "")
+                merged.append(replace(hop, caption=caption, time_s=time_s))
+        after = [hop for hop in merged if hop.stage in IN_BACKGROUND and hop.time_s > duration_s]
+        before = [hop for hop in merged if hop not in after]
+        last = replace(self.ending(error), time_s=max([duration_s, *(hop.time_s for hop in before)]))
+        return (*before, last, *after)
 
     def hops(self) -> Iterator[Hop]:
         requests = {id(sends[0]): sends for sends in self._client_attempts()}
@@ -131,15 +128,18 @@ class _Narrator:
         answers = [event for event in answers if (event.data["from"], event.data["request"]) in last]
         arrows = tuple(Arrow(event.data["from"], CLIENT, "reply") for event in answers)
         roles = {arrow.source: "coordinator" for arrow in arrows}
+        return Hop(
+            *self._outcome(arrows[0].source if arrows else "The cluster", error), 0.0, arrows, roles, (*answers,)
+        )
+
+    def _outcome(self, node: str, error: GoStoreError | None) -> tuple[str, str]:
+        """Return the stage and the caption of the hop in which ``node`` has answered the client."""
         if error is None:
-            who = arrows[0].source if arrows else "The cluster"
-            return Hop(
-                "acknowledgement", f"{who} acknowledges the write to the client.", 0.0, arrows, roles, (*answers,)
-            )
+            return "acknowledgement", f"{node} acknowledges the write to the client."
         verdict = "The write has failed, and nothing was written" if error.definite else (
             "The client gets no acknowledgement, and cannot know whether the write has happened or still will"
         )  # fmt: skip
-        return Hop("failure", f"{verdict}: {error.message.rstrip('.')}.", 0.0, arrows, roles, (*answers,))
+        return "failure", f"{verdict}: {error.message.rstrip('.')}."
 
     def _hop(
         self, stage: str, caption: str, arrows: Iterable[Arrow], roles: Mapping[str, str], *events: Event | None
@@ -151,7 +151,7 @@ class _Narrator:
 
     def _named(self, nodes: Iterable[str]) -> str:
         """Join the names of nodes that gave no answer, with the state of those that do not run."""
-        return _join(f"{node} ({self._silent[node]})" if node in self._silent else node for node in nodes)
+        return join_words(f"{node} ({self._silent[node]})" if node in self._silent else node for node in nodes)
 
     # the client
 
@@ -173,7 +173,7 @@ class _Narrator:
         if not any(arrival.data["frame"] == "request" for arrival in arrivals):
             caption = f"The client tries {self._named([node])}, which does not report receiving the request."
             return self._hop("request", caption, [Arrow(CLIENT, node, "lost")], {}, *sends)
-        caption = f"The client sends {self._subject} to {node}, which coordinates the write."
+        caption = f"The client {self._sends.format(subject=self._subject, node=node)}."
         return self._hop("request", caption, [Arrow(CLIENT, node, "request")], {node: "coordinator"}, *sends, *arrivals)
 
     # requests to shards
@@ -208,8 +208,8 @@ class _Narrator:
         leaders = list(dict.fromkeys(read.leader for read in reads))
         shards = sorted({read.asked.data["shard"] for read in reads})
         caption = (
-            f"{node} first looks up where the write belongs: it reads {_counted('shard', shards)} "
-            f"at the {self._server}{'' if len(leaders) == 1 else 's'} {_join(leaders)}."
+            f"{node} first looks up {self._looks_up}: it reads {_counted('shard', shards)} "
+            f"at the {self._server}{'' if len(leaders) == 1 else 's'} {join_words(leaders)}."
         )
         arrows = [Arrow(node, leader, "request") for leader in leaders]
         roles = dict.fromkeys(leaders, self._server) | {node: "coordinator"}
@@ -285,6 +285,7 @@ class _Narrator:
             yield self._hop("vote", caption, arrows, voters | {leader: self._server}, *prepares)
         if (proposal := attempt.proposal) is not None:
             yield from self._consensus(proposal)
+            yield from self._application(attempt, proposal)
         else:
             yield from self._replication(attempt)
         if attempt.succeeded and node != leader:
@@ -302,7 +303,7 @@ class _Narrator:
         holders = [name for name in followers if name in syncs or name in acknowledged]
         roles = dict.fromkeys(followers, "follower") | {leader: "leader"}
         caption = f"{leader} appends entry {index} to the Raft log of {proposal.data['group']}"
-        caption += f" and replicates it to {_join(holders)}." if holders else "."
+        caption += f" and replicates it to {join_words(holders)}." if holders else "."
         if lacking := [name for name in followers if name not in holders]:
             caption += f" {self._named(lacking)} {'has' if len(lacking) == 1 else 'have'} not stored it."
         arrows = [Arrow(leader, name, "copy" if name in holders else "lost") for name in followers]
@@ -319,13 +320,22 @@ class _Narrator:
         majority += acknowledged
         if 2 * len(majority) > len(voters):
             caption = (
-                f"{_join(majority)} {'has' if len(majority) == 1 else 'have'} entry {index} on disk: "
+                f"{join_words(majority)} {'has' if len(majority) == 1 else 'have'} entry {index} on disk: "
                 f"{len(majority)} of {len(voters)} is a majority, so it is committed."
             )
         else:
             caption = f"{leader} learns that entry {index} is committed."
         hop = self._hop("majority", caption, [Arrow(name, leader, "reply") for name in acknowledged], roles, committed)
         yield replace(hop, quorum=(max(len(majority), len(voters) // 2 + 1), len(voters)))
+
+    def _application(self, attempt: _Attempt, proposal: Event) -> Iterator[Hop]:
+        """Describe the last round of a write under Raft at the level "all"."""
+        leader = attempt.leader
+        sends = [e for e in attempt.at_leader("send") if e.data["function"] == "replicate" and e.seq > proposal.seq]
+        if names := sorted({event.data["to"] for event in sends} - {leader}):
+            caption = f"{leader} reports the commit to {self._named(names)}, and waits until they have applied it."
+            arrows = [Arrow(leader, name, "request") for name in names]
+            yield self._hop("ask", caption, arrows, dict.fromkeys(names, "follower") | {leader: "leader"}, *sends)
 
     def _replication(self, attempt: _Attempt) -> Iterator[Hop]:
         """Describe the messages of a replication policy other than Raft."""
@@ -347,7 +357,7 @@ class _Narrator:
             if event.data["frame"] == "response" and (event.data["from"], event.data["request"]) in numbers
         ]
         if names := list(dict.fromkeys(event.data["from"] for event in replies)):
-            caption = f"{leader} gets a confirmation from {_join(names)}."
+            caption = f"{leader} gets a confirmation from {join_words(names)}."
             yield self._hop("majority", caption, [Arrow(name, leader, "reply") for name in names], roles, *replies)
 
     # chunks
@@ -364,7 +374,7 @@ class _Narrator:
         roles = {node: "coordinator"} | dict.fromkeys(owners, "replica")
         what = "one chunk" if len(lists) == 1 else f"{len(lists)} chunks"
         whose = "its preference list" if len(lists) == 1 else "their preference lists"
-        caption = f"{node} sends the content, {what} of {sent.data['bytes']:,} bytes, to {whose}: {_join(owners)}."
+        caption = f"{node} sends the content, {what} of {sent.data['bytes']:,} bytes, to {whose}: {join_words(owners)}."
         arrows = [Arrow(node, name, "copy" if name in reached or name in confirmed else "lost") for name in owners]
         yield self._hop("chunks", caption, arrows, roles, sent)
         if end is None:
@@ -373,7 +383,7 @@ class _Narrator:
         caption = ""
         if confirmed:
             verb = "has" if len(confirmed) == 1 else "have"
-            caption = f"{_join(confirmed)} {verb} the data on disk"
+            caption = f"{join_words(confirmed)} {verb} the data on disk"
         if lacking := [name for name in owners if name not in confirmed]:
             caption += f"{', but no' if confirmed else 'No'} confirmation comes from {self._named(lacking)}"
         arrows = [Arrow(name, node, "reply") for name in confirmed]
@@ -384,10 +394,10 @@ class _Narrator:
         yield self._hop("stored" if enough else "no majority", caption, arrows, roles, end)
 
 
-def _join(words: Iterable[object]) -> str:
+def join_words(words: Iterable[object]) -> str:
     *first, last = [str(word) for word in words] or ["no node"]
     return f"{', '.join(first)} and {last}" if first else last
 
 
 def _counted(noun: str, numbers: Sequence[int]) -> str:
-    return f"{noun}{'s' if len(numbers) > 1 else ''} {_join(numbers)}"
+    return f"{noun}{'s' if len(numbers) > 1 else ''} {join_words(numbers)}"

@@ -46,9 +46,15 @@ class FlapDamper:
 
 
 class LeaderBalancer:
-    """Chooses the leaders for ``db.leaders="balanced"``. All nodes with the same view choose the same."""
+    """Chooses the leaders for ``db.leaders="balanced"``. All nodes with the same view choose the same.
 
-    def __init__(self, shards: int, view: Callable[[], View], owners: Callable[[View, int], Sequence[str]]) -> None:
+    With a ``zone`` (``db.leader_zone``), a shard's other owners are candidates only while it has none there.
+    """
+
+    def __init__(
+        self, shards: int, view: Callable[[], View], owners: Callable[[View, int], Sequence[str]], zone: str = ""
+    ) -> None:
+        self._zone = zone
         self._shards = range(shards)
         self._view = view
         self._owners = owners
@@ -63,10 +69,14 @@ class LeaderBalancer:
             self._leaders = self._plan(view)
         return self._leaders.get(shard)
 
+    def _candidates(self, view: View, shard: int) -> Sequence[str]:
+        owners = self._owners(view, shard)
+        return [name for name in owners if self._zone and view.members[name].zone == self._zone] or owners
+
     def _plan(self, view: View) -> dict[int, str]:
         """Balance as if no member were away, and then only the shards of those that are. Other leaders stay."""
-        usual = balance_leaders([self._owners(view.with_all_online(), shard) for shard in self._shards])
-        owners = [self._owners(view, shard) for shard in self._shards]
+        usual = balance_leaders([self._candidates(view.with_all_online(), shard) for shard in self._shards])
+        owners = [self._candidates(view, shard) for shard in self._shards]
         return balance_leaders([[usual[n]] if usual.get(n) in owners[n] else owners[n] for n in self._shards])
 
 

@@ -35,6 +35,7 @@ VICTIMS_NAMED_MAX: Final = 2
 # The predicate for one node, and for several.
 _FAILURES: Final = {
     "kill": ("crashes", "crash"),
+    "stop": ("stops", "stop"),
     "power_cut": ("loses power", "lose power"),
     "lose_disk": ("loses its disk", "lose their disks"),
     "pause": ("is paused", "are paused"),

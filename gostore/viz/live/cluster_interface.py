@@ -56,9 +56,10 @@ def with_process_states(snapshot: dict[str, Any], source: object) -> dict[str, A
     nodes = []
     for node in snapshot["nodes"]:
         life = str(process_state(node["name"]))
-        if life == "stopped" and node["state"] == "offline":
-            # A node that was shut down cleanly has the state "left". This one is only missing, for example because
-            # a laptop was closed. All that is known is whether it responds.
+        is_member = snapshot.get("running", True) and snapshot.get("kind") != "protocol" and node["state"] != "left"
+        if life == "stopped" and (is_member or node["state"] == "offline"):
+            # The cluster misses this node, which was stopped gracefully, or whose laptop was closed. It counts as down
+            # unless it responds.
             life = "running" if node["alive"] else ""
         nodes.append({**node, "life": life})
     return {**snapshot, "nodes": nodes}

@@ -135,6 +135,7 @@ _WORDS: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
     "delay": _delay,
     **{kind: _some(happens) for kind, happens in CHANCES.items()},
     "kill": lambda a: f"{a['node']} is killed",
+    "stop": lambda a: f"{a['node']} stops gracefully",
     "restart": lambda a: f"{a['node']} restarts",
     "pause": lambda a: f"{a['node']} is paused",
     "resume": lambda a: f"{a['node']} is resumed",

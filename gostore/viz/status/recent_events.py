@@ -21,7 +21,7 @@ KINDS: Final = ("fault", "suspect", "refute", "member", "master", "raft_leader",
 EVENTS_MAX: Final = 2000
 CAUSE_S: Final = 60.0
 """A fault is considered as the cause of an election only if it happened less than this many seconds earlier."""
-DEADLY: Final = ("kill", "power_cut")
+DEADLY: Final = ("kill", "stop", "power_cut")
 CUTS: Final = ("partition", "isolate")
 HARMLESS: Final = ("heal", "link", "restart", "resume")
 _IS_ACTIVE: Final[dict[str, Callable[[Mapping[str, Any]], object]]] = {

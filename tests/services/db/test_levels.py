@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 import gostore as gs
+from gostore.check.history import History
 from gostore.services.db import DbService
 from gostore.services.db.lessons.quorum import Quorum
 from gostore.services.db.raft import RaftReplication
@@ -178,6 +179,7 @@ def test_a_level_that_cannot_be_met_is_refused_at_once_and_the_others_work(polic
                 assert (error.details["needed"], error.details["down"]) == (least, down)
                 assert f"needs {least} of the 3 replicas" in error.message
                 assert ("Raft commits no write without a majority" in error.message) == (least > needed)
+        cluster.sleep_sync(1)
         before = cluster.db.get_sync("t", "k", consistency="one", via="n1")
         refusal(cluster, partial(cluster.db.set_sync, "t", "k", "refused", consistency="all", via="n1"))
         cluster.faults.restart_sync(down)
@@ -250,9 +252,9 @@ def test_a_write_at_all_is_in_doubt_if_a_replica_fails_unnoticed(policy: str) ->
         assert cluster.db.get_sync("t", "k") == 2
 
 
-@pytest.mark.parametrize("policy", POLICIES)
-def test_all_means_every_node_of_a_cluster_with_fewer_nodes_than_replicas(policy: str) -> None:
-    with store(policy, 1) as cluster:
+@pytest.mark.parametrize(("policy", "nodes"), [("raft", 1), ("quorum", 2)])
+def test_all_means_every_node_of_a_cluster_with_fewer_nodes_than_replicas(policy: str, nodes: int) -> None:
+    with store(policy, nodes) as cluster:
         fill(cluster)
         assert [cluster.db.get_sync("t", "k", consistency=level) for level in LEVELS] == [0, 0, 0]
 
@@ -260,7 +262,7 @@ def test_all_means_every_node_of_a_cluster_with_fewer_nodes_than_replicas(policy
 @pytest.mark.parametrize("base", [RaftReplication, Quorum])
 def test_a_users_policy_refuses_levels(base: type) -> None:
     class OwnRaft(RaftReplication):
-        pass
+        is_linearizable = True
 
     class OwnQuorum(Quorum):
         pass
@@ -313,7 +315,7 @@ def test_calls_that_take_no_level_refuse_it() -> None:
 @pytest.mark.parametrize("level", LEVELS)
 def test_a_checker_explains_that_a_level_is_no_model(level: str) -> None:
     with pytest.raises(gs.ConfigError, match="how many replicas take part.*names the model"):
-        gs.check(gs.History(), "register", consistency=level)
+        gs.check(History(), "register", consistency=level)
 
 
 @pytest.mark.parametrize("policy", POLICIES)
