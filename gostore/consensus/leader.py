@@ -323,6 +323,7 @@ class Leadership:
         log.commit(quorum_index)
         if log.configuration_index <= quorum_index:
             self._configuration_committed(now_s)
+        self._hand_over()
 
     def _configuration_committed(self, now_s: float) -> None:
         """Take the next step of a membership change, given that the latest configuration is committed.
@@ -382,7 +383,8 @@ class Leadership:
         if advanced:
             if message.match > self._log.committed:
                 self.advance(now_s)
-            self._hand_over()
+            else:
+                self._hand_over()
 
     def on_append_reject(self, progress: Progress, message: AppendReject) -> None:
         """Move a follower's next index back to just after the last entry that the two logs may have in common."""
@@ -542,8 +544,11 @@ class Leadership:
         self._send(name, Heartbeat(self._term, progress.told, number, quiet))
 
     def _hand_over(self) -> None:
-        """Tell the target of a Raft leadership transfer to start its election, once it has the whole log."""
-        if self._transfer_to is None:
+        """Tell the target of a Raft leadership transfer to start its election, once it has the whole log.
+
+        The log must be committed too, because a leader that is stopping would not learn the outcome of its proposals.
+        """
+        if self._transfer_to is None or self._log.committed < self._log.last.index:
             return
         progress = self.progress.get(self._transfer_to)
         if progress is not None and progress.match == self._log.last.index:

@@ -46,13 +46,13 @@ from gostore.comm.endpoint import Endpoint
 from gostore.comm.service_decorators import Call, current_call, remote, service
 from gostore.consensus.future_deadlines import Deadlines
 from gostore.consensus.group import Compaction, Group, StateMachine
-from gostore.consensus.messages import OF_LEADERS, Append, Chunk, Message, message_from_wire, size_of
+from gostore.consensus.messages import OF_LEADERS, Append, Chunk, Message, TimeoutNow, message_from_wire, size_of
 from gostore.consensus.raft import Raft
 from gostore.consensus.ready import LEADER, Ready
 from gostore.consensus.replica_identity import Replicas
 from gostore.consensus.tunables import RaftTunables
 from gostore.core.adaptive_timeouts import DISK
-from gostore.core.errors import Corrupt, GoStoreError, Timeout, Unavailable
+from gostore.core.errors import Corrupt, GoStoreError, Unavailable
 from gostore.core.events import EventId, current_cause
 from gostore.env import Env
 from gostore.storage.disk_failure_advice import START_EMPTY
@@ -121,6 +121,7 @@ class Groups:
         self._groups: dict[int, Group] = {}
         self._running = False
         self._leaving = False
+        self._handed_over: set[Group] = set()
         self._marked: dict[Group, None] = {}
         self._busy = ""  # name of the group being processed, for error messages
         self._scheduled = False
@@ -164,26 +165,23 @@ class Groups:
     async def hand_over(self, timeout_s: float, running: Container[str] = ()) -> None:
         """Transfer this node's Raft leaderships before a shutdown, so that its groups need not wait for a timeout.
 
-        Successors among the ``running`` nodes are preferred. From now on this node ignores messages from leaders.
-        Otherwise a new leader could transfer the leadership back to it.
+        Successors among the ``running`` nodes are preferred. In each group that it hands over, this node then ignores
+        messages from leaders. Otherwise a new leader could transfer the leadership back to it.
         """
         self._leaving = True
-        deadline_s = self._loop.time() + timeout_s
         led = [group for group in self._groups.values() if group.role == LEADER and len(group.configuration.voters) > 1]
-        for group in led:
-            try:
-                ready = (name for name in group.configuration.voters if name in running and group.caught_up(name))
-                group.transfer(next(ready, None))
-            except GoStoreError as error:
-                self.env.log.info("the leadership of %s could not be transferred: %s", group.name, error.message)
+        await asyncio.gather(*(self._hand_over(group, timeout_s, running) for group in led))
+
+    async def _hand_over(self, group: Group, timeout_s: float, running: Container[str]) -> None:
+        self._handed_over.add(group)
+        deadline_s = self._loop.time() + timeout_s
         try:
-            for group in led:
-                while group.role == LEADER:
-                    await group.wait_changed(deadline_s)
-        except Timeout as error:
-            self.env.log.info(
-                "a leadership transfer timed out, so the other replicas must elect a leader: %s", error.message
-            )
+            ready = (name for name in group.configuration.voters if name in running and group.caught_up(name))
+            group.transfer(next(ready, None))
+            while group.role == LEADER:
+                await group.wait_changed(deadline_s)
+        except GoStoreError as error:
+            self.env.log.info("%s was not handed over, and must elect a leader: %s", group.name, error.message)
 
     async def stop(self) -> None:
         """Stop running this node's Raft groups and fail all pending calls. Calling it again has no effect."""
@@ -259,7 +257,8 @@ class Groups:
             except (ValueError, TypeError) as error:
                 self.env.log.warning("%s sent a malformed Raft message: %s", source, error)
                 continue
-            if group is not None and not (self._leaving and isinstance(message, OF_LEADERS)):
+            is_ignored = self._leaving and isinstance(message, OF_LEADERS if group in self._handed_over else TimeoutNow)
+            if group is not None and not is_ignored:
                 self._busy = group.name
                 group.receive(source, message)
 

@@ -7,6 +7,7 @@ values, the answers that have counted (``read_confirmed``), and the read repair,
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from gostore.core.errors import GoStoreError
 from gostore.core.events import Event
@@ -16,6 +17,10 @@ from gostore.trace.write_hops import Narrator, join_words
 
 def _value(read: Event) -> str:
     return f"the value {read.data['value']}" if read.data["value"] else "no value"
+
+
+def _label(read: Event) -> str:
+    return f"has {read.data['value'] or 'none'}"
 
 
 class ReadNarrator(Narrator):
@@ -32,7 +37,7 @@ class ReadNarrator(Narrator):
 
     def hops(self) -> Iterator[Hop]:
         served = [event for event in self._events.of_kind("replica_read") if event.data["serves"]]
-        hops = [hop for hop in super().hops() if hop.stage != "lookup" or not served]
+        hops = [replace(hop, words="read") for hop in super().hops() if hop.stage != "lookup" or not served]
         if served:
             hops += self._object(served[-1], self._own[self._own.index(served[-1]) :])
         return iter(sorted([*hops, *self._content()], key=lambda hop: hop.time_s))
@@ -47,7 +52,8 @@ class ReadNarrator(Narrator):
         caption = f"{server} has a replica of {shard}, with {_value(own)}."
         if node != server:
             caption = f"{node} passes the read to {server}, whose replica of {shard} has {_value(own)}."
-        yield self._hop("replica", caption, [Arrow(node, server, "request")], roles, own)
+        hop = self._hop("replica", caption, [Arrow(node, server, "request")], roles, own)
+        yield replace(hop, words=_label(own) if node == server else "read")
         at_server = [event for event in later if event.node == server]
         confirmed = next((event for event in at_server if event.kind == "read_confirmed"), None)
         counted = confirmed.data["replicas"] if confirmed else []
@@ -67,7 +73,8 @@ class ReadNarrator(Narrator):
             caption = f"{name} has {_value(answers[name])}" + (
                 ", but the read does not wait for it." if is_late else "."
             )
-            yield self._hop("answers", caption, [Arrow(name, server, "reply")], roles, answers[name])
+            hop = self._hop("answers", caption, [Arrow(name, server, "reply")], roles, answers[name])
+            yield replace(hop, words=_label(answers[name]))
         for repair in (event for event in at_server if event.kind == "read_repaired"):
             source, target = repair.data["source"], repair.data["replica"]
             caption = f"Read repair: {target} gets the writes of {shard} that it lacked from {source}."

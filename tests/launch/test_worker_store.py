@@ -25,6 +25,7 @@ from gostore.launch.workers.dask_client import DaskClient, Worker
 from gostore.launch.workers.store_node import ShiftedClock
 from gostore.recovery.removed_marker import mark_left
 from gostore.system.notices import NOTICE_MARK
+from tests.faults.test_graceful_stop import stop_and_restart
 from tests.support.dask_clusters import in_process_cluster, local_cluster
 
 from .test_workers import WAIT_S, data_directories, leaves_nothing, wait_for
@@ -227,6 +228,12 @@ def test_nodes_join_move_and_leave_with_the_zones_of_their_workers(client):
         assert cluster.node_failures() == []
         with pytest.raises(NotSupported, match="on its machine"):
             cluster.faults.corrupt_sync("n1", "wal")
+
+
+@pytest.mark.slow
+def test_a_node_on_a_worker_stops_gracefully_and_restarts(client):
+    with gs.launch(3, on=client, timeout_s=WAIT_S) as cluster:
+        stop_and_restart(cluster)
 
 
 @pytest.mark.slow

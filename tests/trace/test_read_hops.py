@@ -9,6 +9,8 @@ import pytest
 
 import gostore as gs
 from gostore.sim import SimCluster
+from gostore.viz.cluster.still_lines import write_lines
+from gostore.viz.live.walkthrough import write_walkthrough
 
 
 @pytest.fixture
@@ -55,6 +57,13 @@ def test_the_repair_of_another_replica_follows_the_answer(lagging: SimCluster) -
     assert [hop.stage for hop in read.hops[-2:]] == ["answer", "repair"]
     assert arrows(read, "repair") == {("n1", "n3")}
     assert not arrows(lagging.follow_read_sync("k", container="t", consistency="all", via="n1"), "repair")
+
+
+def test_the_still_labels_the_answers_with_their_values(lagging: SimCluster) -> None:
+    read = lagging.follow_read_sync("k", container="t", consistency="all", via="n1")
+    _, lines = write_lines(write_walkthrough(read, 1)["steps"])
+    labels = {tuple(line["arrow"]) for line in lines if "arrow" in line}
+    assert {("client", "read"), ("n2", "has 'new'"), ("n3", "has 'old'")} <= labels
 
 
 def test_raft_shows_the_confirmation_of_the_leader_and_the_round_that_all_adds() -> None:

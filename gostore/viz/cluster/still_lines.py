@@ -136,16 +136,18 @@ def _explains_trouble(header: Line, lines: Sequence[Line]) -> bool:
 
 
 def write_lines(steps: Sequence[Mapping[str, Any]]) -> tuple[list[str], list[Line]]:
-    """Return the columns and the lines of a followed write, with a line for each message."""
+    """Return the columns and the lines of a followed write or read, with a line for each message."""
     lines = []
     words = _FILE_MESSAGES if any(step["stage"] == "chunks" for step in steps) else _MESSAGES
     for number, step in enumerate(steps, 1):
         arrows = [
-            _message(a, b, words.get((step["stage"], kind), kind)) | {"is_lost": kind == "lost"}
+            _message(a, b, step.get("words") or words.get((step["stage"], kind), kind)) | {"is_lost": kind == "lost"}
             for a, b, kind in step["arrows"]
             if a != b
         ]
         cells = dict.fromkeys(step["roles"], "is the leader") if step["stage"] == "leader" else step["roles"]
+        if step.get("words"):
+            cells = dict.fromkeys(cells, step["words"])
         first, *others = arrows or [{"kind": "step", "cells": cells}]
         lines += [first | {"label": f"{number} {step['label']}", "roles": step["roles"]}, *others]
     ends = (end for step in steps for arrow in step["arrows"] for end in arrow[:2])

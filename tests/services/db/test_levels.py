@@ -315,7 +315,7 @@ def test_calls_that_take_no_level_refuse_it() -> None:
 @pytest.mark.parametrize("level", LEVELS)
 def test_a_checker_explains_that_a_level_is_no_model(level: str) -> None:
     with pytest.raises(gs.ConfigError, match="how many replicas take part.*names the model"):
-        gs.check(History(), "register", consistency=level)
+        gs.check(History("register"), "register", consistency=level)
 
 
 @pytest.mark.parametrize("policy", POLICIES)
