@@ -107,6 +107,8 @@ def test_a_button_acts_once_on_what_is_shown_also_during_a_cell(lecturer, lab):
     user.double_click("[data-act=add]")
     user.expect(".gs-sketch", "n6")
     user.expect(".gs-actions .gs-target", "n3: online")
+    user.double_click(".gs-to-vertices")
+    user.expect(".gs-to-vertices", "Picture")
     user.page.run(2)
     user.wait("the cell", lambda: user.page.prompt(2) == "[*]:")
     user.select("n5")
