@@ -165,11 +165,11 @@ def test_only_the_buttons_that_apply_are_offered_and_each_has_its_effect(cluster
     view = show(cluster)
     assert view.picture["can"] == ["add"]
     pick(view, "n2")
-    running = {"kill", "pause", "cut", "add"}
+    running = {"kill", "stop", "pause", "cut", "add"}
     for button, state, offered in [
         ("pause", "paused", {"kill", "resume", "cut", "add"}),
         ("resume", "online", running),
-        ("cut", "cut off", {"kill", "pause", "heal", "add"}),
+        ("cut", "cut off", {"kill", "stop", "pause", "heal", "add"}),
         ("heal", "online", running),
         ("kill", "down", {"restart", "add"}),
     ]:
