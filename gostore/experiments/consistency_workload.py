@@ -7,6 +7,7 @@ part            client operations                             property checked
                 singly and with ``set_many`` and ``get_many``
 ``files``       write, read and delete files, also in         linearizability of each file
                 directories that are created and removed;
+                choose and change their numbers of copies;
                 recursive copies of a fixed directory
 ``cells``       transactions that read some objects, or a     strict serializability: no dependency cycle
                 range, and write some of those objects;
@@ -30,7 +31,8 @@ values therefore reveal the order of the writes, and two writes of the same vers
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -71,6 +73,8 @@ LAST_PAUSE_S: Final = 0.5
 """The pause between attempts of the final read transactions, which are tried up to :data:`LAST_ATTEMPTS_MAX` times."""
 
 FILE_SIZES: Final = (10, 3_000, 20_000, 90_000)
+COPIES: Final = (1, 2, 3, 4, 5)
+"""The numbers of copies that a file may be given. Half of the writes give none, so that the file keeps its number."""
 
 
 @dataclass(slots=True)
@@ -111,11 +115,12 @@ class Workload:
     ``registers`` and ``files`` are histories to check for linearizability. ``cells`` lists the transactions to check
     for serializability, and ``counters`` records the additions to each counter. ``sums`` counts the transactions
     that have read all bank accounts, and ``scans`` the scans outside transactions. ``wrong_sums`` describes those that
-    were inconsistent, and any wrong count of tokens.
+    were inconsistent, and any wrong count of tokens. ``copies`` has the numbers of copies to choose from.
     """
 
-    def __init__(self, testbed: Testbed, rng: Rng, now: Callable[[], float]) -> None:
+    def __init__(self, testbed: Testbed, rng: Rng, now: Callable[[], float], copies: Sequence[int] = COPIES) -> None:
         self._testbed = testbed
+        self._numbers = copies
         self._rng = rng
         self._next = 0
         self._position = 0
@@ -130,6 +135,7 @@ class Workload:
         self.transfers = 0
         self.refused = 0
         self.directories_deleted = 0
+        self.copies_changed = 0
 
     async def prepare(self) -> None:
         """Create the workload's containers (named key-value collections) and the initial account balances.
@@ -161,7 +167,7 @@ class Workload:
             *(self._write, self._write_together, self._set_many, self._read, self._read, self._get_many, self._delete),
             *(self._transfer, self._sum, self._transact, self._transact, self._count, self._chase_token),
             *(self._scan_accounts, self._list_tokens),
-            *(self._store, self._store, self._load, self._load, self._remove, self._copy_tree),
+            *(self._store, self._store, self._load, self._load, self._remove, self._copy_tree, self._change_copies),
         )
         while (left_s := stop_s - loop.time()) > 0:
             try:
@@ -399,10 +405,22 @@ class Workload:
         name = self._rng.choice(FILES)
         value = self._unique()
         data = f"{value}:".encode().ljust(self._rng.choice(FILE_SIZES), b".")
-        await self.files.record(client, "write", name, value, self._write_file(name, data))
+        replicas = self._rng.choice(self._numbers) if self._rng.random() < 0.5 else None
+        await self.files.record(client, "write", name, value, self._write_file(name, data, replicas))
 
-    async def _write_file(self, name: str, data: bytes) -> None:
-        await self._testbed.fs.write(f"/load/{name}", data)
+    async def _write_file(self, name: str, data: bytes, replicas: int | None = None) -> None:
+        await self._testbed.fs.write(f"/load/{name}", data, replicas=replicas)
+
+    async def _change_copies(self, client: str) -> None:
+        """Change a file's number of copies. Its content stays, so the history has no such operation."""
+        with suppress(NotFound):
+            await self._testbed.fs.update(f"/load/{self._rng.choice(FILES)}", replicas=self._rng.choice(self._numbers))
+            self.copies_changed += 1
+
+    async def delete_lost(self, path: str) -> None:
+        """Delete a file that faults have destroyed, as an operator would."""
+        name = path.removeprefix("/load/")
+        await self.files.record("operator", "write", name, None, self._delete_file(name))
 
     async def _load(self, client: str) -> None:
         name = self._rng.choice(FILES)
@@ -499,5 +517,6 @@ def describe(workload: Workload) -> dict[str, Any]:
         "transfers": workload.transfers,
         "sums": workload.sums,
         "scans": workload.scans,
+        "copies_changed": workload.copies_changed,
         "refused": workload.refused,
     }
