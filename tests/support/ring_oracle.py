@@ -228,7 +228,9 @@ def check_ring(reading, now, before):
         rf"For ({SHARE}), that is every copy": lambda share: is_share(
             share, expected.share_where(lambda one: count_lost(one) == len(one.old))
         ),
-        "All have got it": lambda: all(len(now.holders(chunk)) >= copies for _, chunk in now.rows.values()),
+        "All have got it": lambda: all(
+            len(now.holders(chunk)) >= now.replicas.get(path, copies) for path, chunk in now.rows.values()
+        ),
         "No other key moves": lambda: all(
             set(one.old) == set(one.new) for one in set(expected.ranges) - set(expected.marked)
         ),

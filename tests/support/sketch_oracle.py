@@ -37,7 +37,7 @@ class Script:
 
     ``stopped`` has the word for each node that it has killed or paused, and ``groups`` the sides of its partition.
     ``directories`` has the shard of each, and ``change`` the path, the verb and the source of a change of a file,
-    unless a fault has followed.
+    unless a fault has followed. ``replicas`` has the number of copies of each file that was given one.
     """
 
     files: dict
@@ -49,6 +49,7 @@ class Script:
     loss: float = 0
     change: tuple = ()
     read_quorum: int = 2
+    replicas: dict = field(default_factory=dict)
 
 
 class Truth:
@@ -86,7 +87,15 @@ class Truth:
         for path, content in files.items():
             pieces = [content[start : start + CHUNK_BYTES] for start in range(0, len(content), CHUNK_BYTES)]
             for number, piece in enumerate(pieces, 1):
-                self.rows[f"{path} chunk {number}" if pieces[1:] else path] = path, hashlib.sha256(piece).hexdigest()
+                key = hashlib.sha256(piece).hexdigest() + (f"0{self.replicas[path]}" if path in self.replicas else "")
+                self.rows[f"{path} chunk {number}" if pieces[1:] else path] = path, key
+
+    def wanted_of(self, label):
+        return min(self.replicas.get(self.rows[label][0], 3), len(self.nodes))
+
+    def owners_of(self, label):
+        path, key = self.rows[label]
+        return set(gs.HashRing(self.ring.nodes, self.replicas.get(path, 3), 32).owners(key[:64].encode()))
 
     def stored_on(self, chunk):
         return {name for name in self.nodes if chunk in self.disks[name]}
@@ -118,6 +127,8 @@ class Truth:
         """Compare a lag with a paused node's log. The acknowledgements of a few entries may not have left the node."""
         if self.stopped[node] != "paused" or (shard, node) not in self.lengths:  # A real process cannot be asked.
             return self.stopped[node] == "paused" and self.is_real
+        if not self.leaders[shard]:
+            return False
         lacking = max(self.logs[shard][leader].total() for leader in self.leaders[shard]) - self.lengths[shard, node]
         return lacking <= lag <= lacking + 3
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import random
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -32,9 +33,9 @@ def files_on(directory: Any, prefix: str = "") -> Iterator[tuple[str, bytes]]:
 
 
 def intact_chunks(files: Iterable[tuple[str, bytes]]) -> dict[str, int]:
-    """The size of each chunk among these files whose name is the hash of its content."""
+    """The size of each chunk among these files whose name is the hash of its content, and perhaps a number."""
     blobs = ((path.rpartition("/")[2], data) for path, data in files if "blobs/" in path)
-    return {name: len(data) for name, data in blobs if name == hashlib.sha256(data).hexdigest()}
+    return {name: len(data) for name, data in blobs if re.fullmatch(hashlib.sha256(data).hexdigest() + r"(0\d)?", name)}
 
 
 class Oracle:

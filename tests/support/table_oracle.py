@@ -91,7 +91,7 @@ class Table:
             label: {name for name in self.stored[label] if name not in before.stored_on(chunk) or arrived[chunk, name]}
             for label, (_, chunk) in now.rows.items()
         }
-        self.short = {label for label in now.rows if len(self.holders[label]) < now.wanted}
+        self.short = {label for label in now.rows if len(self.holders[label]) < now.wanted_of(label)}
         self.is_limited = "read via" in reading.words
         (self.heading,) = reading.take_matching("file")
         heads = reading.take(lambda text: abs(text.y - self.heading.y) < 2 and names_in(text.words))
@@ -108,7 +108,7 @@ class Table:
         starts = [text for text in reading.texts if text.x == self.heading.x]
         for text in (text for text in starts if re.fullmatch(r"shard \d+", text.words)):
             self.check_shard(text)
-        for text in (text for text in starts if re.fullmatch(rf"{PATH}( chunk \d)?", text.words)):
+        for text in (text for text in starts if re.fullmatch(rf"{PATH}( chunk \d)?( ×\d)?", text.words)):
             self.check_file(text)
         self.check_change()
         if not self.is_limited:
@@ -179,10 +179,12 @@ class Table:
             assert (self.find(text.words, now.change[:1]), any(tiles.values())) == ([now.change[0]], False)
             return
         # A folded row may share a shortened label, so the rows' order decides.
-        label = next(name for name in self.find(text.words, sorted(now.rows)) if name not in self.shown)
+        words, _, number = text.words.partition(" ×")
+        label = next(name for name in self.find(words, sorted(now.rows)) if name not in self.shown)
         path, chunk = now.rows[label]
+        assert number == str(now.replicas.get(path, "")), f"wrong number: {text.words}"
         self.shown.add(label)
-        owners = set(now.ring.owners(chunk.encode()))
+        owners = now.owners_of(label)
         assert tiles[INK].keys() | tiles[ON_MARKER].keys() == self.stored[label], label
         assert tiles[ON_MARKER].keys() == self.new[label], label
         assert not tiles[PAPER], label
@@ -204,7 +206,8 @@ class Table:
         if self.is_limited:
             self.claim(label, end)
         elif not (now.change and (path, end) == now.change[:2]):
-            assert end == (f"{held} of {now.wanted}" if held <= now.wanted else str(held)), label
+            wanted = now.wanted_of(label)
+            assert end == (f"{held} of {wanted}" if held <= wanted else str(held)), f"wrong number: {label}"
 
     def check_change(self):
         """The latest change has a tinted row until a fault follows."""
@@ -216,7 +219,7 @@ class Table:
             if text.x == self.heading.x and 0 < text.y - float(one.get("y")) < float(one.get("height"))
         ]
         assert len(tinted) == bool(self.now.change), f"wrong change: {tinted}"
-        assert all(self.find(words, self.now.change[:1]) for words in tinted)
+        assert all(self.find(words.partition(" ×")[0], self.now.change[:1]) for words in tinted)
 
     def check_shard(self, text):
         now = self.now
@@ -379,6 +382,9 @@ class Table:
         def count_files(labels):
             return len({now.rows[label][0] for label in labels})
 
+        def all_want(labels, copies):
+            return {now.wanted_of(label) for label in labels} == {int(copies)}
+
         def is_worst(count, left):
             return int(count) == sum(len(holders[label]) == int(left) for label in short)
 
@@ -391,13 +397,18 @@ class Table:
         damaged = sum(len(set(shard["holders"]) - now.faults.keys()) < now.wanted for shard in shards)
         return {
             r"All (\d+) files have (\d) cop": lambda count, copies: (
-                not short and (int(count), int(copies)) == (count_files(holders), now.wanted)
+                not short and int(count) == count_files(holders) and all_want(holders, copies)
+            ),
+            r"All (\d+) files have their numbers": lambda count: not short and int(count) == count_files(holders),
+            "each with all its copies": lambda: not folded & short,
+            "Too few nodes are left for a repair": lambda: all(
+                now.wanted_of(label) > len(now.nodes.keys() - now.faults.keys()) for label in short
             ),
             r"(\d+) files? ha(?:s|ve) only (\d) of (\d) copies": lambda count, left, wanted: (
-                (int(count), int(wanted)) == (count_files(short), now.wanted) and is_worst(len(short), left)
+                int(count) == count_files(short) and all_want(short, wanted) and is_worst(len(short), left)
             ),
             r"(\d+) chunks? ha(?:s|ve) only (\d) of (\d) copies": lambda count, left, wanted: (
-                (int(count), int(wanted)) == (len(short), now.wanted) and is_worst(count, left)
+                int(count) == len(short) and all_want(short, wanted) and is_worst(count, left)
             ),
             r"(\d+) chunks? ha(?:s|ve) too few": lambda count: int(count) == len(short),
             "No data is lost": lambda: all(holders.values()),
@@ -415,7 +426,7 @@ class Table:
             ),
             r"(\d+) surplus cop": lambda count: int(count) == sum(surplus.values()),
             r"\+ (\d+) more (?:chunk|file)s?": lambda count: int(count) == len(folded),
-            r"each with (\d) cop": lambda copies: int(copies) == now.wanted and not folded & short,
+            r"each with (\d) cop": lambda copies: all_want(folded, copies) and not folded & short,
             r"(\d+) with too few copies": lambda count: int(count) == len(folded & short),
             r"(\d+) with a new copy": lambda count: int(count) == sum(bool(new[label]) for label in folded),
             r"The nodes hold (\d+) to (\d+) chunks": lambda *span: (

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from gostore.client.status.data_health import data_health, is_leaderless
+from gostore.client.status.data_health import data_health, is_leaderless, newest_census
 from gostore.client.status.membership_reports import describing_status, has_joined
 from gostore.client.status.raft_groups import with_health
 from gostore.core.adaptive_timeouts import ADVICE
@@ -66,6 +66,8 @@ def snapshot(
     silent = [fact.name for fact in facts if fact.stale and fact.alive and not fact.paused]
     cut = {(link["from"], link["to"]) for link in links if link["blocked"]}
     health = data_health(answered, silent, known, cut, lost_disks, last_view)
+    census = newest_census(answered)
+    without_node = census["missing"] - census["restorable"] if census else 0  # copies that no repair can make now
     return {
         "version": SCHEMA_VERSION,
         "name": name,
@@ -90,6 +92,7 @@ def snapshot(
             "active": any(repair["active"] for repair in repairs),
             "missing": health["chunks"]["missing"],
             "copied": sum(repair["copied"] for repair in repairs),
+            **({"without_node": without_node} if without_node else {}),
         },
     }
 

@@ -35,6 +35,9 @@ AGREEMENT_S = 120
 class Scene:
     """A cluster with files, its three views, and the faults that a seed chooses, one after the other."""
 
+    short_s = 0.5
+    """The time for a simulated read that no row promises."""
+
     def __init__(self, stack, start, seed, nodes, shards=2, **quorums):
         self.rng = random.Random(seed)
         self.is_real = start is gs.launch
@@ -46,8 +49,9 @@ class Scene:
         self.times = LoopTimes(cluster)
         self.counts = Counter()
         self.script = Script(self.make_files(), read_quorum=quorums.get("read_quorum", 2))
-        for path, content in self.script.files.items():
-            cluster.fs.write_sync(path, content, via="n1")  # The other nodes have cached no directory.
+        self.script.replicas = self.choose_numbers()
+        for path, content in self.script.files.items():  # The other nodes cache no directory.
+            cluster.fs.write_sync(path, content, via="n1", replicas=self.script.replicas.get(path))
         for path in self.script.files:
             while path:
                 directory = path.rpartition("/")[0]
@@ -62,6 +66,9 @@ class Scene:
         rng = self.rng
         files = {f"/f{number}": rng.randbytes(20_000) for number in range(rng.choice([2, 8, 20]))}
         return files | {"/twice": 2 * rng.randbytes(CHUNK_BYTES) + rng.randbytes(20_000)}
+
+    def choose_numbers(self):
+        return {}
 
     def write_probes(self, shards):
         """Store a key in each shard, by which a read of that shard is tried. Every node learns of their container."""
@@ -171,7 +178,9 @@ class Scene:
 
     def check(self):
         now, claims = self.compare_until_true()
-        check_reads(self.cluster, now, claims, self.script.files | self.probes, short_s=5 if self.is_real else 0.5)
+        check_reads(
+            self.cluster, now, claims, self.script.files | self.probes, short_s=5 if self.is_real else self.short_s
+        )
         self.counts += claims.counts
 
     def check_key(self):
@@ -236,6 +245,8 @@ class WorkingScene(Scene):
         elif verb == "renamed":
             fs.move_sync("/top", path)
             files[path] = files.pop("/top")
+            if "/top" in self.script.replicas:
+                self.script.replicas[path] = self.script.replicas.pop("/top")
         else:
             files[path] = self.rng.randbytes(20_000)
             fs.write_sync(path, files[path], via=next(iter(self.script.skews), None))
@@ -257,6 +268,24 @@ class WorkingScene(Scene):
             self.check()
         self.cluster.sleep_sync(3)
         self.check()
+
+
+class MixedScene(WorkingScene):
+    """The same with several numbers of copies, and with long files of which a fault takes only some chunks."""
+
+    short_s = 1.5  # A long file takes several rounds over the slow link.
+
+    def make_files(self):
+        sizes = {"/single": 5, "/d/pair": 3}
+        return super().make_files() | {path: self.rng.randbytes(size * CHUNK_BYTES) for path, size in sizes.items()}
+
+    def choose_numbers(self):
+        numbers = {path: self.rng.choice([None, 1, 2, 4, 5]) for path in self.script.files}
+        if self.rng.random() < 0.7:  # Without single copies, a crash shows the repair instead of the readers.
+            numbers |= {"/single": 1, "/d/pair": 2}
+        else:
+            numbers = {path: number and max(number, 2) for path, number in numbers.items()}
+        return {path: number for path, number in numbers.items() if number}
 
 
 @pytest.fixture
@@ -282,6 +311,24 @@ def test_a_cluster_at_work_with_overlapping_faults_is_drawn_truly(stack, seed):
     scene.play()
     print(dict(scene.counts))
     assert scene.counts["promised reads"] + scene.counts["denied reads"]
+
+
+@pytest.mark.parametrize("seed", quick_then_slow([0], 50))
+def test_a_cluster_with_mixed_numbers_of_copies_is_drawn_truly(stack, seed):
+    """Each chunk's claim is compared with a read of its range through every node."""
+    scene = MixedScene(stack, gs.simulate, seed, (5, 5, 6, 7, 5, 4, 9)[seed % 7])
+    scene.play()
+    print(dict(scene.counts))
+    assert scene.counts["promised reads"] + scene.counts["denied reads"]
+
+
+def test_a_wrong_number_of_copies_is_caught(stack, monkeypatch):
+    scene = MixedScene(stack, gs.simulate, 0, 5)
+    scene.check()
+    row_of = ReplicaRows._row
+    monkeypatch.setattr(ReplicaRows, "_row", lambda *given, **options: row_of(*given, **options)._replace(wanted=3))
+    with pytest.raises(AssertionError, match="wrong number"):
+        scene.check()
 
 
 @pytest.mark.slow
