@@ -23,6 +23,7 @@ from gostore.cli.common import (
     wants_json,
 )
 from gostore.cli.completion import ClusterPath
+from gostore.core.chunk_keys import REPLICAS_MAX
 from gostore.core.errors import BadRequest, IncompleteCopy, NotADirectory, NotFound
 
 PREFIX: Final = "gostore:"
@@ -36,6 +37,9 @@ def fs() -> None:
 
 recursive_option = click.option("--recursive", "-r", is_flag=True, help="Include a directory's content.")
 force_option = click.option("--force", "-f", is_flag=True, help="Replace an existing file.")
+replicas_option = click.option(
+    "--replicas", type=click.IntRange(1, REPLICAS_MAX), help="The number of copies of each file's content."
+)
 
 
 @contextmanager
@@ -76,7 +80,7 @@ def _exit(summary: dict[str, Any]) -> None:
 
 @fs.command("ls")
 @click.argument("path", default="/", type=ClusterPath())
-@click.option("--long", "-l", "long", is_flag=True, help="Also show permissions, version and time of the last write.")
+@click.option("--long", "-l", "long", is_flag=True, help="Also show permissions, copies, version and time.")
 @on_cluster
 def fs_ls(path: str, long: bool, at: str) -> None:
     """List a directory."""
@@ -93,7 +97,7 @@ def fs_ls(path: str, long: bool, at: str) -> None:
         if long:
             mode = f"{entry['mode']:o}" if "mode" in entry else "-"
             written = time.strftime("%Y-%m-%d %H:%M", time.localtime(entry["mtime_ms"] / 1000))
-            line = f"{mode:>3}  v{entry['version']:<4} {written} {line}"
+            line = f"{mode:>3}  {entry.get('replicas', '-')}  v{entry['version']:<4} {written} {line}"
         click.echo(line)
     print_json({"path": path, "entries": entries})
 
@@ -101,18 +105,19 @@ def fs_ls(path: str, long: bool, at: str) -> None:
 @fs.command("put")
 @click.argument("source", type=click.Path(path_type=Path, exists=True, allow_dash=True))
 @click.argument("path", type=ClusterPath())
+@replicas_option
 @on_cluster
-def fs_put(source: Path, path: str, at: str) -> None:
+def fs_put(source: Path, path: str, replicas: int | None, at: str) -> None:
     """Store a file, a directory with everything in it, or standard input (-)."""
 
     async def job(c: Any, progress: Any) -> dict[str, Any]:
         if source.is_dir():
-            return await _summary_of(c.fs.put_tree(source, path, progress=progress))
+            return await _summary_of(c.fs.put_tree(source, path, replicas=replicas, progress=progress))
         standard = str(source) == "-"
         target = path
         if not standard and (path.endswith("/") or await _is_directory(c, path)):
             target = f"{path.rstrip('/')}/{source.name}"
-        header = await c.fs.write(target, sys.stdin.buffer if standard else source)
+        header = await c.fs.write(target, sys.stdin.buffer if standard else source, replicas=replicas)
         return {"files": 1, "bytes": header["size"]}
 
     with _progress("storing") as progress:
@@ -245,10 +250,11 @@ def fs_stat(path: str, at: str) -> None:
 
 @fs.command("du")
 @click.argument("path", type=ClusterPath(), default="/")
+@click.option("--physical", is_flag=True, help="Show the space on all disks, with replicas and older versions.")
 @on_cluster
-def fs_du(path: str, at: str) -> None:
-    """Show the size of a file, or of all files below a directory. Replicas and older versions are not counted."""
-    report({"path": path, "bytes": client(at, lambda c: c.fs.size(path))}, title="size")
+def fs_du(path: str, physical: bool, at: str) -> None:
+    """Show the size of a file, or of all files below a directory."""
+    report({"path": path, "bytes": client(at, lambda c: c.fs.size(path, physical=physical))}, title="size")
 
 
 @fs.command("sync")
@@ -257,7 +263,7 @@ def fs_du(path: str, at: str) -> None:
 @click.option("--delete", is_flag=True, help="Also delete entries that exist only in TARGET.")
 @click.option("--dry-run", "-n", is_flag=True, help="Change nothing; only report what would be done.")
 @click.option(
-    "--attributes/--no-attributes", default=True, help="Save or restore MIME types, meta and keep.  [default: on]"
+    "--attributes/--no-attributes", default=True, help="Save or restore types, meta, keep, replicas.  [default: on]"
 )
 @on_cluster
 def fs_sync(source: str, target: str, delete: bool, dry_run: bool, attributes: bool, at: str) -> None:
@@ -310,9 +316,15 @@ def fs_truncate(path: str, size: int, at: str) -> None:
 @click.option("--mode", help="Permission bits, e.g. 644.")
 @click.option("--meta", multiple=True, metavar="NAME=VALUE", help="Replace all custom metadata; may be repeated.")
 @click.option("--keep", type=int, help="The number of older versions to keep from now on.")
+@replicas_option
 @on_cluster
-def fs_set(path: str, type_: str, mode: str | None, meta: tuple[str, ...], keep: int | None, at: str) -> None:
-    """Change a file's metadata: MIME type, permissions, custom metadata, or the number of versions to keep."""
+def fs_set(
+    path: str, type_: str, mode: str | None, meta: tuple[str, ...], keep: int | None, replicas: int | None, at: str
+) -> None:
+    """Change a file's MIME type, permissions, custom metadata, or numbers of versions and copies.
+
+    With a directory, --replicas applies to all files below it.
+    """
     try:
         bits = int(mode, 8) if mode is not None else None
     except ValueError:
@@ -320,7 +332,9 @@ def fs_set(path: str, type_: str, mode: str | None, meta: tuple[str, ...], keep:
     if wrong := next((item for item in meta if "=" not in item), None):
         raise BadRequest(f"--meta {wrong}: expected NAME=VALUE")
     metadata = dict(item.split("=", 1) for item in meta) if meta else None
-    header = client(at, lambda c: c.fs.update(path, type=type_, mode=bits, meta=metadata, keep=keep))
+    changes = {"type": type_, "mode": bits, "meta": metadata, "keep": keep, "replicas": replicas}
+    with _progress("copying") as progress:
+        header = client(at, lambda c: c.fs.update(path, **changes, progress=progress))
     report(header, title=path)
 
 

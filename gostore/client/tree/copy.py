@@ -78,8 +78,9 @@ UNREADABLE: Final = (*GONE, Conflict, IsADirectory, Corrupt)
 
 
 async def put_tree(
-    fs: FileOperations, source: Local, path: str, *, attributes: bool, in_flight: int, progress: Progress
-) -> dict[str, Any]:
+    fs: FileOperations, source: Local, path: str, *,
+    attributes: bool, replicas: int | None, in_flight: int, progress: Progress,
+) -> dict[str, Any]:  # fmt: skip
     """Upload a local directory tree to ``path`` in the cluster. See :meth:`FileOperations.put_tree`."""
     if not os.path.isdir(extended_path(os.fsencode(source))):
         raise BadRequest(f"{os.fsdecode(source)!r} is not a directory; use write() for a file")
@@ -88,12 +89,15 @@ async def put_tree(
     skipped = SkippedEntries(log.warning)
     here = {entry.path: entry for entry in scan(source, skipped)}
     saved = saved_attributes.take(here, (), is_wanted=attributes)
+    await fs._writer.require_replicas(replicas)
+    for values in saved.values() if replicas else ():
+        values.pop("replicas", None)
     folders = [entry for entry in here.values() if entry.kind == "dir"]
     others = [entry for entry in here.values() if entry.kind != "dir"]
     await make_top_directory(fs, source, path)
     with MultiStepCall(f"the upload to {path}"):
         await make_directories(fs, base, folders, skipped, in_flight=in_flight)
-        stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress)
+        stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress, replicas=replicas)
         await saved_attributes.restore(fs, base, saved, here, in_flight)
     return skipped.conclude({"files": stored.files, "bytes": stored.size_bytes})
 
@@ -122,6 +126,7 @@ async def store_files(
     *,
     in_flight: int,
     progress: Progress,
+    replicas: int | None = None,
 ) -> UploadTotals:
     """Upload local files and symbolic links to the cluster's directory ``base``, and return the totals.
 
@@ -131,7 +136,7 @@ async def store_files(
 
     async def store_group(group: list[Entry]) -> None:
         small = _read_small(base, group) if len(group) > 1 else None
-        if small is None or not await fs._writer.write_together(small):
+        if small is None or not await fs._writer.write_together(small, replicas):
             for entry in group:
                 await store(entry)
             return
@@ -152,7 +157,9 @@ async def store_files(
                 return
             with open(entry.local, "rb") as content:
                 # Use the attributes of the open file, not those from the scan: a later sync relies on the time.
-                written = await fs.write(where, content, **stat_attributes(os.fstat(content.fileno())))
+                written = await fs.write(
+                    where, content, replicas=replicas, **stat_attributes(os.fstat(content.fileno()))
+                )
         except OF_THIS_FILE as error:
             skipped.add(entry.local, error.message)
         except OSError as error:
