@@ -8,10 +8,12 @@ cluster, draws a plot or deletes a file is therefore never run.
 from __future__ import annotations
 
 import ast
+import io
 import json
 import os
 import re
 import sys
+import tokenize
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from importlib.util import find_spec
@@ -28,8 +30,6 @@ from gostore.system.files.user_text import decode_text
 from gostore.usercode.capture.from_text import Cell, source_in_text
 from gostore.usercode.module_bundle import read
 from gostore.usercode.syntax_trees import parse
-
-_CODING_LINE: Final = re.compile(rb"\A(?:.*\n)??[ \t]*#.*?coding[:=][ \t]*([-\w.]+)")
 
 SIZE_BYTES_MAX: Final = 32 << 20
 """The maximum size of a submitted file, in bytes. It is generous because images make notebooks large."""
@@ -178,8 +178,11 @@ def is_typed(path: Path) -> bool:
 
 def _code_in(data: bytes, path: PurePath) -> str:
     """Return the text of a notebook or a Python file, with Unix line endings. Raises :class:`BadRequest`."""
+    declared = []
+    with suppress(SyntaxError):  # A comment such as "# decoding: first step" names no encoding.
+        declared.append(tokenize.detect_encoding(io.BytesIO(data).readline)[0])
     try:
-        text = decode_text(data, *map(bytes.decode, _CODING_LINE.findall(data))).text
+        text = decode_text(data, *declared).text
     except ValueError as error:
         raise BadRequest(f"{path}: neither a notebook (.ipynb) nor a Python file (.py): {error}") from None
     return _with_unix_newlines(text)

@@ -51,7 +51,6 @@ def read_text(path: Path) -> FileText:
                 data = _read_limited(open_compressed(BytesIO(data)))
     except (OSError, EOFError, RuntimeError, zlib.error, lzma.LZMAError, zipfile.BadZipFile) as error:
         raise ValueError(f"it cannot be decompressed: {error}") from None
-    data = data.removesuffix(b"\x1a")  # DOS ends a file with this character
     text, encoding = decode_text(data, *map(bytes.decode, _XML_ENCODING.findall(data)))
     notes = [] if encoding in UNICODE else [f"encoded as {encoding}"]
     if _CONTROL_CHARACTER.search(text):

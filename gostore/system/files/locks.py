@@ -1,6 +1,6 @@
 """Locks on open files, which the system releases when the descriptor is closed or its process dies.
 
-POSIX systems use ``flock``, as earlier releases do. Windows uses the filelock package, which locks the first byte of
+POSIX systems use ``flock``. Windows uses the filelock package, which locks the first byte of
 the file. That byte cannot be read through another descriptor, so lock a separate file and not the data itself.
 (filelock takes the same lock on POSIX, but importing it would delay every launch by 80 ms.)
 """

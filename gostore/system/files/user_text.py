@@ -6,9 +6,12 @@ import csv
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-UNICODE: Final = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")
+UNICODE: Final = ("ascii", "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be")
 WESTERN: Final = ("cp1252", "iso8859-1")
 """The only code pages that are detected. Among all, a short list of Western names is often taken for another one."""
+
+_CONTROLS_AS_SPACES: Final = bytes.maketrans(b"\a\b\x1a\x1b", b" " * 4)
+"""Terminals and DOS leave these characters in texts, but chardet takes a few of them for binary data."""
 
 SEPARATORS: Final = {"\t": "tabs", ";": "semicolons", ",": "commas", "|": "bars"}
 """The separators of cells, with their names. A file with semicolons may have decimal commas, but not the reverse."""
@@ -36,10 +39,11 @@ def decode_text(data: bytes, *declared: str) -> Text:
     import chardet
 
     candidates = [*UNICODE, *WESTERN, *declared]
-    found = chardet.detect(data, include_encodings=candidates, max_bytes=len(data) + 1, compat_names=False)["encoding"]
+    probe = data.translate(_CONTROLS_AS_SPACES)
+    found = chardet.detect(probe, include_encodings=candidates, max_bytes=len(data) + 1, compat_names=False)["encoding"]
     if found is None:
         raise ValueError("it is a binary file, not text")
-    return Text(data.decode(found).removeprefix("\ufeff"), found)
+    return Text(data.decode(found).removeprefix("\ufeff").removesuffix("\x1a"), found)
 
 
 def read_cells(lines: Sequence[str], numbers: Sequence[int], separator: str) -> Iterator[tuple[int, list[str]]]:

@@ -2,6 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gostore.lab.submissions import read_submission
 from gostore.system.files.user_text import UNICODE, UnclosedQuote, decode_text, read_cells
 
 WESTERN = ["José", "Müller", "Søren", "Éloïse", "Ñuño", "Åsa", "Çelik", "O\u2019Neil", "Ævar", "Bob", "7", "{(1,2)};;"]
@@ -13,7 +14,7 @@ def tables(words):
     return st.builds(lambda rows, mark: "".join(mark.join(row) + "\r\n" for row in rows), rows, st.sampled_from(",;\t"))
 
 
-@given(tables(WESTERN), st.sampled_from([*UNICODE, "cp1252"]))
+@given(tables(WESTERN), st.sampled_from([*UNICODE[1:], "cp1252"]))
 def test_a_short_table_of_western_names_is_read_in_every_encoding(text, encoding):
     found = decode_text(text.encode(encoding))
     assert found.text == text
@@ -34,6 +35,28 @@ def test_a_late_letter_decides_the_encoding():
 def test_a_declared_encoding_is_used(head):
     text = f"{head}\nŁukasz"
     assert decode_text(text.encode("cp1250"), "cp1250").text == text
+
+
+def test_a_plain_file_is_not_reported_as_a_code_page():
+    assert decode_text(b"1,2\n").encoding in UNICODE
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "cp1252"])
+def test_the_end_mark_of_dos_is_dropped(encoding):
+    assert decode_text("Zoë,1\n\x1a".encode(encoding)).text == "Zoë,1\n"
+
+
+@pytest.mark.parametrize(
+    ("code", "encoding"),
+    [
+        ("# decoding: first step\nx = 'é'\n", "utf-8"),
+        ("x = '\x1b[1m'\n", "utf-8"),
+        ("# coding: cp1251\nx = 'я'\n", "cp1251"),
+    ],
+)
+def test_a_submission_is_read_as_its_author_sees_it(code, encoding, tmp_path):
+    (tmp_path / "a.py").write_bytes(code.encode(encoding))
+    assert read_submission(tmp_path / "a.py")[0].text == code
 
 
 def test_a_binary_file_is_refused():
