@@ -30,7 +30,7 @@ LARGE_BYTES: Final = 256 * 1024 * 1024
 PIECE_BYTES: Final = 1024 * 1024
 COPIES: Final = 3
 SMALL_BYTES: Final = 4098
-"""Size of the small files: just above the limit up to which the first release stored content in the file header."""
+"""Size of the small files: just over one page of 4 KiB."""
 SMALL_FILES: Final = 1024
 IN_FLIGHT: Final = 64
 TARGETS: Final = {"write": 0.7, "read": 0.5}

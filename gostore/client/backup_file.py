@@ -5,7 +5,7 @@ is an index into the header's list of containers. The last record is ``["end", r
 of preceding records, the number of objects in them, and their digest.
 
 Version 2 adds records ``["lease", id, ttl_s, [[container, key, packed value], ...]]`` after the rows, for the objects
-that expire with a lease. A backup without leases is written as version 1, so that earlier releases can restore it.
+that expire with a lease.
 
 The header has the field ``token_floor`` if a restore has raised the fencing tokens of the backup's cluster.
 """
@@ -18,8 +18,7 @@ from typing import Any, BinaryIO, Final, NamedTuple
 from gostore.core.record_file import RecordFileReader, RecordFileWriter
 
 MAGIC: Final = b"GSBACKUP"
-FORMAT_VERSION: Final = 1
-LEASES_VERSION: Final = 2
+FORMAT_VERSION: Final = 2
 
 
 class LeasedRows(NamedTuple):
@@ -36,10 +35,8 @@ class Writer(RecordFileWriter):
     magic = MAGIC
     version = FORMAT_VERSION
 
-    def __init__(self, file: BinaryIO, facts: dict[str, Any], *, leases: bool = False) -> None:
+    def __init__(self, file: BinaryIO, facts: dict[str, Any]) -> None:
         self.objects = 0
-        if leases:
-            self.version = LEASES_VERSION
         super().__init__(file, facts)
 
     def rows(self, container: int, rows: list[list[Any]]) -> None:
@@ -68,9 +65,9 @@ class Reader(RecordFileReader):
     """
 
     magic = MAGIC
-    version = LEASES_VERSION
+    version = FORMAT_VERSION
     kind = "backup"
-    older_versions = (FORMAT_VERSION,)
+    older_versions = (1,)
     other_version = "restore it with the release that wrote it"
     damaged = "Do not restore any part of it; use another backup"
 

@@ -82,7 +82,7 @@ SLOW_NODE_S: Final = 30.0
 """For how long a node is asked last after a slow transfer. A ping cannot tell, because it would answer at once."""
 
 FRESH_S: Final = 5.0
-"""The age at which cached members, leaders and releases are asked for again. A stale one costs only a message."""
+"""The age at which cached members and leaders are asked for again. A stale one costs only a message."""
 
 DOUBTED_FRESH_S: Final = 0.5
 """The same age for leaders once one has declined an operation, which is about the time of an election."""

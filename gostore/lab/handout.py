@@ -204,8 +204,7 @@ _PROTOCOL = {
     "checks.py": '''"""The public checks."""
 
 import gostore as gs
-from gostore.lab import Wrong, check
-from gostore.lab.adversary import FaultModel, Target, attack
+from gostore.lab import FaultModel, Target, Wrong, attack, check
 
 
 class Echoes:

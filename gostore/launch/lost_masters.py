@@ -19,7 +19,7 @@ _PUT_BACK = "If you still have the directories, put them back in place of the ne
 def refuse_lost_masters(root: Path, statuses: Statuses) -> None:
     """Raise :class:`Timeout` if the nodes' reports prove that an existing cluster cannot elect a master.
 
-    The wait could only end with that class of error, and released programs catch it.
+    The wait could only end with that class of error.
     """
     replies = {name: status for name, status in successful_statuses(statuses).items() if "voting" in status}
     empty = [name for name, status in replies.items() if _is_empty(status)]

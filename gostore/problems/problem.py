@@ -126,8 +126,6 @@ class Problem:
     """The shape of random instances, unless the class assumes one."""
     sparse_share: float = 0.0
     """The share of random connected graphs that have long paths and at most two edges more than a tree."""
-    first_steps: int | None = None
-    """Has no effect: :func:`gostore.find_bugs` divides its work among the instances by itself."""
     tested_with: Mapping[str, Sequence[object]] = {}
     """Values for parameters of the class, of which each random instance draws one. Give small ones for a threshold that
     a short run would not reach. A role's values take precedence, and so does a subclass's ``__init__`` that fixes the

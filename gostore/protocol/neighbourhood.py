@@ -17,7 +17,7 @@ NO_ATTRIBUTES: Final = b"\x80"
 """An empty dictionary, serialized."""
 
 _LABELS: Final = ""
-"""On the wire, the labels are the entry of ``edges`` with this key, because earlier releases refuse a new field."""
+"""On the wire and in recordings, the labels are the entry of ``edges`` with this key."""
 
 _FIRST_NODES: Final = "\0first nodes"
 """Likewise, the first nodes are the entry with this key, if there are any."""
@@ -93,7 +93,7 @@ def destinations(peers: Sequence[str]) -> tuple[str, ...]:
 
 
 def peers_to_wire(peers: Sequence[str]) -> list[str] | dict[str, Any]:
-    """Convert a node's peers to plain values. Earlier releases know only the list."""
+    """Convert a node's peers to plain values."""
     wire = peers_to_log(peers)
     if isinstance(wire, dict):
         wire["edges"][_LABELS] = dict(wire["edges"][_LABELS])

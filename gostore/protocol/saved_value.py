@@ -4,8 +4,7 @@ Each write appends a record to the file: length, checksum, data. The complete re
 (:mod:`gostore.protocol.durable_state`), so a crash during a write leaves the previous state. When the file has grown
 too large, a new file with one record replaces it.
 
-In version 1, each record is a whole value. A file gets version 2 only with its first record of entries, so that earlier
-releases can still read the files of protocols that use only ``me.save``.
+In version 1, each record is a whole value. A file gets version 2 only with its first record of entries.
 """
 
 from __future__ import annotations
@@ -108,7 +107,7 @@ class SavedValue:
         if file is not None:
             await file.write(record_of(data), sync=True)
         elif self._version == _VALUES_ONLY and not has_entries(data):
-            # As long as the protocol has used only `me.save`, the file keeps the old format.
+            # As long as the protocol has used only `me.save`, the file keeps version 1.
             await self._begin(_VALUES_ONLY, data)  # the value is the whole state
         else:
             state = state_after(None, *self._records(), data)

@@ -41,7 +41,7 @@ TIMERS_MAX: Final = 12
 TARGETS_MAX: Final = 1_000
 """The number of items of a collection that are searched for the names of nodes."""
 WIRE_PARTS: Final = 6
-"""The number of a field's parts that a node sends. Released clients expect exactly these."""
+"""The number of a field's parts that a node sends."""
 DISCARDED: Final = "…"
 """The text of the log entry ``...``, which stands for one that a snapshot has replaced."""
 

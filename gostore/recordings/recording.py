@@ -29,7 +29,7 @@ from gostore.protocol.neighbourhood import (
     peers_from_wire,
 )
 from gostore.protocol.request_identity import RequestId, RequestIds
-from gostore.protocol.rounds import ROUND_TIMER, SYNCHRONOUS
+from gostore.protocol.rounds import ROUND_TIMER
 from gostore.protocol.topology import Topology
 from gostore.protocol.values import unpack_foreign as unpack
 from gostore.recordings.input_log import InputLogFile, entries_in
@@ -247,21 +247,11 @@ class Recording:
         )
 
 
-def _lowest_version(facts: Mapping[str, Any]) -> int:
-    """Return the first version that can hold a recording, so that as many releases as possible open it."""
-    if "graph" in facts and any(data.get("fault") == "set_graph" for *_, data in facts["happened"]):
-        return 3
-    return 2 if "graph" in facts or facts.get("channels") == SYNCHRONOUS else 1
-
-
 class RecordingWriter(RecordFileWriter):
     """Writes the logged inputs of a run's nodes to a recording file, as compressed, checksummed records."""
 
     magic = MAGIC
-
-    def __init__(self, file: BinaryIO, facts: dict[str, Any]) -> None:
-        self.version = _lowest_version(facts)
-        super().__init__(file, facts)
+    version = FORMAT_VERSION
 
     def write(self, notes: Iterable[InputLogFile]) -> None:
         for file in notes:

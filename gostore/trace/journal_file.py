@@ -3,7 +3,7 @@
     {"format": "gostore journal", "version": 1, "events": 2, "position": 2, "sampled": 0, "gaps": []}
     {"node": "n1", "seq": 1, "kind": "node_started", "stamp": 115, "time_s": 0.1, "cause": null, "data": {...}}
 
-An event of a protocol node also has the key ``callback``, which earlier releases ignore and do not write.
+An event of a protocol node also has the key ``callback``, which stored journals may lack.
 Bytes in the fields of an event are written as hexadecimal digits. A malformed file is rejected with the number of the
 faulty line; the reader never guesses. :mod:`gostore.system.files.input_limits` limits the length and depth of a line.
 """

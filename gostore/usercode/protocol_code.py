@@ -53,8 +53,7 @@ def is_protocol_library(name: object) -> bool:
     if not isinstance(name, str) or (module := sys.modules.get(name)) is None:
         return False
     if name.partition(".")[0] == "gostore":
-        # The name may be the old path of a module that has left the library.
-        return module.__name__.startswith(_PROTOCOL_PACKAGES) and "__path__" not in vars(module)
+        return name.startswith(_PROTOCOL_PACKAGES) and "__path__" not in vars(module)
     return is_installed_source(name) and _defines_protocol_class(name, len(vars(module)))
 
 

@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 from gostore.cluster.member_state import (
     ENTRY,
     LIVE,
-    PRECEDENCE,
     TRANSITIONS,
     WAITING,
     WEIGHT_MAX,
@@ -22,6 +21,7 @@ from gostore.cluster.member_state import (
 )
 from gostore.core.address import Address
 
+ORDER = ["joining", "connecting", "online", "disconnecting", "leaving", "offline", "left"]
 ADDRESS = Address("127.0.0.1", 4001, 4002)
 
 members = st.builds(
@@ -68,7 +68,7 @@ def test_within_an_incarnation_the_state_only_moves_forward(old: NodeState, new:
     legal = is_legal(member(old), member(new))
     assert legal == (new is old or new in TRANSITIONS[old])
     if legal and new is not old:
-        assert PRECEDENCE[new] > PRECEDENCE[old]
+        assert ORDER.index(new) > ORDER.index(old)
 
 
 @pytest.mark.parametrize("old", NodeState)
@@ -106,12 +106,6 @@ def test_a_change_knows_whether_the_state_changed() -> None:
     assert MemberChange(online, member(NodeState.ONLINE, 2)).state_changed, "another life"
     assert not MemberChange(online, online.to(NodeState.ONLINE, weight=2.0)).state_changed
     assert MemberChange(online, online.to(NodeState.OFFLINE)).name == "a"
-
-
-def test_states_in_the_order_of_their_precedence() -> None:
-    order = ["joining", "connecting", "online", "disconnecting", "leaving", "offline", "left"]
-    assert sorted(NodeState, key=PRECEDENCE.__getitem__) == order
-    assert len(dict.fromkeys(PRECEDENCE.values())) == len(NodeState)
 
 
 def test_states_that_are_live_and_states_that_wait() -> None:

@@ -11,7 +11,6 @@ from gostore.cluster import (
     HashRing,
     Member,
     NodeState,
-    Resolution,
     RingCache,
     RingSpec,
     View,
@@ -23,7 +22,7 @@ from gostore.cluster import (
 from gostore.cluster.ring import CheckedPlacement
 from gostore.cluster.view import RINGS_KEPT_MAX, VIEWS_KEPT_MAX
 from gostore.core.address import Address
-from gostore.core.errors import NotFound, PolicyError, Unavailable
+from gostore.core.errors import NotFound, PolicyError
 from gostore.core.policy_slots import PolicySource
 from tests.support.policies import REVERSED
 
@@ -91,16 +90,10 @@ def test_only_the_online_are_on_the_ring(states: list[NodeState]) -> None:
         assert set(masters) <= set(online) & {"node-1", "node-2", "node-3"}
 
 
-def test_a_resolution_answers_as_the_original_did() -> None:
+def test_a_key_resolves_to_its_online_owners_on_a_known_ring() -> None:
     view = view_of(member(1), member(2), member(4))
-    resolution = view.resolve(b"key")
-    first, _, third = resolution.owners
-    assert resolution.first == resolution.nth(0) == first
-    assert resolution.nth(2) == third
-    with pytest.raises(Unavailable, match="3 online owners"):
-        resolution.nth(3)
-    with pytest.raises(Unavailable):
-        _ = view_of().resolve(b"key").first
+    assert len(view.resolve(b"key").owners) == 3
+    assert view_of().resolve(b"key").owners == ()
     with pytest.raises(NotFound, match="global, masters"):
         view.resolve(b"key", "unknown")
 
@@ -298,14 +291,6 @@ def test_every_ring_has_its_own_members_weights_and_specification() -> None:
     assert (list(masters.nodes), masters.replicas, masters.tokens_per_node) == (["node-1", "node-2", "node-3"], 3, 16)
 
 
-@pytest.mark.parametrize("n", [-1, 1, 2])
-def test_there_are_no_owners_beside_the_owners(n: int) -> None:
-    resolution = Resolution(b"k", ("a",))
-    assert resolution.nth(0) == "a"
-    with pytest.raises(Unavailable, match=f"has 1 online owners; owner number {n} does not exist"):
-        resolution.nth(n)
-
-
 def test_a_policy_is_kept_replaced_and_ended() -> None:
     view = view_of(member(1))
     other = PolicySource("Other", "class Other: ...")
@@ -382,10 +367,3 @@ def test_a_watcher_may_end_itself_and_hears_of_its_state_only() -> None:
     end()
     end()
     assert len(watchers) == 1
-
-
-def test_a_resolution_knows_its_first_and_its_other_owners() -> None:
-    resolution = Resolution(b"k", ("a", "b"))
-    assert [resolution.is_first(name) for name in ("a", "b", "c")] == [True, False, False]
-    assert [resolution.is_among(name) for name in ("a", "b", "c")] == [True, True, False]
-    assert not Resolution(b"k", ()).is_first("a")

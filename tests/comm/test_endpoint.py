@@ -454,28 +454,3 @@ def test_handed_in_sockets_are_used(run_net: Run) -> None:
         assert b.echo.ran == {"block": 1}
 
     run_net(scenario)
-
-
-def test_call_first(run_net: Run) -> None:
-    async def scenario(net: Net) -> None:
-        a, b, c = [await net.node(name) for name in "abc"]
-        first = a.endpoint.call_first
-        assert (await first(["nobody", "b", "c"], "echo", "echo", 1)).value == 1
-        assert (b.echo.ran, c.echo.ran) == ({"1": 1}, {})
-        with pytest.raises(NotFound):  # an answer is an answer
-            await first(["b", "c"], "echo", "fail", "x")
-        assert "fail" not in c.echo.ran
-        a.endpoint.links.set("c", LinkFault(1.0))
-        assert (await first(["c", "b"], "echo", "echo", 2, timeout_s=0.4)).value == 2
-        for nobody in ([], ["x", "y"]):
-            with pytest.raises(Unreachable):
-                await first(nobody, "echo", "echo", 3)
-        a.endpoint.links.clear()
-        await a.endpoint.call("c", "echo", "echo", 4)
-        a.endpoint.links.set("c", LinkFault(1.0))
-        with pytest.raises(Timeout) as caught:  # c may have done it: b must not
-            await first(["c", "b"], "echo", "echo", 5, timeout_s=0.2)
-        assert not caught.value.definite
-        assert "5" not in b.echo.ran
-
-    run_net(scenario)

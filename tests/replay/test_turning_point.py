@@ -53,7 +53,7 @@ def test_kinds_reach_the_turning_point():
     assert_blames_the_consent(point, "n2")
 
 
-@pytest.mark.parametrize("properties", [{"model": "register", "initial": 100}, {"model": Cell}])
+@pytest.mark.parametrize("properties", [{"check": "register", "initial": 100}, {"check": Cell}])
 def test_the_stale_read_is_blamed_and_not_the_read_of_the_initial_value(properties):
     run = stale_read()
     point = gs.check(run, **properties).turning_point()

@@ -100,14 +100,6 @@ class Pins:
         pin = self._cuts.get(cut, {}).get(shard)
         return pin is not None and pin.store is store and pin.newest == store.newest
 
-    def containers(self, cut: str, shard: int) -> list[list[Any]]:
-        """Return [[physical name, object count], ...] for a shard's containers (key-value collections) in the backup
-        snapshot ``cut``.
-
-        Raises ``NotFound``.
-        """
-        return [[container, len(keys)] for container, (keys, _) in self._pin(cut, shard).rows.items()]
-
     def page(self, cut: str, shard: int, container: str, place: int) -> list[Any]:
         """Return a page of the objects of a container (key-value collection) in a backup snapshot, in key order,
         starting at the offset ``place``.

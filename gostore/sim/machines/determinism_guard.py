@@ -128,8 +128,8 @@ def suspended() -> Iterator[None]:
 class UserRandom(random.Random):
     """The global generator of a simulation in which ``random``, ``uuid`` and ``secrets`` follow the seed.
 
-    It serves the names that ``from random import choice`` has bound. Released seeds need ``random.choice`` to share
-    another generator with ``uuid``. That ends when the program seeds ``random``, which must not repeat any UUID.
+    It serves the names that ``from random import choice`` has bound. ``random.choice`` itself shares another generator
+    with ``uuid``. That ends when the program seeds ``random``, which must not repeat any UUID.
     """
 
     def __init__(self, world: Scheduler) -> None:

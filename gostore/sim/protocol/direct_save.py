@@ -37,7 +37,7 @@ class DirectSave:
 
     def start(self) -> None:
         """Schedule the first callback."""
-        self._loop.scheduler.next_order()  # the numbers of later tasks are part of the runs of released seeds
+        self._loop.scheduler.next_order()  # as for a task, so that later tasks keep their order
         self._call_soon(self._append)
 
     def _call_soon(self, step: Callable[[], None]) -> None:

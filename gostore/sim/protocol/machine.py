@@ -119,7 +119,7 @@ class ProtocolMachine(SimNode):
         self.env = cast(Env, _DriverEnv(self))
         if self._marked_s == self._scheduler.now:
             self.mark_send_position()
-        self._scheduler.next_order()  # the numbers of later tasks are part of the runs of released seeds
+        self._scheduler.next_order()  # as for a task, so that later tasks keep their order
         self.loop.call_soon(self._start_driver, context=Context())
 
     def _start_driver(self) -> None:
@@ -167,7 +167,7 @@ class ProtocolMachine(SimNode):
     def reach(self, deadline: Deadline) -> float:
         """Let the clocks show ``deadline`` if only rounding is in the way. Otherwise return the seconds until they do.
 
-        Correcting the readings rather than the time of the timer keeps the order of events of released seeds.
+        Correcting the readings rather than the time of the timer leaves the order of events unchanged.
         """
         left_s = deadline.elapsed_s - (self.clock.wall_s() - EPOCH_S - self.clock.jumps_s)
         if left_s > _ROUNDING_S_MAX:

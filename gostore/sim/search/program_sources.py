@@ -2,8 +2,7 @@
 
 The determinism guard replaces attributes of modules, which misses ``from time import time`` and ``datetime.now()``.
 Simulated hosts redirect the function objects themselves, so the search borrows their patches. The readings that these
-patches answer take time (:mod:`gostore.sim.machines.clock_readings`). Those of ``time.time()`` take none, so that they
-keep the values of released seeds.
+patches answer take time (:mod:`gostore.sim.machines.clock_readings`). Those of ``time.time()`` take none.
 """
 
 from __future__ import annotations
@@ -59,7 +58,7 @@ class ProgramSources:
             self._numpy_generator = self.numpy_random.RandomState(self.numpy_random.MT19937(seed))
 
     def part(self, create: object) -> object:
-        """Return the run's global generator of NumPy. Calling ``create`` would change the UUIDs of released seeds."""
+        """Return the run's global generator of NumPy. Calling ``create`` would draw from the generator of UUIDs."""
         return self._numpy_generator
 
     def time(self) -> float:

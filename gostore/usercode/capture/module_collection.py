@@ -64,8 +64,7 @@ def with_modules(source: str, names: Iterable[str]) -> str:
 def _given_again(module: str, values: Mapping[str, Any]) -> Iterator[str]:
     """Yield statements that reset a module's literal collections and integers to the given ``values``.
 
-    Executing a captured class's source may change these values a second time. The statements are plain Python, so
-    earlier releases of GoStore can run them too.
+    Executing a captured class's source may change these values a second time.
     """
     for path, value in values.items():
         target = f"__import__({module!r}, fromlist=['']).{mangled(path)}"

@@ -57,10 +57,6 @@ def test_a_verdict_names_the_faults_requests_and_lines_that_never_occurred():
     assert last.startswith(f"line {unreached} of ")
 
 
-def test_the_step_counts_of_a_problem_stay_accepted():
-    assert gs.problems.Register(first_steps=100, sparse_share=0.5).first_steps == 100
-
-
 @pytest.mark.slow
 def test_faults_that_have_occurred_are_not_named():
     untried = find(gs.algorithms.ABD, 40).untried
