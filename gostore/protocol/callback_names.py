@@ -27,7 +27,7 @@ _BY_TEXT: Final = ("getattr", "vars", "dir", "eval", "attrgetter", "methodcaller
 def checked_callbacks(texts: tuple[str, ...]) -> list[str]:
     """Return the callbacks whose names and signatures are validated in a class with these source ``texts``.
 
-    A class that makes no calls may be older than ``on_call``, and use that name or a similar one for a helper method.
+    In a class that makes no calls, ``on_call`` or a similar name may be that of a helper method.
     """
     # The word boundary is tested afterwards, because a pattern that begins with a literal is found much faster.
     makes_calls = any(re.search(r"me(?<=\bme)\.(call|quorum)\b", text) for text in texts)

@@ -327,7 +327,7 @@ def test_calls_that_are_never_answered_take_bounded_memory(monkeypatch: pytest.M
         assert "50 callbacks are suspended: give a timeout_s" in str(cluster.failures[0])
 
 
-def test_an_older_class_may_have_a_helper_named_on_call() -> None:
+def test_a_class_without_calls_may_have_a_helper_named_on_call() -> None:
     class Older:
         def on_request(self, request):
             return self.on_call()

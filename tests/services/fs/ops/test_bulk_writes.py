@@ -102,7 +102,7 @@ def test_a_bulk_write_survives_a_fault(monkeypatch, victim, fault):
         assert cluster.fs.read_sync("/large") == content
 
 
-def test_a_simulation_keeps_the_batches_of_released_seeds(monkeypatch):
+def test_a_simulation_has_no_threads_and_so_writes_nothing_in_bulk(monkeypatch):
     monkeypatch.setattr(write_path, "BULK_FROM_BYTES", 4 * CHUNK)
     receivers = note_bulk_receivers(monkeypatch)
     with gs.simulate(1, fs={"chunk_size_bytes": CHUNK}) as cluster:
