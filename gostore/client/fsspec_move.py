@@ -49,9 +49,9 @@ class CheckedMove(LiteralPaths):
                 if not await self._exists(target):
                     await self._mv_file(source, target)
                     return
-        pairs, types = await self._plan_copy(path1, path2, recursive, maxdepth)
+        pairs, infos = await self._plan_copy(path1, path2, recursive, maxdepth)
         moves = await self._plan_move(path1, path2, pairs, recursive, maxdepth)
-        is_directory = {one: (types.get(one) or (await self._info(one))["type"]) == "directory" for one in moves}
+        is_directory = {one: (infos.get(one) or await self._info(one))["type"] == "directory" for one in moves}
         await self._check_move(moves, is_directory)
         for source, target in moves.items():
             if is_directory[source]:

@@ -136,7 +136,7 @@ def test_no_call_on_many_files_sends_a_request_for_each(cluster, tmp_path):
     for top, suffix in [("", ""), ("/put", ""), ("/tree", ""), ("/pattern", ""), ("/list", ".bak")]:
         assert fs.cat(f"{top}/m/*/*") == {top + path + suffix: data for path, data in MANY.items()}
     assert local_tree(tmp_path / "tree/m") == local_tree(tmp_path / "pattern/m") == local_tree(tmp_path / "m")
-    assert fs.info("/put/m/d0/f0").keys() == fs.info("/m/d0/f0").keys(), "put stores no local attributes"
+    assert fs.info("/put/m/d0/f0").keys() == {*fs.info("/m/d0/f0"), "mode"}
     requests.clear()
     fs.mv("/m/d0/*", "/moved/")
     assert requests["header"] < requests["rename"] + 10
@@ -253,3 +253,17 @@ def test_the_fault_search_stops_a_call_between_two_batches():
     found = search(workload, check)
     assert found.outcome == "violated"
     assert "fs.write_together" in str(found)
+
+
+@pytest.mark.skipif(os.name == "nt", reason="Windows has no permission bits")
+@pytest.mark.parametrize("pattern", ["", "/*"])
+def test_private_files_and_directories_stay_private(cluster, tmp_path, pattern):
+    write_locally(tmp_path / "s", {"private/a": b"a", "private/b": b"b", "shared/alone": b"c"})
+    modes = {"private": 0o700, "private/a": 0o644, "private/b": 0o600, "shared/alone": 0o600}
+    for name, mode in modes.items():
+        (tmp_path / "s" / name).chmod(mode)
+    fs = cluster.fs.to_fsspec()
+    fs.put(f"{tmp_path}/s{pattern}", "/stored", recursive=True)
+    fs.copy(f"/stored{pattern}", "/copied", recursive=True)
+    fs.get(f"/copied{pattern}", f"{tmp_path}/back", recursive=True)
+    assert {name: (tmp_path / "back" / name).stat().st_mode & 0o777 for name in modes} == modes
