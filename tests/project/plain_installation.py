@@ -63,6 +63,7 @@ lab prove 30_own --labs own --seeds 1
 lab run 03
 lab wheel
 materials
+init --data-dir founder
 node --stdio echo.py:Echo
 reproduce two-choices --trials 2
 sim --nodes 3 --shards 1 --seconds 1 --faults none
