@@ -13,7 +13,7 @@ from typing import Any
 
 from gostore.client.status.data_health import data_health, newest_census
 from gostore.client.status.health import shard_problems
-from gostore.client.status.membership_reports import newest_reporter
+from gostore.client.status.membership_reports import has_joined, newest_reporter
 from gostore.core.errors import GoStoreError, NotSupported
 
 Status = dict[str, Any]
@@ -57,6 +57,8 @@ def _not_online(statuses: Statuses) -> Missing:
             missing.append((name, f"is {status['state']}"))
         elif status["epoch"] < epoch:
             missing.append((name, f"is at epoch {status['epoch']}, others at {epoch}"))
+        elif not has_joined(name, status["members"].get(name, {}), status, ()):
+            missing.append((name, "has not joined again since its restart"))
         elif unseen:
             missing.append((name, f"does not see {', '.join(unseen)} online"))
         elif status["master"] is None:

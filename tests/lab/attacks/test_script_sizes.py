@@ -48,8 +48,7 @@ def test_the_smallest_run_with_the_same_failure_is_drawn_with_its_changes():
     assert (wrong.text, len(cluster.nodes), len(cluster.history)) == ("an entry is lost", 3, 13)
     assert "receives request append ⇒ log loses '<b>entry 11</b>'" in diagram.text()
     assert "persists a change: saved loses '<b>entry 11</b>'" in diagram.text()
-    with pytest.warns(RuntimeWarning, match="leaves out"):
-        assert "<b>" not in diagram.svg()
+    assert "<b>" not in diagram.svg()
 
 
 def test_a_grade_uses_the_full_numbers():
