@@ -14,7 +14,7 @@ from .namespaces import why_not
 pytest.importorskip("distributed")
 pytest.importorskip("jupyter_client")
 
-from .dask_hosts import DaskHosts, wait_for
+from .dask_hosts import DaskHosts, Notebook, wait_for
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -258,19 +258,38 @@ await write(1, 120)
 """
 
 
-def test_the_old_process_of_a_replaced_node_does_not_count_and_ends_when_its_machine_answers(hosts: DaskHosts) -> None:
+REPLACE = "await asyncio.gather(*(one.replace_node('n3', 'h3') for one in clusters));"
+
+
+def cut_off_a_machine(hosts: DaskHosts, *others: str) -> Notebook:
+    """Launch two clusters, and block the routes between the machine of their n3 and these hosts."""
     hosts.start_dask()
     notebook = hosts.notebook()
     notebook.run(HELPERS + RAFT)
     assert notebook.run(TWO_CLUSTERS) == [True, True]
-    # The old processes still reach the other nodes. Their worker would end them if it noticed the scheduler's silence.
-    hosts.signal_dask("h4", signal.SIGSTOP)
-    hosts.block("h4", "h1")
-    notebook.run("await asyncio.gather(*(one.replace_node('n3', 'h3') for one in clusters));")
+    hosts.signal_dask("h4", signal.SIGSTOP)  # The worker would end the nodes if it noticed the scheduler's silence.
+    for other in others:
+        hosts.block("h4", other)
+    return notebook
+
+
+def test_a_replaced_node_that_only_the_notebook_cannot_reach_is_ended_through_another_worker(hosts: DaskHosts) -> None:
+    notebook = cut_off_a_machine(hosts, "h1")
+    notebook.run(REPLACE)
+    assert not hosts.runs_nodes("h4")
+    assert notebook.run("await store.wait_settled(180)\nawait write(2, 120)") == [True, True]
+
+
+def test_the_old_process_of_a_replaced_node_does_not_count_and_ends_when_its_machine_answers(hosts: DaskHosts) -> None:
+    notebook = cut_off_a_machine(hosts, "h1", "h2", "h3")
+    notebook.run(REPLACE)
     assert notebook.run("await store.wait_settled(180)\nawait write(2, 120)") == [True, True]
     notebook.run("for one in clusters: await one.faults.kill(['n2', 'n3'])")
+    assert sum("gostore.launch.zygote" in found for found in hosts.remains("h4")) == 4, "two supervisors and two nodes"
+    hosts.block("h4", "h2", "del")
     assert notebook.run("await write(3, 15)") == [False, False], "n1 and the old n3 have formed a majority"
-    assert sum("gostore.launch.zygote" in found for found in hosts.remains("h4")) > 2, "no old node was left to count"
+    notebook.run("for one in clusters: await one.faults.restart('n1')")
+    assert notebook.run("await write(3, 15)") == [False, False], "n1 has forgotten the replacement"
 
     hosts.block("h4", "h1", "del")
     wait_for("the old processes to go", lambda: not hosts.runs_nodes("h4"), CLEANUP_S)

@@ -106,9 +106,10 @@ def test_a_reset_lifeline_is_restored_and_only_the_grace_ends_a_silent_owners_di
 
         def reset() -> socket.socket:
             # The keeper follows the latest lifeline, and closes the owner's.
-            with socket.create_connection(lifeline._address) as line:
+            host, port, token = lifeline.keeper
+            with socket.create_connection((host, port)) as line:
                 before = lifeline._line
-                line.sendall(lifeline._token + keeper.HOLD)
+                line.sendall(token.encode() + keeper.HOLD)
                 line.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 wait_for(lambda: before.fileno() < 0)
             return before
@@ -180,6 +181,8 @@ def test_a_store_is_reopened_from_a_majority_of_its_disks_and_refused_otherwise(
         with gs.launch(**options) as cluster:
             assert "no worker sees the disks of n3" in capsys.readouterr().err
             assert cluster.fs.read_sync("/a") == bytes(70_000)
+            with pytest.raises(gs.GoStoreError, match=r"n3 does not run: .*faults\.restart"):
+                cluster.call_sync("n3", "admin", "status")
             with pytest.raises(Unavailable, match="no worker there sees it"):
                 cluster.faults.restart_sync("n3")
             (tmp_path / "n3").rename(path / "n3")
