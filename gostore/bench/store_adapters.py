@@ -200,8 +200,7 @@ class EtcdClient:
         await self._put(encode_protobuf_field(1, key.encode()) + encode_protobuf_field(2, value))
 
     async def get(self, key: str) -> bytes:
-        answer = dict(decode_protobuf_fields(await self._range(encode_protobuf_field(1, key.encode()))))
-        return bytes(dict(decode_protobuf_fields(answer[2]))[5])
+        return etcd_value(await self._range(encode_protobuf_field(1, key.encode())))
 
     async def _balance(self, key: str, revision: int = 0) -> tuple[int, int, int]:
         """Return a key's number, the revision that wrote it, and the store's revision.
@@ -251,12 +250,10 @@ class BatchingEtcdClient(EtcdClient):
         self._open_batches: dict[int, tuple[dict[str, bytes], asyncio.Task[dict[str, bytes]]]] = {}
 
     async def put(self, key: str, value: bytes) -> None:
-        await self._request(ETCD_PUT, key, encode_protobuf_field(1, key.encode()) + encode_protobuf_field(2, value))
+        await self._request(ETCD_PUT, key, etcd_operation(key, value))
 
     async def get(self, key: str) -> bytes:
-        reply = await self._request(ETCD_RANGE, key, encode_protobuf_field(1, key.encode()))
-        answer = dict(decode_protobuf_fields(reply))
-        return bytes(dict(decode_protobuf_fields(answer[2]))[5])
+        return etcd_value(await self._request(ETCD_RANGE, key, etcd_operation(key, None)))
 
     async def _request(self, kind: int, key: str, request: bytes) -> bytes:
         """Add a request to the open batch of its kind, and return its reply."""
@@ -266,15 +263,31 @@ class BatchingEtcdClient(EtcdClient):
             requests = {}
             sender = asyncio.create_task(self._send(kind, requests))
             self._open_batches[kind] = requests, sender
-        requests[key] = encode_protobuf_field(2, encode_protobuf_field(kind, request))
+        requests[key] = request
         return (await sender)[key]
 
     async def _send(self, kind: int, requests: dict[str, bytes]) -> dict[str, bytes]:
         """Send a batch in the loop's next iteration, when all tasks that are ready have added their requests."""
         self._open_batches.pop(kind, None)
-        fields = decode_protobuf_fields(await self._txn(b"".join(requests.values())))
-        replies = (dict(decode_protobuf_fields(reply))[kind] for number, reply in fields if number == 3)
-        return dict(zip(requests, replies, strict=True))
+        return dict(zip(requests, etcd_replies(await self._txn(b"".join(requests.values())), kind), strict=True))
+
+
+def etcd_operation(key: str, value: bytes | None) -> bytes:
+    """Encode a write, or without a value a read, as a part of an etcd transaction."""
+    field = encode_protobuf_field
+    if value is None:
+        return field(2, field(ETCD_RANGE, field(1, key.encode())))
+    return field(2, field(ETCD_PUT, field(1, key.encode()) + field(2, value)))
+
+
+def etcd_replies(message: bytes, kind: int) -> list[bytes]:
+    """Return the reply to each operation of an etcd transaction, all of which have this kind."""
+    return [dict(decode_protobuf_fields(one))[kind] for number, one in decode_protobuf_fields(message) if number == 3]
+
+
+def etcd_value(reply: bytes) -> bytes:
+    """Return the value in etcd's reply to the read of one key."""
+    return bytes(dict(decode_protobuf_fields(dict(decode_protobuf_fields(reply))[2]))[5])
 
 
 class Redis(BenchStore):
