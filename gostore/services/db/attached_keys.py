@@ -75,11 +75,14 @@ class AttachedKeys:
                     del self._names[place]
 
     def ignores(self, writes: Any) -> bool:
-        """Return quickly whether these writes are the usual single put, in a shard without leased keys."""
-        match writes:
-            case [["set", container, _, [], _]]:
-                return container != ATTACHED and not self
-        return False
+        """Return quickly whether these writes are the usual puts of whole objects, in a shard without leased keys."""
+        try:
+            for operation, container, _, path, _ in writes:
+                if operation != "set" or path != [] or container == ATTACHED:
+                    return False
+        except (TypeError, ValueError):  # The log rejects malformed writes.
+            return False
+        return not self
 
     def concerned(self, writes: Any) -> list[Place]:
         """Return the keys of these writes that have a lease or may get one, in the order in which turns are taken."""

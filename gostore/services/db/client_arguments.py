@@ -48,11 +48,11 @@ def check_writable(writes: Iterable[Write]) -> None:
     """Raise ``BadRequest`` if a write targets a system or file-service container (key-value collection), which clients
     may only read.
     """
-    for write in writes:
-        check_not_files(write.container)
-        if write.container.startswith("."):
+    for container in {write.container: None for write in writes}:
+        check_not_files(container)
+        if container.startswith("."):
             raise BadRequest(
-                f"container = {write.container!r:.100}: names that begin with a dot belong to the system and can only "
+                f"container = {container!r:.100}: names that begin with a dot belong to the system and can only "
                 f"be read; a name must match {NAME.pattern}"
             )
 

@@ -23,7 +23,7 @@ from __future__ import annotations
 import heapq
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from sortedcontainers import SortedDict
@@ -180,42 +180,52 @@ class Store:
         self.size_bytes += sum(_size(row.key, row.packed) for row in rows)
 
     def write(self, container: str, key: str, packed: bytes | None, index: int, prepared: int = 0) -> None:
-        """Replace an object, or delete it if ``packed`` is None, and record the old value in the history.
+        """Change one object like :meth:`write_all`."""
+        self.write_all([((container, key), packed)], index, prepared)
+
+    def write_all(self, values: Iterable[tuple[tuple[str, str], bytes | None]], index: int, prepared: int = 0) -> None:
+        """Replace each (container, key) with its value, or delete it for None, and record the old one in the history.
 
         An object may be written only once per ``index``, and indices must never decrease. ``prepared`` is the index at
-        which a cross-shard transaction locked the object, or 0 for any other write. Deleting an object that does not
+        which a cross-shard transaction locked the objects, or 0 for any other write. Deleting an object that does not
         exist changes nothing, not even the history.
         """
-        entries = self._containers.get(container)
-        if entries is None:
-            if packed is None:
-                return
-            entries = self._containers[container] = SortedDict()
-        previous: StoredValue | None = entries.get(key)
-        for reference in tuple(self._frozen):  # a copy, because Python's collector may remove one meanwhile
-            if (frozen := reference()) is not None:
-                frozen.save(container, key)
-        if packed is None:  # a deletion
+        # A copy, because Python's collector may remove a reference meanwhile.
+        frozen = [one for reference in tuple(self._frozen) if (one := reference())] if self._frozen else ()
+        prepared = prepared or index
+        for (container, key), packed in values:
+            entries = self._containers.get(container)
+            previous: StoredValue | None = None if entries is None else entries.get(key)
             if previous is None:
-                return
+                if packed is None:
+                    continue
+                if entries is None:
+                    entries = self._containers[container] = SortedDict()
+                entries[key] = _new_record(StoredValue, (index, packed))
+                self.objects += 1
+                self.size_bytes += len(key) + len(packed)
+                self._changes_size += len(key)  # the same as _change_size, without a call on this hot path
+            else:
+                for snapshot in frozen:
+                    snapshot.save(container, key)
+                self._replace(container, key, previous, packed, index)
+                self._changes_size += len(key) + len(previous.packed)
+            self.newest = index
+            self._changes.append(_new_record(Change, (index, prepared, container, key, previous)))
+        self._evict(self.newest)
+
+    def _replace(self, container: str, key: str, previous: StoredValue, packed: bytes | None, index: int) -> None:
+        """Overwrite or delete an object that exists."""
+        entries = self._containers[container]
+        if packed is None:
             del entries[key]
             self.objects -= 1
             self.size_bytes -= _size(key, previous.packed)
             if not entries:
                 del self._containers[container]
-        elif previous is None:  # a new object
-            entries[key] = StoredValue(index, packed)
-            self.objects += 1
-            self.size_bytes += _size(key, packed)
-        else:
-            # An existing object. SortedDict is a dict, and its sorting can be bypassed since the keys are unchanged.
+        else:  # SortedDict is a dict, and its sorting can be bypassed since the keys are unchanged.
             dict.__setitem__(entries, key, _new_record(StoredValue, (index, packed)))
             self.size_bytes += len(packed) - len(previous.packed)
-        self.newest = index
-        change_size = len(key)  # the same as _change_size, without a call on this hot path
-        if previous is not None:
-            change_size += len(previous.packed)
-        self._remember(_new_record(Change, (index, prepared or index, container, key, previous)), change_size)
 
     def drop(self, container: str, index: int) -> None:
         """Remove a whole container (key-value collection).
@@ -242,21 +252,16 @@ class Store:
             self._changes_size -= _change_size(oldest)
             self.history_floor = oldest.index  # The state before this index can no longer be rebuilt.
 
-    def _remember(self, change: Change, size: int) -> None:
-        """Add a change of ``size`` bytes to the history, and evict the oldest ones while it exceeds its bounds."""
+    def _evict(self, newest: int) -> None:
+        """Discard the oldest changes while the history exceeds its bounds."""
         changes = self._changes
-        total_size = self._changes_size + size
-        changes.append(change)
-        while len(changes) > HISTORY_CHANGES_MAX or total_size > HISTORY_SIZE_BYTES_MAX:
-            oldest = changes[0]
-            evicted_index = oldest.index
-            if evicted_index == change.index:
+        while len(changes) > HISTORY_CHANGES_MAX or self._changes_size > HISTORY_SIZE_BYTES_MAX:
+            index, _, _, key, previous = changes[0]
+            if index == newest:
                 break  # Keep the newest entry whole: watches read it when it is applied.
             changes.popleft()
-            total_size -= _change_size(oldest)
-            # The state before this index can no longer be rebuilt.
-            self.history_floor = evicted_index
-        self._changes_size = total_size
+            self._changes_size -= len(key) if previous is None else len(key) + len(previous.packed)
+            self.history_floor = index  # The state before this index can no longer be rebuilt.
 
     def read(self, container: str, key: str, at: int | None = None) -> StoredValue | None:
         """Return an object's current value, or its value as of the log index ``at``.
