@@ -210,3 +210,21 @@ def test_the_batches_of_write_many_do_not_collide_over_new_directories(kind):
         assert await cluster.fs.size("/new") == len(files)
 
     on_a_tree(scenario)
+
+
+def test_a_node_that_copies_a_tree_itself_uses_batches_too():
+    """The REST interface does that, and so does a call without a request id."""
+
+    async def scenario(cluster):
+        async def commits():
+            return sum(node["db"]["commits"] for node in (await cluster.statistics()).values())
+
+        before = await commits()
+        await cluster.call("n1", "fs", "duplicate", "/t", "/u", True)
+        assert await commits() - before < len(files) / 2
+        with pytest.raises(AlreadyExists, match="/u/d"):
+            await cluster.call("n1", "fs", "duplicate", "/t", "/u", True)
+        assert await copies_without_source(cluster) == FILES
+
+    files = FILES | {f"/d0/more{number}": b"" for number in range(50)}
+    on_a_tree(scenario, files=files)
