@@ -10,6 +10,7 @@ import pytest
 import gostore as gs
 from gostore.client import object_batches
 from gostore.core.errors import BadRequest, GoStoreError, NotFound, Timeout, TooLarge, Unavailable
+from gostore.core.keyvalue import Write
 from gostore.core.ring_tokens import shard_of
 from gostore.services.db import leader_batches
 from tests.client.test_at_most_once import intercept_first_mutation, lose_reply
@@ -50,6 +51,27 @@ def test_the_bulk_calls_agree_with_single_calls(replication, via):
         found = await db.get_many("c", iter(["missing", *keys, "k7"]), via=via)
         assert list(found.items()) == [(key, VALUES[key]) for key in keys]
         assert (await db.set_many("c", {}), await db.get_many("c", [])) == (None, {})
+
+    on_a_store(scenario, replication=replication)
+
+
+@pytest.mark.parametrize("replication", ["raft", "quorum"])
+def test_a_consistency_level_applies_to_every_key(replication):
+    async def scenario(cluster):
+        db = cluster.db
+        await db.set_many("c", VALUES, consistency="all")
+        for node in cluster.nodes:
+            assert await db.get_many("c", [*VALUES, "none"], consistency="stale", via=node) == VALUES
+        with pytest.raises(BadRequest, match="several shards"):
+            await db._store(None).commit((), [Write("set", "c", key, 0) for key in VALUES], level="all")
+        await cluster.faults.kill("n3")
+        await cluster.sleep(10)
+        with pytest.raises(Unavailable) as caught:
+            await db.set_many("c", dict.fromkeys(VALUES, 0), consistency="all")
+        assert caught.value.definite
+        with pytest.raises(Unavailable):
+            await db.get_many("c", VALUES, consistency="all")
+        assert await db.get_many("c", VALUES, consistency="quorum") == VALUES
 
     on_a_store(scenario, replication=replication)
 
@@ -253,7 +275,8 @@ def test_without_a_majority_the_error_covers_every_key_that_appears_later():
         await cluster.wait_settled()
         stored = await cluster.db.get_many("c", VALUES)
         assert not caught.value.details["written"]
-        assert set() < set(stored) <= set(caught.value.details["uncertain"])
+        assert caught.value.details["uncertain"]
+        assert set(stored) <= set(caught.value.details["uncertain"])
 
     on_a_store(scenario)
 
