@@ -16,7 +16,6 @@ import importlib.util
 import io
 import itertools
 import linecache
-import os
 import re
 import sys
 import tokenize
@@ -353,7 +352,7 @@ def _read_text(file: str) -> str:
             return opened.read()
     except OSError:
         with contextlib.suppress(zipimport.ZipImportError):  # The module may come from an archive on sys.path.
-            return importlib.util.decode_source(zipimport.zipimporter(os.path.dirname(file)).get_data(file))
+            return importlib.util.decode_source(zipimport.zipimporter(file).get_data(file))
         raise
 
 
