@@ -216,6 +216,20 @@ def test_a_substitute_counts_for_a_quorum_but_never_for_all() -> None:
                 calls(cluster, "quorum", node)[name]()
 
 
+def test_a_write_at_one_that_a_stale_replica_rejects_never_takes_effect() -> None:
+    with store("quorum") as cluster:
+        fill(cluster)
+        cluster.db.set_sync("t", "k", "text", consistency="all", via="n3")
+        cluster.faults.isolate_sync("n3")
+        cluster.db.set_sync("t", "k", 5, consistency="quorum", via="n1")
+        cluster.sleep_sync(0.01)
+        with pytest.raises(gs.WrongType):
+            cluster.db.add_sync("t", "k", 1, consistency="one", via="n3")
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        assert cluster.db.get_sync("t", "k", consistency="all") == 5
+
+
 @pytest.mark.parametrize("lost", [2, 3])
 def test_a_node_without_a_replica_refuses_for_a_raft_group_that_has_lost_its_majority(lost: int) -> None:
     with store("raft", 7) as cluster:
