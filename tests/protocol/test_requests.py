@@ -23,7 +23,7 @@ def test_an_unanswered_request_ends_at_its_deadline() -> None:
         node._asked = {}
         call: Any = SimpleNamespace(data=b"", deadline_s=asyncio.get_running_loop().time() + 0.01)
         with pytest.raises(Timeout, match="has not answered get in time"):
-            await ProtocolService(node).ask(call, 7, "get")
+            await ProtocolService(node).ask_as(call, "ann", 1, 7, "get")
         assert len(unanswered) == 1
         assert node._asked == {}
 
