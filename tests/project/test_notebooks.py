@@ -43,6 +43,17 @@ def test_a_notebook_stores_its_pictures_and_no_errors_or_widget_state(file: Path
                 assert "image/png" in data, "".join(cell["source"])
 
 
+@pytest.mark.parametrize("file", NOTEBOOKS, ids=lambda file: file.stem)
+def test_a_sanitized_export_finds_the_picture_of_each_display(file: Path) -> None:
+    """It prints an image in HTML as text, so a copy must follow. The results of searches and runs have none."""
+    for cell in json.loads(file.read_text(encoding="utf-8"))["cells"]:
+        bundles = [output.get("data", {}) for output in cell.get("outputs", ())]
+        for data, following in zip(bundles, [*bundles[1:], {}], strict=False):
+            html = "".join(data.get("text/html", ""))
+            if "<img" in html and not "".join(data.get("text/plain", "")).startswith(("Violated: ", "Result: ")):
+                assert ("gostore-copied" in html, list(following)) == (True, ["image/svg+xml"]), "".join(cell["source"])
+
+
 @pytest.mark.slow
 def test_the_command_replaces_only_the_outputs(tmp_path: Path) -> None:
     from docs.pictures.notebooks import main
