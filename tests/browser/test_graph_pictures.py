@@ -179,7 +179,7 @@ def test_a_board_is_operated_by_mouse_and_keyboard_and_rewinds(tools, chromium, 
             assert buttons() == ["Add a node"]
             cluster.sleep_sync(2)
             page.click("[data-kind=node][data-node=n4]")
-            page.wait("the buttons", lambda: buttons() == ["Kill", "Isolate", "Pause", "Add a node"])
+            page.wait("the buttons", lambda: buttons() == ["Kill", "Stop", "Isolate", "Pause", "Add a node"])
             other = page.find("[data-kind=node][data-node=n5]")[0]
             tools.ActionChains(chromium).key_down(tools.Keys.SHIFT).click(other).key_up(tools.Keys.SHIFT).perform()
             page.expect(".gs-actions", "n4 and n5")

@@ -350,6 +350,20 @@ def test_a_second_crash_brings_back_no_cross_for_a_copy_that_was_replaced(cluste
         assert [row.nodes_with("down") for row in rows if row.name == "/map"] == [[second]]
 
 
+def test_a_partition_brings_back_no_cross_for_a_copy_that_was_replaced(cluster, show):
+    view = show(cluster)
+    first, second, _ = cluster.locate_file_sync("/map")["chunks"][0]["held"]
+    cluster.faults.kill_sync(first)
+    cluster.wait_settled_sync()
+    view.refresh()
+    cluster.faults.isolate_sync(second)
+    for _ in range(8):
+        cluster.sleep_sync(1)
+        view.refresh()
+        rows = ReplicaRows(view._scene_of("replicas", *view._episode_of("replicas"))).files
+        assert [row.nodes_with("down") for row in rows if row.name == "/map"] == [[]]
+
+
 def test_the_folded_line_leads_through_all_chunks_and_each_has_its_own_readers(show):
     with gs.simulate(5, seed=1, db={"shards": 1}, ring={"replicas": 1}, fs={"chunk_size_bytes": 8192}) as cluster:
         cluster.fs.write_sync("/table", random.Random(1).randbytes(35 * 8192))
