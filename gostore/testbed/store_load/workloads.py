@@ -30,8 +30,8 @@ STEPS_CONTAINER: Final = "load"
 class Levels(NamedTuple):
     """The keyword arguments that give a load's reads and writes their consistency levels."""
 
-    read: dict[str, str]
-    write: dict[str, str]
+    read: dict[str, Any]
+    write: dict[str, Any]
 
 
 def parse_levels(given: object) -> Levels:
