@@ -211,7 +211,7 @@ class Workload:
         await self.registers.record(client, "read", key, None, self._testbed.db.get("registers", key))
 
     def _some_registers(self) -> list[str]:
-        return [f"r{number}" for number in self._rng.sample(range(REGISTERS), self._rng.randint(2, REGISTERS))]
+        return [f"r{number}" for number in self._rng.sample(range(REGISTERS), self._rng.randrange(2, REGISTERS + 1))]
 
     async def _set_many(self, client: str) -> None:
         """Write several registers. An error must tell the truth about each of them."""
