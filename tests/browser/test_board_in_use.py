@@ -255,3 +255,23 @@ def test_an_export_has_the_picture_of_each_kind_of_output(tools, lecturer, tmp_p
     export(tools, user.page, tmp_path)
     save_screenshot(user.driver, "exported_kinds")
     assert len(user.page.script(SHOWN_IMAGES)) == len(outputs) + 1, "the practice has two questions"
+
+
+def test_the_board_shows_each_files_number_and_the_chunks_that_cannot_be_read(lecturer):
+    start = """import random
+import gostore as gs
+cluster = await gs.simulate(5, seed=1, db={"shards": 2}, fs={"chunk_size_bytes": 8192})
+for name, replicas in {"/one.csv": 1, "/two.csv": 2, "/five.csv": 5}.items():
+    await cluster.fs.write(name, random.Random(2).randbytes(4 * 8192), replicas=replicas)
+await cluster.wait_settled()"""
+    kill = """await cluster.faults.kill((await cluster.locate_file("/one.csv"))["chunks"][0]["held"])
+await cluster.sleep(8)"""
+    user = lecturer(start, BOARD, kill)
+    user.expect(".gs-sketch", "2 of 2")
+    user.show()
+    save_screenshot(user.driver, "mixed-copies")
+    user.run(2)
+    user.expect(".gs-sketch", "no node")
+    assert "×1" in user.text(".gs-sketch")
+    assert "Reads that need" in user.text("*")
+    save_screenshot(user.driver, "mixed-copies-after-a-crash")

@@ -173,7 +173,9 @@ def test_a_wrong_number_changes_nothing(number):
                 cluster.run(call("/a", b"new", replicas=number))
         with pytest.raises(gs.BadRequest, match="from 1 to 7"):
             fs.update_sync("/a", replicas=number)
-        assert fs.header_sync("/a")["version"] == 1
+        with pytest.raises(gs.BadRequest, match="from 1 to 7"):
+            fs.write_many_sync([("/d/a", b"a"), ("/d/b", b"b")], replicas=number)
+        assert [(entry["name"], entry["version"]) for entry in fs.list_sync("/")] == [("a", 1)]
         assert not cluster.running()["n1"].cls.view.has_file_replicas
 
 
