@@ -111,7 +111,7 @@ def _displays(outer: ast.AST, inner: ast.AST, function: types.FunctionType) -> b
         case ast.IfExp(test=test):
             return inner is not test and isinstance(inner, ast.JoinedStr)
         case ast.Call(func=ast.Name(id=callee)):
-            return function.__globals__.get(callee, function.__builtins__.get(callee)) is print  # type: ignore[attr-defined]
+            return function.__globals__.get(callee, function.__builtins__.get(callee)) is print
         case ast.Call(func=ast.Attribute(value=ast.Name(id=owner))):
             logger = function.__globals__.get(owner)
             return logger is logging or issubclass(type(logger), logging.Logger)

@@ -21,12 +21,7 @@ def shard_of(key: str, separator: str | None, shards: int) -> int:
     if shards == 1:
         return 0
     partition = key.partition(separator)[0] if separator else key
-    return hash_key(partition.encode()) * shards >> 64  # as in shard_of_token, without a call on this hot path
-
-
-def shard_of_token(token: int, shards: int) -> int:
-    """Return the shard of the keys that hash to ``token``. The shards divide the range of hashes evenly."""
-    return token * shards >> 64
+    return hash_key(partition.encode()) * shards >> 64  # The shards divide the range of hashes evenly.
 
 
 def shard_key(shard: int) -> bytes:

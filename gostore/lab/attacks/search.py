@@ -217,29 +217,34 @@ def _hint(case: EpisodeCase, minimizer: ScheduleMinimizer) -> str:
     requests often only set the scene for each other, so a run with both gets both hints.
     """
     plan = case.plan
-    crashes, restarts, pauses, has_copies, stays_down, is_loaded, overlaps = _kinds_of_faults(minimizer.best)
+    faults = _kinds_of_faults(minimizer.best)
     wrong = minimizer.best.wrong
-    if is_loaded:
+    if faults.is_loaded:
         return LOADED
     if wrong is None or wrong.hint:
         return wrong.hint if wrong else ""
     needs_network = minimizer.needs_network_faults()
-    is_concurrent = overlaps and any(phase.concurrency > 1 or phase.stale_requests > 1 for phase in plan)
+    is_concurrent = faults.has_overlapping_requests and any(
+        phase.concurrency > 1 or phase.stale_requests > 1 for phase in plan
+    )
     hints = (
         (REPEATED, case.repeats_values),
-        (WRAPPED, has_copies and any(phase.is_series for phase in plan)),
-        (STOPPED, stays_down and case.ending is Ending.OUTAGE),
+        (WRAPPED, faults.has_copies and any(phase.is_series for phase in plan)),
+        (STOPPED, faults.stays_down and case.ending is Ending.OUTAGE),
         (BACKLOG, needs_network and any(phase.backlog for phase in plan)),
-        (UNSAVED, restarts and any(phase.crashes_unsaved for phase in plan) and minimizer.needs_interrupted_save()),
-        (FORGOTTEN, restarts and any(phase.crashes_members or phase.crashes_unsaved for phase in plan)),
-        (DUPLICATED, has_copies and any(phase.duplicates for phase in plan)),
+        (
+            UNSAVED,
+            faults.restarts and any(phase.crashes_unsaved for phase in plan) and minimizer.needs_interrupted_save(),
+        ),
+        (FORGOTTEN, faults.restarts and any(phase.crashes_members or phase.crashes_unsaved for phase in plan)),
+        (DUPLICATED, faults.has_copies and any(phase.duplicates for phase in plan)),
         (OVERTAKEN, needs_network and any(phase.resumes or phase.probes or phase.flushes for phase in plan)),
-        (f"{RESTARTED} {CONCURRENT}", restarts and is_concurrent),
-        (RESTARTED, restarts),
-        (STOPPED, crashes),
+        (f"{RESTARTED} {CONCURRENT}", faults.restarts and is_concurrent),
+        (RESTARTED, faults.restarts),
+        (STOPPED, faults.crashes),
         (CONCURRENT, is_concurrent),
         (LATE, needs_network and any(phase.hold or phase.release or phase.replays for phase in plan)),
-        (PAUSED, pauses),
+        (PAUSED, faults.pauses),
         (PARTITION, needs_network and any(phase.shape is not Shape.ALL for phase in plan)),
     )
     return next((hint for hint, applies in hints if applies), "")
