@@ -267,4 +267,4 @@ def test_a_picture_takes_the_place_of_a_game_only_where_the_game_returns_by_itse
     monkeypatch.delenv("VSCODE_PID")
     player._ipython_display_()
     player._handle_custom_msg({"type": "act", "option": 0}, [])
-    assert kept == [False, False, True]
+    assert kept == [False, False, False, True, True], "the picture and its copy for an export are shown and updated"

@@ -243,7 +243,7 @@ def test_the_table_of_faults_says_what_a_cluster_refuses(column: int, start: Any
             except gs.GoStoreError:
                 pass  # the fault is supported, but not in the node's present state
             cluster.faults.heal_sync()
-    assert refused == {row[0] for row in rows if not row[column]}
+    assert refused == {row[0] for row in rows if row[column] in ("", "with the store")}
 
 
 def test_every_package_has_its_group(generate: Any) -> None:

@@ -401,7 +401,7 @@ def test_a_batch_keeps_its_doubt_when_nobody_is_reached_any_more() -> None:
         database = cluster.services["n1"].database
         told: list[bool] = []
 
-        async def call_again(shard: int, function: str, args: Any, deadline_s: float) -> Any:
+        async def call_again(shard: int, function: str, args: Any, deadline_s: float, level: Any = None) -> Any:
             if function == "commits":
                 return [["failed", Timeout("nobody knows").to_wire()] for _ in args(False)[0]]
             told.append(args(False)[0][2])
