@@ -243,6 +243,22 @@ def test_a_users_placement_is_built_for_each_number():
         assert holders(cluster, content(4)) == 5 * [["n1", "n2", "n3", "n4"]]
 
 
+class OneOrThreeNodes:
+    def __init__(self, nodes, replicas, tokens_per_node):
+        self.names = tuple(sorted(nodes)[: 1 if replicas == 1 else 3])
+
+    def owners(self, key):
+        return self.names
+
+
+def test_a_placement_that_cannot_place_the_stored_files_is_not_installed():
+    with store() as cluster:
+        cluster.fs.write_sync("/2", content(2), replicas=2)
+        with pytest.raises(gs.PolicyError, match="returned 3 owners; expected 2"):
+            cluster.install_sync("placement", OneOrThreeNodes)
+        assert copies(cluster, content(2)) == {2}
+
+
 def test_health_counts_the_copies_that_no_node_is_left_for():
     with store(5) as cluster:
         cluster.faults.kill_sync("n1")  # The first use also works while the former master is down.
