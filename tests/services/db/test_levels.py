@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -216,18 +217,31 @@ def test_a_substitute_counts_for_a_quorum_but_never_for_all() -> None:
                 calls(cluster, "quorum", node)[name]()
 
 
-def test_a_write_at_one_that_a_stale_replica_rejects_never_takes_effect() -> None:
+@pytest.mark.parametrize(("earlier", "level"), [("quorum", "one"), ("one", "quorum"), ("one", None)])
+def test_a_write_that_stale_replicas_reject_never_takes_effect(earlier: str, level: str | None) -> None:
     with store("quorum") as cluster:
         fill(cluster)
         cluster.db.set_sync("t", "k", "text", consistency="all", via="n3")
-        cluster.faults.isolate_sync("n3")
-        cluster.db.set_sync("t", "k", 5, consistency="quorum", via="n1")
+        cluster.faults.isolate_sync("n1" if earlier == "one" else "n3")
+        cluster.db.set_sync("t", "k", 5, consistency=earlier, via="n1")
         cluster.sleep_sync(0.01)
-        with pytest.raises(gs.WrongType):
-            cluster.db.add_sync("t", "k", 1, consistency="one", via="n3")
+        with pytest.raises(gs.WrongType) as caught:
+            cluster.db.add_sync("t", "k", 1, consistency=level, via="n3")
+        assert caught.value.definite
         cluster.faults.heal_sync()
         cluster.wait_settled_sync()
         assert cluster.db.get_sync("t", "k", consistency="all") == 5
+
+
+def test_a_write_at_one_obeys_a_raised_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    with gs.simulate(3, seed=1, db={"replication": "quorum", "shards": 1, "value_size_bytes_max": 4096}) as cluster:
+        fill(cluster)
+        shard = cluster._machines["n1"].app.db.replicas[0]
+        with monkeypatch.context() as earlier:  # An earlier run of the node has logged a lower limit.
+            earlier.setattr(shard, "_context", replace(shard._context, value_size_bytes_max=1024))
+            cluster.db.set_sync("t", "k", 1, consistency="all", via="n1")
+        cluster.db.set_sync("t", "k", bytes(2000), consistency="one", via="n1")
+        assert cluster.db.get_sync("t", "k", consistency="all") == bytes(2000)
 
 
 @pytest.mark.parametrize("lost", [2, 3])
@@ -289,7 +303,7 @@ def test_a_users_policy_refuses_levels(base: type) -> None:
                     call()
 
 
-@pytest.mark.parametrize("function", ["get_at commit_at scan_range", "shard_at"])
+@pytest.mark.parametrize("function", ["get_at commit_at route_at scan_range", "shard_at"])
 def test_a_node_without_levels_refuses_them(function: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in function.split():
         monkeypatch.delattr(DbService, name)
@@ -298,7 +312,9 @@ def test_a_node_without_levels_refuses_them(function: str, monkeypatch: pytest.M
         cluster.db.set_sync("t", "k", 0)
         cluster.wait_settled_sync()
         follower = cluster.locate_sync("k", container="t")["owners"][1]
-        for call in calls(cluster, "all", follower).values():
+        values = {f"k{number}": 1 for number in range(20)}
+        set_many = partial(cluster.db.set_many_sync, "t", values, consistency="all", via=follower)
+        for call in (*calls(cluster, "all", follower).values(), set_many):
             with pytest.raises(gs.NotSupported, match="last release") as caught:
                 call()
             assert caught.value.definite
