@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from gostore.client.operations import CURRENT
 from gostore.comm.call_constants import DOUBTED_FRESH_S, FRESH_S, LOOKUP_WAIT_S
-from gostore.core.errors import GoStoreError
+from gostore.core.errors import GoStoreError, UnknownFunction
+from gostore.core.keyvalue import level_unknown_to
 from gostore.core.ring_tokens import shard_of
 
 if TYPE_CHECKING:
@@ -74,9 +75,13 @@ class LeaderCache:
         except UnicodeEncodeError:
             return None
 
-    async def layout(self, container: str, via: str | None) -> tuple[str | None, int]:
+    async def layout(self, container: str, via: str | None, level: str | None = None) -> tuple[str | None, int]:
         """Return a container's separator and number of shards, and cache its leaders. Raises like any read."""
-        separator, leaders = (await self._connection.call("db", "route", container, via=via)).value
+        request = ("route_at", container, level) if level else ("route", container)
+        try:
+            separator, leaders = (await self._connection.call("db", *request, via=via)).value
+        except UnknownFunction:
+            raise level_unknown_to(via or "a node") from None
         if container in self._routes or len(self._routes) < CONTAINERS_MAX:
             self._routes.pop(container, None)
             self._routes[container] = _Route(self._connection.window.loop.time(), separator, tuple(leaders))

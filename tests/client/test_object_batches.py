@@ -76,6 +76,42 @@ def test_a_consistency_level_applies_to_every_key(replication):
     on_a_store(scenario, replication=replication)
 
 
+@pytest.mark.parametrize("replication", ["raft", "quorum"])
+def test_a_level_waits_for_no_replica_at_a_node_that_has_not_used_the_container(replication):
+    async def scenario(cluster):
+        await cluster.db.set("c", "k", 0, consistency="all", via="n2")
+        await cluster.wait_settled()
+        cluster._machines["n1"].app.db.database.catalogue.forget(["c"])
+        await cluster.faults.stop(["n2", "n3"])
+        began_s = cluster.sim.now
+        with pytest.raises(Unavailable, match="'all' needs 3") as caught:
+            await cluster.db.set_many("c", VALUES, consistency="all")
+        assert caught.value.definite
+        assert cluster.sim.now - began_s < 0.1
+        if replication == "quorum":
+            await cluster.db.set_many("c", VALUES, consistency="one")
+            assert await cluster.db.get_many("c", VALUES, consistency="one") == VALUES
+
+    on_a_store(scenario, replication=replication)
+
+
+@pytest.mark.parametrize("level", ["one", "all"])
+@pytest.mark.parametrize("replication", ["raft", "quorum"])
+def test_a_level_works_in_a_container_that_was_created_again_without_its_separator(replication, level):
+    async def scenario(cluster):
+        db, values = cluster.db, {f"a/{key}": value for key, value in VALUES.items()}
+        await db.create_container("s", separator="/")
+        for node in cluster.nodes:
+            await db.get("s", "k", via=node)
+        await db.drop_container("s")
+        await db.create_container("s")
+        for node in cluster.nodes:
+            await db.set_many("s", values, consistency=level, via=node)
+        assert await db.get_many("s", values, consistency="all") == values
+
+    on_a_store(scenario, replication=replication)
+
+
 def test_each_shard_gets_one_request_also_with_a_separator():
     async def scenario(cluster):
         await cluster.db.create_container("s", separator="/")
