@@ -23,7 +23,7 @@ from typing import Any
 
 from gostore.usercode.capture.source_lookup import Definition
 from gostore.usercode.capture.source_match import assignments_in, layers_of
-from gostore.usercode.free_names import mangled
+from gostore.usercode.free_names import mangled, statements, variables_of
 from gostore.usercode.syntax_trees import copy_tree
 
 Span = tuple[int, int, int, int]
@@ -41,6 +41,38 @@ def substitute_expressions(found: Definition, made: Mapping[ast.expr, str]) -> D
     new = {_span(expression): ast.parse(value, mode="eval").body for expression, value in made.items()}
     node = copy_tree(found.node, lambda part: new.get(_span(part)) if isinstance(part, ast.expr) else None)
     return replace(found, node=node, lines=tuple(io.StringIO(text.decode())))
+
+
+def with_global_variables(found: Definition) -> tuple[Definition, set[str]]:
+    """Return a class with ``global`` for each ``nonlocal`` that names a factory's variables, and these variables.
+
+    They are global variables on a node, where the factory does not run.
+    """
+    declarations = list(_outer_declarations(found.node, frozenset()))
+    if not declarations:
+        return found, set()
+    lines = list(found.lines)
+    for statement in declarations:
+        line = lines[statement.lineno - found.first].encode()
+        end = line[statement.col_offset :].replace(b"nonlocal", b"global  ", 1)  # The later columns stay in place.
+        lines[statement.lineno - found.first] = (line[: statement.col_offset] + end).decode()
+    new = {statement: ast.copy_location(ast.Global(statement.names), statement) for statement in declarations}
+    node = copy_tree(found.node, lambda part: new.get(part) if isinstance(part, ast.Nonlocal) else None)
+    return replace(found, node=node, lines=tuple(lines)), {name for one in declarations for name in one.names}
+
+
+def _outer_declarations(node: ast.AST, inner: frozenset[str]) -> Iterator[ast.Nonlocal]:
+    """Yield the ``nonlocal`` statements that name no variable of a function within the class, which are ``inner``."""
+    for part in ast.iter_child_nodes(node):
+        if isinstance(part, ast.FunctionDef | ast.AsyncFunctionDef):
+            declared = (one for one in statements(part, inside=False) if isinstance(one, ast.Nonlocal))
+            yield from _outer_declarations(
+                part, inner | variables_of(part).difference(*(one.names for one in declared))
+            )
+        elif isinstance(part, ast.Nonlocal) and inner.isdisjoint(part.names):
+            yield part
+        elif not isinstance(part, ast.expr):
+            yield from _outer_declarations(part, inner)
 
 
 def _span(node: ast.expr) -> Span:

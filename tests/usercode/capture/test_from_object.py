@@ -364,3 +364,41 @@ def test_a_named_tuple_keeps_its_fields_if_the_name_of_its_base_is_gone() -> Non
     scope: dict[str, Any] = {}
     exec(policy_source(Voter).source, scope)
     assert scope["Voter"]().vote()._asdict() == {"term": 3, "voter": "n1"}
+
+
+def test_a_class_may_assign_a_variable_of_its_factory() -> None:
+    calls = 10
+
+    class Counting:
+        def count(self) -> tuple[int, int]:
+            own = 0
+
+            def add() -> None:
+                nonlocal calls
+                nonlocal own
+                calls += 1
+                own += 1
+
+            add()
+            return calls, own
+
+    names: dict[str, Any] = {}
+    exec(policy_source(Counting).source, names)
+    assert [names["Counting"]().count() for _ in range(2)] == [(11, 1), (12, 1)]
+    assert calls == 10
+
+
+def test_such_a_variable_is_refused_if_a_helper_would_not_see_the_assignment() -> None:
+    calls = 0
+
+    def so_far() -> int:
+        return calls
+
+    class Counting:
+        def count(self) -> int:
+            nonlocal calls
+            calls += 1
+            return so_far()
+
+    with pytest.raises(PolicyError, match="'calls' of an enclosing function, which so_far uses too"):
+        policy_source(Counting)
