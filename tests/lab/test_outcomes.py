@@ -117,6 +117,13 @@ def test_a_complete_search_holds_and_records_what_it_covered(tmp_path: Path) -> 
     assert result.checked.seen["states"] > 30
 
 
+def test_a_lone_node_need_not_send_a_message(tmp_path: Path) -> None:
+    body = "with store.simulate(NODES, rng) as cluster: cluster.ask_sync('n1', 'write', 'x', 1)"
+    for nodes, outcome in ("1", "holds"), ("2", "inconclusive"):
+        (tmp_path / nodes).mkdir()
+        assert result_of(tmp_path / nodes, body.replace("NODES", nodes), STORE).outcome == outcome
+
+
 def test_a_violation_stays_one_after_a_search_that_was_cut_off(tmp_path: Path) -> None:
     result = result_of(tmp_path, f"store.explore(SPECIFICATION, max_states=5); {COMPLETE}", STALE)
     assert (bool(result), result.outcome, result.reason, result.points) == (False, "violated", "", 0)
