@@ -14,6 +14,7 @@ from __future__ import annotations
 import dis
 import enum
 import functools
+import io
 import types
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
@@ -24,11 +25,13 @@ from typing import Any, Final, NamedTuple
 from gostore.check.deliveries import Delivered
 from gostore.check.predicates import name_of
 from gostore.check.user_properties import Replied
-from gostore.check.variable_uses import WHOLE, Access, Use, uses_of
+from gostore.check.variable_uses import WHOLE, Access, Part, Use, lies_in, uses_of
+from gostore.protocol.roles import Role
 from gostore.system.bytecode_self_tests import self_test
 from gostore.usercode.free_names import codes_in, names_in
 from gostore.usercode.literals import ATOMS
 from gostore.usercode.protocol_code import is_foreign
+from gostore.usercode.runtime.loader import ROLE
 
 COMPARED_PARTS_MAX: Final = 1000
 """How many parts of a variable's value are compared."""
@@ -38,7 +41,8 @@ EARLY_LOOKS: Final = 32
 
 _CONTAINERS: Final = (dict, list, tuple, deque, set, frozenset, bytearray)
 _IMMUTABLE: Final = (*ATOMS, tuple, frozenset, enum.Enum)
-_CODE: Final = (type, types.FunctionType, types.MethodType, classmethod, staticmethod, property, functools.partial)
+_METHODS: Final = (types.MethodType, types.BuiltinMethodType)
+_CODE: Final = (type, types.FunctionType, *_METHODS, classmethod, staticmethod, property, functools.partial)
 
 
 UNSET: Final = object()
@@ -53,7 +57,10 @@ class _Key(NamedTuple):
 
 
 class Variable(NamedTuple):
-    """A variable in its ``home``: a dictionary such as a module's globals, a closure's cell, a class or a function."""
+    """A variable in its ``home``: a dictionary such as a module's globals, a closure's cell, a class or a function.
+
+    The object of a bound method is the method's variable ``__self__``.
+    """
 
     home: Any
     name: str
@@ -66,7 +73,7 @@ class Variable(NamedTuple):
                 return home.cell_contents
             except ValueError:
                 return UNSET
-        if type(home) is types.FunctionType:
+        if type(home) in (types.FunctionType, *_METHODS):
             return getattr(home, self.name)
         return (home if type(home) is dict else vars(home)).get(self.name, UNSET)
 
@@ -94,6 +101,9 @@ class _Code(NamedTuple):
     def uses(self, key: _Key) -> list[Use]:
         """Return how the functions use a variable. That is unknown for an argument of a ``partial``."""
         name = key.name.rpartition(".")[2]
+        home = self.variables[key].home
+        if type(home) is types.MethodType:
+            return uses_of(home.__func__.__code__.co_varnames[0], home.__func__)  # type: ignore[arg-type]
         users = [one for one in self.functions if any(name in _all_names(code) for code in codes_in(one.__code__))]
         return [use for function in users for use in uses_of(name, function)] or [Use(Access.READ, WHOLE)]
 
@@ -102,7 +112,7 @@ class _Watched(NamedTuple):
     """A variable by whose ``parts`` the functions ``readers`` judge, with their contents ``before`` the nodes ran."""
 
     variable: Variable
-    parts: list[object]
+    parts: list[Part]
     before: list[object]
     readers: frozenset[str]
     is_written: bool
@@ -115,8 +125,8 @@ class _Watched(NamedTuple):
 class NodeGlobals:
     """Watches the variables by which the functions of a ``test`` judge, and that the nodes' ``code`` uses too.
 
-    It is false if there are none. ``code`` has classes or functions. With ``is_complete=False``, the nodes may run
-    further code, so all variables of the test are watched.
+    It is false if there are none. ``code`` has classes, roles or functions. With ``is_complete=False``, the nodes may
+    run further code, so all variables of the test are watched.
     """
 
     def __init__(self, test: Iterable[Any], code: Collection[object], *, is_complete: bool = True) -> None:
@@ -125,9 +135,11 @@ class NodeGlobals:
         self._copies: dict[type, dict[_Key, Variable]] = {}
         self._first_seen: dict[tuple[object, _Key], list[object]] = {}
         self._looks = 0
-        tests = [(name_of(root), _variables_of([root], _global_names_in, closed=code)) for root in test if root]
+        classes = [one.protocol if isinstance(one, Role) else one for one in code]
+        tests = [(name_of(root), _variables_of([root], _global_names_in, closed=classes)) for root in test if root]
         if not any(of_test.variables for _, of_test in tests):
             return
+        code = [_with_parameters(one) if isinstance(one, Role) else one for one in code]
         of_nodes = _variables_of(code)
         of_each = [_variables_of([one]).variables for one in code] if len(code) > 1 and is_complete else []
         candidates = {} if is_complete else {key: one for _, each in tests for key, one in each.variables.items()}
@@ -151,15 +163,18 @@ class NodeGlobals:
         ]
         # What the test itself updates, such as a cache or a count of its calls, is its own.
         updated = [use.part for _, use in uses if use.access is Access.UPDATE]
-        reads = [(name, use.part) for name, use in uses if use.access is Access.READ and use.part not in updated]
-        if reads and WHOLE not in updated:
+        reads = [(name, use.part) for name, use in uses if use.access is Access.READ]
+        if reads := [(name, part) for name, part in reads if not any(lies_in(part, own) for own in updated)]:
             parts = list(dict.fromkeys(part for _, part in reads))
-            is_written = is_assigned or any(use.access is Access.UPDATE for use in of_nodes.uses(key))
+            of_key = of_nodes.uses(key) if key in of_nodes.variables else []
+            writes = [use for use in of_key if use.access in (Access.UPDATE, Access.RESET)]
+            is_written = is_assigned or bool(writes)
             is_reset = any(use.access is Access.RESET for _, use in uses)
             has_written_parts = any(
-                use.access in (Access.UPDATE, Access.RESET) and (use.part in parts or WHOLE in (use.part, *parts))
-                for use in of_nodes.uses(key)
+                lies_in(use.part, part) or lies_in(part, use.part)
+                for use in writes
                 if use.is_attribute == isinstance(variable.home, type)
+                for part in parts
             )
             before = _contents(_selected(variable.get(), parts))
             readers = frozenset(name for name, _ in reads)
@@ -184,7 +199,7 @@ class NodeGlobals:
         if keys := self._due(is_last=is_last):
             for cls in dict.fromkeys(map(type, nodes)):
                 if cls not in self._copies:
-                    self._copies[cls] = _variables_of([cls]).variables
+                    self._copies[cls] = _variables_of([cls, functools.partial(cls, **_parameters_of(cls))]).variables
                 for key in keys:
                     if key in self._copies[cls]:
                         self._compare(cls, key, self._copies[cls][key].get())
@@ -241,14 +256,40 @@ def _is_same(one: Variable, other: Variable) -> bool:
     return one.get() is other.get() and not _is_a(one.get(), _IMMUTABLE)
 
 
-def _selected(value: Any, parts: list[object]) -> object:
-    """Return the entries or attributes ``parts`` of a value, or the value itself if they cannot be told apart."""
-    if WHOLE in parts:
-        return value
-    if _is_a(value, (dict,)):
-        return [dict.get(value, part) for part in parts]
-    attributes = {} if _is_a(value, _CONTAINERS) else dict(_attributes_of(value))
-    return [attributes[part] for part in parts] if all(part in attributes for part in parts) else value
+def _with_parameters(role: Role) -> object:
+    """Return a role's class with the parameters through which a test may hope to observe the nodes.
+
+    A collection that has content already is the nodes' initial value, which a test may compare with their state.
+    """
+    observers = {
+        name: value
+        for name, value in role.parameters.items()
+        if not any(type(member) not in ATOMS or member for member in _members_of(value, dict.values))
+    }
+    return functools.partial(role.protocol, **observers) if isinstance(role.protocol, type) else None
+
+
+def _parameters_of(cls: type) -> dict[str, Any]:
+    """Return a node's copies of its role's parameters, which the source of its class ``cls`` defines."""
+    methods = (one for base in cls.__mro__ for one in vars(base).values() if type(one) is types.FunctionType)
+    return next((role["parameters"] for one in methods if type(role := one.__globals__.get(ROLE)) is dict), {})
+
+
+def _selected(value: Any, parts: list[Part]) -> object:
+    """Return these ``parts`` of a value."""
+    return value if WHOLE in parts else [_part_of(value, part) for part in parts]
+
+
+def _part_of(value: Any, part: Part) -> object:
+    """Follow the keys and attributes of ``part`` as far as they can be told apart."""
+    for step in part:
+        if _is_a(value, (dict,)):
+            value = dict.get(value, step, UNSET)
+        elif _is_a(value, _CONTAINERS) or step not in (attributes := dict(_attributes_of(value))):
+            break
+        else:
+            value = attributes[step]
+    return value
 
 
 def _all_names(code: types.CodeType) -> tuple[str, ...]:
@@ -265,7 +306,7 @@ def _variables_of(
     The methods of ``closed`` classes are left out. A node's class may have the user's class as a further base. The
     first value of a variable is then the node's own.
     """
-    definitions: list[Any] = list(roots)
+    definitions: list[Any] = [_called_by(root) for root in roots]
     names: set[str] = set()
     assigned: set[str] = set()
     functions = []
@@ -287,8 +328,9 @@ def _variables_of(
             named = list(_named_by(definition, own_names))
         elif _is_users_class(definition) and not any(definition is cls for cls in closed):
             parts = [*definition.__bases__, *vars(definition).values()]
-        elif type(definition) in (types.MethodType, classmethod, staticmethod):
-            parts = [definition.__func__]
+        elif type(definition) in (*_METHODS, classmethod, staticmethod):
+            parts = [getattr(definition, "__func__", None)]
+            variables = _object_of(definition) | variables
         elif type(definition) is property:
             parts = [definition.fget]
         elif isinstance(definition, Delivered | Replied):
@@ -304,6 +346,23 @@ def _variables_of(
             variables.setdefault(_Key(cls.__name__, f"{cls.__name__}.{name}"), Variable(cls, name))
     data = {key: one for key, one in variables.items() if not _is_a(one.get(), _CODE)}
     return _Code(data, functions, assigned)
+
+
+def _called_by(root: Any) -> object:
+    """Return the bound method ``__call__`` for a callable object of the user's, and anything else as it is."""
+    is_callable_object = callable(root) and not _is_a(root, _CODE) and _is_users_class(type(root))
+    return types.MethodType(type(root).__call__, root) if is_callable_object else root
+
+
+def _object_of(method: Any) -> dict[_Key, Variable]:
+    """Return the built-in container or the user's object to which a method is bound, if there is one."""
+    if type(method) is types.MethodType and type(function := method.__func__) is types.FunctionType:
+        is_data = function.__code__.co_argcount > 0 and _is_users_class(type(method.__self__))
+    else:
+        is_data = type(method) is types.BuiltinMethodType and _is_a(method.__self__, _CONTAINERS)
+    if not is_data:
+        return {}
+    return {_Key(method.__qualname__, f"the object of {method.__name__}"): Variable(method, "__self__")}
 
 
 def _named_by(function: types.FunctionType, names: list[str]) -> Iterator[tuple[str, Variable]]:
@@ -378,18 +437,34 @@ def _contents(value: object) -> list[object]:
     description: list[object] = []
     for part in parts:  # The list grows.
         members: Iterable[object] = ()
-        container: Any = next((kind for kind in _CONTAINERS if _is_a(part, (kind,))), None)
+        container = _container_of(part)
         if type(part) in ATOMS:
             description.append(repr(part) if type(part) in (float, complex) else part)  # NaN differs from itself.
         elif container is not None:
             description.append(container.__len__(part))
-            members = dict.items(part) if container is dict else container.__iter__(part)
+            members = _members_of(part, dict.items)
         elif _is_a(part, (enum.Enum,)):
             description.append(object.__getattribute__(part, "_name_"))
         elif not _is_a(part, _CODE) and (_is_users_class(type(part)) or type(part) is types.SimpleNamespace):
             members = _attributes_of(part)
+        elif type(part) in (io.StringIO, io.BytesIO):
+            description.append(part.closed or part.getvalue())
+        elif not _is_users_class(type(part)):
+            with suppress(TypeError, ValueError):  # Only an array has a buffer.
+                buffer = memoryview(part)[:COMPARED_PARTS_MAX]
+                description.append("O" in buffer.format or hash(buffer.tobytes()))  # "O" stands for addresses.
         parts += islice(members, COMPARED_PARTS_MAX - len(parts))
     return description
+
+
+def _container_of(value: object) -> Any:
+    return next((kind for kind in _CONTAINERS if _is_a(value, (kind,))), None)
+
+
+def _members_of(value: Any, of_dict: Callable[[Any], Iterable[object]]) -> Iterable[object]:
+    """Return the members of a built-in container, and none for another value. ``of_dict`` lists a dictionary's."""
+    container = _container_of(value)
+    return () if container is None else of_dict(value) if container is dict else container.__iter__(value)
 
 
 def _attributes_of(value: object) -> Iterator[tuple[object, object]]:

@@ -38,7 +38,7 @@ from gostore.explore.search_config import Setup, setup_for
 from gostore.protocol.group_budgets import TOLERATED
 from gostore.protocol.notices import MessageTally
 from gostore.system.gc_tuning import fewer_collections
-from gostore.testbed.cluster_origin import classes_in
+from gostore.testbed.cluster_origin import roles_or_classes_in
 
 UNDECIDED_STEPS: Final = 2_000
 """The steps of the random executions that follow a search which could not decide a goal."""
@@ -141,7 +141,7 @@ class _Run:
                     )
                     config.parts.work = self.work
                     config.parts.log.variables = NodeGlobals(
-                        spec.judges, [*classes_in(spec.protocol), *classes_in(spec.others)]
+                        spec.judges, [*roles_or_classes_in(spec.protocol), *roles_or_classes_in(spec.others)]
                     )
                     config.parts.samples_draws = options.samples_draws
                     if spec.crashes == TOLERATED:  # The groups of the layers are known only now.

@@ -20,18 +20,26 @@ class ClusterOrigin(NamedTuple):
         """Return the classes that the nodes run."""
         return list(dict.fromkeys([*classes_in(self.protocol), *classes_in(self.others)]))
 
+    def code(self) -> list[Role | type]:
+        """Return the classes that the nodes run, each as a role if it has one."""
+        return [*roles_or_classes_in(self.protocol), *roles_or_classes_in(self.others)]
+
     def recreate(self, replacements: Mapping[type, type]) -> Any:
         """Return a cluster, not yet started, in which some classes are replaced."""
         return self.create(protocol=_replaced(self.protocol, replacements), others=_replaced(self.others, replacements))
 
 
-def classes_in(given: Any) -> list[type]:
-    """Return the classes in an argument ``protocol`` or ``others``: a class, a role, or a mapping of those."""
+def roles_or_classes_in(given: Any) -> list[Role | type]:
+    """Return the roles and classes in an argument ``protocol`` or ``others``: one of these, or a mapping of them."""
     if isinstance(given, Mapping):
-        return [cls for value in given.values() for cls in classes_in(value)]
-    if isinstance(given, Role):
-        return classes_in(given.protocol)
-    return [given] if isinstance(given, type) else []
+        return [one for value in given.values() for one in roles_or_classes_in(value)]
+    return [given] if isinstance(given, Role | type) else []
+
+
+def classes_in(given: Any) -> list[type]:
+    """Return the classes in such an argument."""
+    found = roles_or_classes_in(given)
+    return [cls for one in found for cls in (classes_in(one.protocol) if isinstance(one, Role) else [one])]
 
 
 def _replaced(given: Any, replacements: Mapping[type, type]) -> Any:

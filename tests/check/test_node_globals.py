@@ -1,8 +1,12 @@
 """A property that reads a variable of which only the nodes change their copies has tested nothing, in every engine."""
 
 import asyncio
+import io
 import logging
+import pprint
+import sys
 
+import numpy as np
 import pytest
 
 import gostore as gs
@@ -12,6 +16,8 @@ inside = []
 entries = 0
 doubles = []
 LIMITS = {"holders": 1, "requests": 0}
+KEY = "holders"
+NESTED = {"door": {"holders": 1, "requests": 0}}
 PEERS = ["n1", "n2"]
 stats = {}
 owners = {}
@@ -25,8 +31,15 @@ class Monitor:
     def enter(self):
         self.count += 1
 
+    def is_calm(self, nodes):
+        return self.count <= 1
+
+    __call__ = is_calm
+
 
 monitor = Monitor()
+grid = np.zeros((2, 2))
+transcript = io.StringIO()
 
 
 class Door:
@@ -38,6 +51,8 @@ class Door:
         global entries  # noqa: PLW0603
         entries += 1
         monitor.enter()
+        grid[1, 1] += 1
+        transcript.write("entered")
         self.visitors.add(self.me.name)
         inside.append(self.me.name)
         await self.me.sleep(0.1)
@@ -61,7 +76,29 @@ def reads_a_class_attribute(nodes):
     return len(Door.visitors) <= 1
 
 
+def takes_an_item(nodes):
+    return inside.pop() if inside else None
+
+
+def empties_a_list(nodes):
+    found = inside[:]
+    del inside[:]
+    return found
+
+
+def compares_a_text(nodes):
+    text = f"{entries} entries"
+    return text != "2 entries"
+
+
 UNSEEN = {
+    takes_an_item: "inside",
+    empties_a_list: "inside",
+    compares_a_text: "entries",
+    monitor.is_calm: "monitor",
+    monitor: "monitor",
+    lambda nodes: bool(grid.sum() <= 1): "grid",
+    lambda nodes: not transcript.getvalue(): "transcript",
     reads_a_list: "inside",
     reads_a_number: "entries",
     reads_an_object: "monitor",
@@ -144,6 +181,33 @@ def test_a_change_in_one_rare_branch_of_a_search_counts():
     assert "reads doubles" in found.reason
 
 
+class Reporter:
+    def __init__(self, me, report):
+        self.report = report
+
+    def on_request(self, request):
+        self.report(1) if callable(self.report) else self.report.append(1)
+        return True
+
+
+def report_double(value):
+    doubles.append(value)
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("report", [doubles, doubles.append, report_double])
+def test_a_parameter_of_a_role_is_copied_like_a_global_variable(engine, report):
+    spec = gs.Specification(gs.role(Reporter, report=report), 2, ask=ASK, always=lambda nodes: not doubles)
+    assert "never sees the nodes' changes" in ENGINES[engine](spec).reason
+
+
+def test_a_parameter_with_content_is_an_initial_value_that_a_property_may_read():
+    def begins_alike(nodes):
+        return all(node.report[:2] == PEERS for node in nodes.values())
+
+    assert gs.explore(gs.role(Reporter, report=PEERS), 2, ask=ASK, always=begins_alike)
+
+
 def owner_of(key):
     if key not in owners:
         owners[key] = PEERS[len(key) % 2]
@@ -157,6 +221,7 @@ class Guarded:
 
     def on_request(self, request):
         LIMITS["requests"] += 1
+        NESTED["door"]["requests"] += 1
         stats[request.kind] = stats.get(request.kind, 0) + 1
         self.is_inside = self.me.name == owner_of("door") and LIMITS["holders"] > 0
         if self.is_inside and self.me.name not in PEERS:
@@ -186,7 +251,28 @@ def reads_what_no_node_has_changed(nodes):
     return not doubles
 
 
-HARMLESS = [reads_constants, counts_its_calls, displays_a_counter, shares_a_cache, reads_what_no_node_has_changed]
+def reads_constants_indirectly(nodes):
+    door = NESTED["door"]
+    return "holders" in LIMITS and LIMITS[KEY] == door["holders"]
+
+
+def builds_messages_with_a_counter(nodes):
+    problems = [f"{name} after {stats}" for name in nodes if name not in PEERS]
+    if len(nodes) > 2:
+        problems.append("too many after %s" % stats)  # noqa: UP031
+        text = "too many after " + str(stats)
+        return text + "after {}".format(stats)  # noqa: UP032
+    return problems or gs.check.none_of(f"{name} after {stats}" for name in nodes if name not in PEERS)
+
+
+def prints_if_a_counter_is_high(nodes):
+    if LIMITS["requests"] > 100:
+        pprint.pprint(stats)
+        sys.stderr.write(str(stats))
+
+
+HARMLESS = [reads_constants_indirectly, builds_messages_with_a_counter, prints_if_a_counter_is_high]
+HARMLESS += [reads_constants, counts_its_calls, displays_a_counter, shares_a_cache, reads_what_no_node_has_changed]
 
 
 @pytest.mark.parametrize("invariant", HARMLESS)
