@@ -12,7 +12,7 @@ import runpy
 import signal
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from types import ModuleType
 from typing import Any, Final, NoReturn, cast
@@ -42,15 +42,19 @@ class _MainTask:
     failure: Exception | None = None
 
 
-def isolate(process: HostProcess, host: Host) -> None:
-    """Give a new process its own modules, environment and arguments."""
-    process.is_isolated = True
+def copy_environment(process: HostProcess, added: Mapping[str, str]) -> None:
+    """Give a new process its own copy of ``os.environ``, with the variables ``added``."""
     environ: Any = os.environ
-    own = {environ.encodekey(name): environ.encodevalue(value) for name, value in host.env.items()}
+    own = {environ.encodekey(name): environ.encodevalue(value) for name, value in added.items()}
     environment = vars(environ)["_data"] | own
     process.set_global(environ, "_data", environment)
     if hasattr(os, "environb"):
         process.set_global(os.environb, "_data", environment)
+
+
+def isolate(process: HostProcess, host: Host) -> None:
+    """Give a new process its own modules and arguments."""
+    process.is_isolated = True
     name = host.target if isinstance(host.target, str) else process.name
     process.set_global(sys, "stdin", io.TextIOWrapper(io.BytesIO(), "utf-8"))
     process.set_global(threading, "excepthook", threading.__excepthook__)

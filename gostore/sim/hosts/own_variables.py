@@ -8,6 +8,7 @@ method are copied too. A module that the process imports anew needs none of this
 
 from __future__ import annotations
 
+import argparse
 import array
 import ast
 import asyncio
@@ -28,14 +29,14 @@ from typing import Any, Final
 
 from gostore.check.node_globals import UNSET, Variable, assigned_in
 from gostore.core.errors import ConfigError
-from gostore.usercode.free_names import names_in
+from gostore.usercode.free_names import codes_in, names_in
 from gostore.usercode.literals import ATOMS
 from gostore.usercode.module_origin import is_library, is_standard_library
 
 _DATA: Final = (
     dict, list, tuple, set, frozenset, bytearray, collections.deque, collections.ChainMap, collections.UserDict,
-    collections.UserList, array.array, types.SimpleNamespace, io.StringIO, io.BytesIO, functools.partial,
-    types.MethodType, asyncio.Queue, asyncio.Lock, asyncio.Event, asyncio.Semaphore,
+    collections.UserList, array.array, types.SimpleNamespace, argparse.Namespace, io.StringIO, io.BytesIO,
+    functools.partial, types.MethodType, asyncio.Queue, asyncio.Lock, asyncio.Event, asyncio.Semaphore,
 )  # fmt: skip
 """The types of the standard library whose values ``copy.deepcopy`` copies, together with their parts."""
 
@@ -50,6 +51,10 @@ _MAKERS: Final[dict[type, Callable[[Any], object]]] = {
     queue.Queue: lambda waiting: _filled(queue.Queue(waiting.maxsize), waiting.queue),
 }
 """How a process gets its own value of the types that ``copy.deepcopy`` cannot copy, or copies slowly."""
+
+_CACHED: Final = type(functools.cache(len))
+_BY_STRING: Final = frozenset({"getattr", "setattr", "globals", "vars"})
+"""The functions through which code reaches a variable whose name is one of its strings."""
 
 _GLOBAL_GENERATOR: Final = vars(random)["_inst"]
 """The object behind the functions of ``random``, which already draw from the running process."""
@@ -87,12 +92,18 @@ class OwnVariables:
         """The user's classes and the globals of the user's modules, of which code may use any name as an attribute."""
         self._variables: dict[tuple[int, str], Variable] = {}
         self._methods: list[types.BuiltinMethodType] = []
+        self._held: list[Any] = []
+        """The functions with a cache that objects of libraries refer to."""
         while self._waiting:
             while self._waiting:
                 self._visit(self._waiting.pop())
             for home in self._namespaces:
                 names = vars(home) if isinstance(home, type) else home
                 self._add(home, [name for name in self._names if name in names and not name.startswith("__")])
+        for value in self._seen.values():
+            # A cache cannot be exchanged, so the process gets another function, unless a library has this one.
+            if type(value) is _CACHED and not is_library(value.__module__) and value not in self._held:
+                self._copies[id(value)] = functools.lru_cache(**value.cache_parameters())(value.__wrapped__)
         for method in self._methods:  # `copy.deepcopy` would leave these bound to the original object.
             self._copies[id(method)] = getattr(self._copy(method.__self__, method.__name__), method.__name__)
         self.program: Callable[[], Any] = self._copy(program, "the program")
@@ -159,12 +170,18 @@ class OwnVariables:
                 self._waiting += [*value.__bases__, *filter(_is_code, vars(value).values())]
                 self._namespaces += [] if issubclass(value, enum.Enum) else [value]
         elif value is not UNSET:
-            self._waiting += _user_code_in(value)
+            held = _user_code_in(value)
+            self._waiting += held
+            self._held += [code for code in held if type(code) is _CACHED]
 
     def _visit_function(self, function: types.FunctionType) -> None:
         code = function.__code__
         names = _names_in(code)
         assigned = assigned_in(code)
+        if not _BY_STRING.isdisjoint(names):
+            strings = [text for inner in codes_in(code) for text in inner.co_consts if type(text) is str]
+            names = (*names, *filter(str.isidentifier, strings))
+            assigned |= set(strings)
         self._names |= dict.fromkeys(names)
         self._assigned |= assigned
         scope = function.__globals__
@@ -201,7 +218,7 @@ def _user_code_in(holder: object) -> list[object]:
             continue
         if kind is types.FunctionType:  # A decorator keeps the user's function in its closure or in `__wrapped__`.
             inner = [*(part.__closure__ or ()), vars(part)]  # type: ignore[attr-defined]
-        elif issubclass(kind, type):
+        elif issubclass(kind, type) or (kind is _CACHED and part is not holder):
             found.append(part)
             continue
         elif issubclass(kind, _OPAQUE) or kind.__module__.partition(".")[0] in _OPAQUE_PACKAGES:

@@ -264,7 +264,7 @@ class HostProcess(SimLoop):
         self.threads: dict[int, HostThread] = {}
         self.clock_readings = 0
         self.is_isolated = False
-        """Whether all the user's modules, the environment and the output are the process's own."""
+        """Whether all the user's modules and the output are the process's own."""
         self.variables: OwnVariables | None = None
         """The variables of the program, if that is a function."""
         self._globals: list[list[Any]] = []

@@ -21,7 +21,7 @@ from gostore.sim.hosts.event_loop import HostLoop
 from gostore.sim.hosts.events import PacketEvents, disk_losses
 from gostore.sim.hosts.files import HostFiles
 from gostore.sim.hosts.inline import InlineLoop, InlineProcess
-from gostore.sim.hosts.main_thread import isolate, run_program
+from gostore.sim.hosts.main_thread import copy_environment, isolate, run_program
 from gostore.sim.hosts.modules import BOOTSTRAP, ModuleTables
 from gostore.sim.hosts.output import STREAMS, give_own_output
 from gostore.sim.hosts.own_variables import OwnVariables
@@ -91,6 +91,7 @@ class HostNode(SimNode):
         if not kernel.has_covered_classes:
             finalizers.cover_classes()
             kernel.has_covered_classes = True
+        copy_environment(self.loop, program.env if isinstance(program, Host) else {})
         if isinstance(program, Host):
             isolate(self.loop, program)
         if callable(target := program.target if isinstance(program, Host) else program):

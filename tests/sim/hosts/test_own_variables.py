@@ -1,8 +1,11 @@
 """Hosts share no variable, however their programs are passed, and lose them in a crash."""
 
+import argparse
 import asyncio
 import functools
 import itertools
+import operator
+import os
 import socket
 import threading
 from dataclasses import dataclass, field
@@ -22,6 +25,7 @@ lock = threading.Lock()
 class Log:
     lines: list = field(default_factory=list)
     of_class = []  # noqa: RUF012
+    by_string = 0
 
     def add(self):
         self.lines.append(1)
@@ -75,6 +79,27 @@ def through_a_method(append=starts.append):
 
 
 cached = functools.lru_cache(0)(in_a_list)
+options = argparse.Namespace(starts=0)
+
+
+@functools.cache
+def singleton():
+    return Log()
+
+
+def in_options():
+    options.starts += 1
+    return options.starts
+
+
+def by_a_string():
+    setattr(Log, "by_string", getattr(Log, "by_string", 0) + 1)  # noqa: B010
+    return Log.by_string
+
+
+def in_the_environment():
+    os.environ["STARTS"] = os.environ.get("STARTS", "") + "1"
+    return len(os.environ["STARTS"])
 
 
 HANDLERS = {"step": in_a_list}
@@ -93,6 +118,10 @@ STEPS = {
     "lock": lambda: int(lock.acquire(blocking=False)),
     "table of handlers": lambda: HANDLERS["step"](),  # noqa: PLW0108
     "object of a library": cached,
+    "cache": lambda: singleton().add(),
+    "options": in_options,
+    "setattr": by_a_string,
+    "environment": in_the_environment,
 }
 
 
@@ -109,6 +138,17 @@ def test_each_start_begins_with_the_values_of_the_surrounding_program(kind, wrap
         cluster.faults.restart_sync("a")
     assert sorted(seen) == [("a", 1), ("a", 1), ("b", 1)]
     assert (starts, count, log, Log.of_class, "made" in globals()) == ([], 0, Log(), [], False)
+
+
+def test_a_cache_that_a_library_refers_to_is_the_same_for_the_program():
+    seen = []
+    registered = operator.methodcaller("__call__", singleton)
+
+    async def main():
+        seen.append(registered(lambda function: function is singleton))
+
+    with gs.simulate_hosts({"a": main}, shared=[seen]):
+        assert seen == [True]
 
 
 def test_a_process_keeps_its_values_while_others_run():
