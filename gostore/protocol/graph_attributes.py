@@ -10,8 +10,10 @@ import contextlib
 import copy
 from collections.abc import Mapping
 from dataclasses import dataclass
+from math import isclose
 from typing import Any, Final
 
+from gostore.core.errors import ConfigError
 from gostore.core.user_arguments import from_numpy_scalar, is_number
 from gostore.protocol.neighbourhood import NO_ATTRIBUTES
 from gostore.protocol.value_classes import ClassTable
@@ -63,13 +65,17 @@ class ReceivedAttributes(dict[str, Any]):
 
 
 def link_setting(attributes: Attributes, setting: str) -> tuple[str, Any] | None:
-    """Return the key that gives an edge one of the :data:`EDGE_ATTRIBUTES`, and its value in that setting's unit."""
-    if attributes.get(setting) is not None:
-        return setting, attributes[setting]
+    """Return the key that gives an edge one of the :data:`EDGE_ATTRIBUTES`, and its value in that setting's unit.
+
+    Raises :class:`ConfigError` if two keys give it different values.
+    """
+    found = None if attributes.get(setting) is None else (setting, attributes[setting])
     for key, factor in _SCALED[setting].items():
-        if is_number(value := from_numpy_scalar(attributes.get(key))):
-            return key, value * factor
-    return None
+        if key in attributes and is_number(value := from_numpy_scalar(attributes[key])):
+            found = found or (key, value * factor)
+            if found[0] != key and not (is_number(from_numpy_scalar(found[1])) and isclose(found[1], value * factor)):
+                raise ConfigError(f"an edge's attributes {found[0]!r} and {key!r} contradict each other; rename one")
+    return found
 
 
 def copy_attributes(attributes: Attributes, defaults: Attributes = _EMPTY) -> Attributes:

@@ -13,7 +13,6 @@ from typing import Any, Final, NamedTuple
 
 from gostore.protocol.layer_network import LayerNetwork
 from gostore.protocol.notices import TOPICS_MAX
-from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.usercode.declarations import Declaration, declaration_of
 
 SLOW_MESSAGES_KEPT_MAX: Final = 16
@@ -82,17 +81,14 @@ def model_of(instance: Any) -> NodeModel:
     return NodeModel(type(instance).__name__, declared)
 
 
-def model_of_layer(layer: Any, network: LayerNetwork, *, needs_rounds: bool) -> NodeModel:
-    """Return the model of a new layer, without what its owner supplies. With ``needs_rounds``, it has ``on_round``."""
+def model_of_layer(layer: Any, network: LayerNetwork) -> NodeModel:
+    """Return the model of a new layer, without what its owner supplies."""
     model = model_of(layer)
-    fields = dict(model.declared)
-    if needs_rounds and "max_delay_s" not in fields:
-        fields.setdefault("channels", SYNCHRONOUS)
     supplied = ["channels"] if network.rounds_from is not None else []
     supplied += (
         ["topology", "links", "undirected", "symmetric_weight", "nodes_min"] if network.peers_from is not None else []
     )
-    declared = tuple((name, value) for name, value in fields.items() if name not in supplied)
+    declared = tuple((name, value) for name, value in model.declared if name not in supplied)
     return NodeModel(model.owner, declared, network.nodes, is_layer=True)
 
 

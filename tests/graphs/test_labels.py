@@ -129,7 +129,14 @@ def test_an_attribute_that_resembles_a_setting_is_refused(key):
         gs.simulate(Reporter, nx.Graph([(0, 1, {key: 0.05})]))
 
 
-@pytest.mark.parametrize("attributes", [{"latency_ms": 50}, {"delay_s": 0.05}, {"delay_us": 50_000}])
+def test_two_attributes_that_give_an_edge_different_latencies_are_refused():
+    with pytest.raises(gs.ConfigError, match="'latency_s' and 'latency_ms' contradict each other"):
+        gs.simulate(Hello, nx.Graph([(0, 1, {"latency_ms": 50, "latency_s": 1})]))
+
+
+@pytest.mark.parametrize(
+    "attributes", [{"latency_ms": 50}, {"latency_ms": 50, "latency_s": 0.05}, {"delay_s": 0.05}, {"delay_us": 50_000}]
+)
 def test_a_latency_whose_name_has_a_unit_is_used(attributes):
     with gs.simulate(Reporter, nx.Graph([(0, 1, attributes)])) as cluster:
         assert cluster.ask_sync(0, "ping")["latency"] == pytest.approx(0.1, abs=0.001)

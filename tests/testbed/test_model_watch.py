@@ -235,11 +235,10 @@ def test_a_layer_with_only_on_round_needs_rounds():
         def on_round(self, inbox):
             pass
 
-    with (
-        pytest.warns(AssumptionWarning, match='Pass channels="synchronous"'),
-        gs.simulate(gs.role(Owner, layer=Counter)),
-    ):
-        pass
+    spec = gs.Specification(gs.role(Owner, layer=Counter), 2, always=lambda nodes: True)
+    with pytest.raises(PolicyError, match="Counter.on_round is never called with these channels"):
+        gs.explore(spec)
+    assert not gs.explore(spec, channels="synchronous").violation
 
 
 @pytest.mark.parametrize(
