@@ -1,45 +1,63 @@
-"""Compares the median round trips of a load's calls in both engines: ``python tests/bench/round_trips.py``.
+"""Compares the median latencies of plain calls in both engines: ``python tests/bench/round_trips.py``.
 
-A round trip is two delays. The latency without a delay is subtracted, because it is CPU time and syncs.
+Each message between two nodes is delayed by 20 ms, and a round trip is two delays. The latency without a delay is CPU
+time and syncs, and is subtracted for the number of round trips. The exit status is 1 if the latencies of a get, a put
+or a transfer differ by more than 15 %, or the round trips of any call by more than 25 %.
 """
 
+import random
+import statistics
 import sys
 
 import gostore as gs
 
 DELAY_S = 0.02
-DIFFERENCE_MAX = 0.25
+CALLS = 60
+LATENCY_DIFFERENCE_MAX = 0.15
+ROUND_TRIP_DIFFERENCE_MAX = 0.25
 
 
 def measure(start):
-    async def transaction(key):
-        async with cluster.db.transaction() as t:
-            t.set("c", str(key), await t.get("c", str(key), default=0) + 1)
+    rng = random.Random(1)
 
-    requests = {
-        "get": lambda key: ("get", "c", str(key)),
-        "set": lambda key: ("set", "c", str(key), 1),
-        "transaction": transaction,
-        "file write": lambda rng, key: ("fs.write", f"/{key}", rng.randbytes(20_000)),
+    async def transfer(key):
+        async with cluster.db.transaction() as t:
+            for account, amount in (key, -1), (f"to {key}", 1):
+                t.set("c", account, await t.get("c", account, default=0) + amount)
+
+    calls = {
+        "put": lambda key: cluster.db.set("c", key, 1),
+        "get": lambda key: cluster.db.get("c", key),
+        "transfer": transfer,
+        "file write": lambda key: cluster.fs.write(f"/{key}", rng.randbytes(20_000)),
     }
 
-    def medians_ms():
-        tables = {name: cluster.load_sync(None, one, clients=1, count=60) for name, one in requests.items()}
-        return {name: table.latency_ms.median() for name, table in tables.items()}
+    async def median_ms(call):
+        times_s = []
+        for key in range(CALLS):
+            began_s = cluster.time_s
+            await call(str(key))
+            times_s.append(cluster.time_s - began_s)
+        return 1000 * statistics.median(times_s)
 
     with start(5, db={"shards": 4}) as cluster:
         cluster.db.create_container_sync("c")
         cluster.wait_settled_sync()
-        plain = medians_ms()
+        plain = {name: cluster.run(median_ms(call)) for name, call in calls.items()}
         cluster.faults.delay_sync(DELAY_S)
-        return {name: ((ms - plain[name]) / (2000 * DELAY_S), ms) for name, ms in medians_ms().items()}
+        delayed = {name: cluster.run(median_ms(call)) for name, call in calls.items()}
+        return {name: ((ms - plain[name]) / (2000 * DELAY_S), ms) for name, ms in delayed.items()}
 
 
 def main():
     simulated, real = measure(gs.simulate), measure(gs.launch)
+    differs = False
     for name in real:
         print("{}: simulated {:.2f} ({:.0f} ms), real {:.2f} ({:.0f} ms)".format(name, *simulated[name], *real[name]))
-    return any(abs(simulated[name][0] / real[name][0] - 1) > DIFFERENCE_MAX for name in real)
+        round_trips, latency = (abs(one / other - 1) for one, other in zip(simulated[name], real[name], strict=True))
+        differs |= round_trips > ROUND_TRIP_DIFFERENCE_MAX
+        differs |= latency > LATENCY_DIFFERENCE_MAX and name != "file write"
+    return differs
 
 
 if __name__ == "__main__":
