@@ -41,12 +41,6 @@ def commit() -> str:
         return f"version {gostore.__version__}"
 
 
-def new_seeds(count: int) -> range:
-    """Return ``count`` seeds derived from the commit, so that every change is tested with new seeds."""
-    first = int.from_bytes(hashlib.sha256(commit().encode()).digest()[:4])
-    return range(first, first + count)
-
-
 @cache
 def code_hash() -> str:
     """Return a hash of the code that a simulated run loads. Comments and docstrings do not affect it.

@@ -104,31 +104,6 @@ def append_row(file: Path, row: Row) -> None:
         write_rows(lines, [row])
 
 
-def run_missing(
-    run: Callable[[int, Plan], Row],
-    seeds: Sequence[int],
-    plan: Plan,
-    jobs: int,
-    *,
-    known: Iterable[Row],
-    file: Path | None,
-    progress: Callable[[Row], None],
-) -> list[Row]:
-    """Return one result row per simulation seed.
-
-    Seeds without a ``known`` row are run, and their rows are appended to ``file``.
-
-    ``progress`` is called with each new row. Raises the same errors as :func:`run_all`.
-    """
-    rows = {row["seed"]: row for row in known}
-    for row in run_all(run, [seed for seed in seeds if seed not in rows], plan, jobs):
-        if file is not None:
-            append_row(file, row)
-        rows[row["seed"]] = row
-        progress(row)
-    return [rows[seed] for seed in seeds]
-
-
 def total_of(counts: Iterable[Mapping[str, int]]) -> dict[str, int]:
     """Sum several mappings from names to counts into one, in the order in which the names first appear."""
     total: Counter[str] = Counter()

@@ -69,14 +69,6 @@ def test_the_commit_of_a_package_without_a_checkout(monkeypatch):
     assert code_version.commit.__wrapped__().startswith("version ")
 
 
-def test_another_commit_has_other_seeds(monkeypatch):
-    monkeypatch.setattr(code_version, "commit", lambda: "9659c0b")
-    some = code_version.new_seeds(20)
-    assert (len(some), some) == (20, code_version.new_seeds(20))
-    monkeypatch.setattr(code_version, "commit", lambda: "9659c0c")
-    assert not set(some) & set(code_version.new_seeds(20))
-
-
 def test_a_package_that_is_installed_within_a_checkout_does_not_take_its_commit(tmp_path, monkeypatch):
     identity = ["-c", "user.name=Ada", "-c", "user.email=ada@example.org"]
     for words in (["init", "-q"], [*identity, "commit", "-q", "--allow-empty", "-m", "study"]):

@@ -1,17 +1,15 @@
-"""A few short runs of the file operations under faults; `python -m gostore.experiments.files_soak` does many."""
+"""A few short runs of the file operations under faults; `make sweeps` does more."""
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 
 import pytest
 
-from gostore.experiments.code_version import new_seeds
-from gostore.experiments.files_soak import soak_files
 from gostore.experiments.files_workload import run_files
 from gostore.services.fs.namespace.tree import Tree
+from tests.support import seeds
 
 
 @pytest.mark.parametrize("profile", ["power", pytest.param("promised", marks=pytest.mark.slow)])
@@ -32,19 +30,8 @@ def test_lost_and_copied_disks_lose_no_acknowledged_file(seed: int) -> None:
 @pytest.mark.parametrize("profile", ["disks", "promised"])
 def test_new_seeds_lose_no_acknowledged_file(profile: str) -> None:
     """Other seeds for each commit."""
-    for seed in new_seeds(20):
+    for seed in seeds.of_this_commit(20):
         assert run_files(seed, nodes=3, seconds=3.0, profile=profile).wrong == [], f"seed {seed}, profile {profile}"
-
-
-def test_a_soak_goes_on_where_it_was_stopped(tmp_path: Path) -> None:
-    tally = tmp_path / "tally.jsonl"
-    with patch("gostore.experiments.files_soak.run_files", return_value=Mock(done={}, wrong=[])) as run:
-        soak_files(1, 2, 3.0, tally)
-        tally.write_text(tally.read_text() + '{"seed": 3, "wro')
-        assert [row["seed"] for row in soak_files(1, 4, 3.0, tally)] == [1, 2, 3, 4]
-        assert [row["faults"] for row in soak_files(3, 2, 3.0, tally, faults="disks")] == ["disks", "disks"]
-        assert [row["faults"] for row in soak_files(2, 3, 3.0, tally)] == ["power", "promised", "power"]
-    assert [call.args[0] for call in run.call_args_list] == [1, 2, 3, 4, 3, 4]
 
 
 @pytest.mark.slow
