@@ -24,6 +24,13 @@ def entered(subject, rng=1):
     return cluster
 
 
+def has_states(cluster) -> bool:
+    """Return whether the debugger can show a change of a node's state."""
+    history = cluster.events.play()._run.history
+    history.advance(len(history.inputs))
+    return any(change.splices for change in history.changes)
+
+
 def test_notes_change_nothing_in_the_trace() -> None:
     with closing(ProtocolSubject(extract_class_source(SOURCE, LAB.class_name), trusted=True)) as subject:
         subject.hashed = True
@@ -31,13 +38,13 @@ def test_notes_change_nothing_in_the_trace() -> None:
         subject.shown = True
         shown = entered(subject)
     assert plain.sim.trace.sha256 == shown.sim.trace.sha256 != ""
-    assert not plain.events.attributes
-    assert any(change.values for change in shown.events.attributes)
+    assert not has_states(plain)
+    assert has_states(shown)
 
 
 def test_the_run_that_a_student_looks_at_has_its_notes() -> None:
     _, cluster, _ = OpenLab(LAB)._run(SOURCE, "mutual_exclusion_holds", 1)
-    assert any(change.values for change in cluster.events.attributes)
+    assert has_states(cluster)
     assert cluster.recording_sync().steps()
 
 

@@ -8,7 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.sim.protocol import input_logs
-from gostore.testbed.state_history import StateHistory, apply_splices
+from tests.support.node_states import states_of
 
 
 class Gossip:
@@ -27,16 +27,6 @@ class Gossip:
     def on_message(self, sender: str, message: float) -> None:
         self.heard.append((sender, message))
         self.me.save(self.heard)
-
-
-def states_of(history: StateHistory, attribute: str) -> list[tuple[str, str]]:
-    history.advance(len(history.inputs))
-    texts: dict[str, dict[str, str]] = {}
-    states = []
-    for change in history.changes:
-        apply_splices(texts.setdefault(change.node, {}), change.splices)
-        states.append((change.node, texts[change.node].get(attribute, "")))
-    return states
 
 
 @pytest.mark.parametrize("seed", range(3))

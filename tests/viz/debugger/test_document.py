@@ -14,6 +14,8 @@ from gostore.lab import labs_folder, load_lab
 from gostore.lab.proof import mistakes_of
 from gostore.trace import Journal
 from gostore.viz import space_time
+from gostore.viz.spacetime.labels import describe_diagram_event
+from tests.support.node_states import states_of
 
 
 class Grant:
@@ -73,9 +75,11 @@ def test_a_counterexample_has_the_numbers_of_its_hint_and_of_its_game() -> None:
 def test_a_finished_save_is_not_a_timer(both_inside: Any) -> None:
     with_logs = both_inside.events.play()
     without_logs = space_time(list(both_inside.events)).whole_run()
-    assert [frame["kind"] for frame in with_logs.frames] == [row.kind for row in without_logs.rows]
-    assert 'n2 persists 7 B, sends "yes" to n1' in [frame["words"] for frame in with_logs.frames]
-    assert not any("timer" in frame["words"] for frame in with_logs.frames)
+    rows = with_logs._run.rows
+    assert [row.kind for row in rows] == [row.kind for row in without_logs.rows]
+    words = [(row.node, [describe_diagram_event(event) for event in row.events]) for row in rows]
+    assert ("n2", ["persists 7 B", 'sends "yes" to n1']) in words
+    assert not any(row.kind == "timer" for row in rows)
 
 
 def test_a_run_is_taken_over_with_its_past_and_its_numbers(both_inside: Any) -> None:
@@ -168,10 +172,10 @@ def test_real_processes_have_their_states() -> None:
     with gs.launch(2, protocol=Grant) as cluster:
         cluster.ask_sync("n1", "enter")
         cluster.events.wait_for_sync("reply", since=0)
-        frames = cluster.events.play().frames  # the events of messages may still be on their way
-    assert [(frame["node"], frame["kind"]) for frame in frames[2:4]] == [("n1", "request"), ("n2", "recv")]
-    assert len(frames) == len(cluster.recording_sync().steps())
-    assert frames[2]["nodes"]["n1"]["attributes"] == [["request", "<request enter()>"]]
+        run = cluster.events.play()._run  # the events of messages may still be on their way
+    assert [(row.node, row.kind) for row in run.rows[2:4]] == [("n1", "request"), ("n2", "recv")]
+    assert len(run.rows) == len(cluster.recording_sync().steps())
+    assert states_of(run.history, "request")[2] == ("n1", "<request enter()>")
 
 
 class Polite:

@@ -8,10 +8,11 @@ import pytest
 
 import gostore as gs
 from gostore.core.errors import BadRequest
-from gostore.testbed.attribute_history import CALLBACKS_MAX
 from gostore.trace.event_buffer import EventBuffer
+from gostore.trace.export import TESTBED
 from gostore.viz.debugger.step_player import Steps
 from gostore.viz.live.film_player import Recording
+from tests.support.node_states import states_of
 
 
 class Count:
@@ -45,23 +46,17 @@ def steps() -> Steps:
 
 
 def test_each_step_has_its_message_and_what_it_changed(steps: Steps) -> None:
-    told = [(frame["words"], frame["nodes"]) for frame in steps.frames if frame["kind"] != "node_started"]
-    assert told == [
-        (
-            'n1 receives request add(1), sends "add 5" to n2, replies to add: done',
-            {"n1": {"attributes": [["heard", "[0]"]]}},
-        ),
-        ('n2 receives "add 5" from n1', {"n2": {"attributes": [["heard", "[5]"]]}}),
-        ("n2: a timer expires", {"n2": {"attributes": [["heard", "[]"]]}}),
-        ("n1 is killed", {"n1": {"state": "down"}}),
-    ]
-    message = next(frame for frame in steps.frames if frame["kind"] == "recv")
-    assert (message["from"], message["node"], message["text"]) == ("n1", "n2", "add 5")
+    run = steps._run
+    rows = [row for row in run.rows if row.kind != "node_started"]
+    assert [(row.node, row.kind) for row in rows] == [
+        ("n1", "request"), ("n2", "recv"), ("n2", "timer"), (TESTBED, "fault"),
+    ]  # fmt: skip
+    assert states_of(run.history, "heard")[2:] == [("n1", "[0]"), ("n2", "[5]"), ("n2", "[]")]
+    assert {"['add', 5]", "add(1) → done", "n1 is killed"} <= set(steps.document()["texts"])
 
 
 def test_it_begins_when_all_nodes_run(steps: Steps) -> None:
-    assert steps.frames[steps.first]["kind"] == "node_started"
-    assert steps.frames[steps.first + 1]["kind"] == "request"
+    assert [row.kind for row in steps._run.rows[steps.first :][:2]] == ["node_started", "request"]
 
 
 def test_a_journal_without_nodes_is_refused() -> None:
@@ -70,11 +65,3 @@ def test_a_journal_without_nodes_is_refused() -> None:
     cluster.events._kept = EventBuffer(1)
     with pytest.raises(BadRequest, match="nothing to play"):
         cluster.events.play()
-
-
-@pytest.mark.slow
-def test_the_attributes_of_the_first_callbacks_are_available_as_plain_values() -> None:
-    with gs.simulate(2, protocol=Count, seed=1) as cluster:
-        for _ in range(CALLBACKS_MAX // 2):
-            cluster.ask_sync("n1", "add", 1)
-    assert len(cluster.events.attributes) == CALLBACKS_MAX
