@@ -14,7 +14,7 @@ from tests.support import seeds
 
 @pytest.mark.parametrize("profile", ["power", pytest.param("promised", marks=pytest.mark.slow)])
 def test_no_acknowledged_file_is_lost(profile: str) -> None:
-    workload = run_files(4, nodes=3, seconds=3.0, profile=profile)
+    workload = run_files(6, nodes=3, seconds=3.0, profile=profile)
     assert workload.wrong == []
     assert min(workload.done[what] for what in ("write", "append", "move", "prune", "found damaged")) > 0
 
