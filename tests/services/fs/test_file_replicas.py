@@ -11,6 +11,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 import gostore as gs
+from gostore.comm.call_constants import TIMEOUT_S
 from gostore.core.rest_token import rest_token
 from tests.support.store_oracle import POLICIES, files_on, intact_chunks
 
@@ -273,9 +274,9 @@ def test_health_counts_the_copies_that_no_node_is_left_for():
 @pytest.mark.parametrize("crashes", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_a_change_that_outlasts_the_timeout_reports_progress_and_keeps_concurrent_appends(crashes):
     data = content(1, 300)
-    with store(timeout_s=5) as cluster:
+    with store() as cluster:
         fs = cluster.fs
-        fs.write_sync("/big", data, replicas=1)
+        fs.write_sync("/big", data, replicas=2 if crashes else 1)
         for name in cluster.nodes:
             cluster.faults.slow_disk_sync(name, 0.06)
         parts = []
@@ -286,16 +287,35 @@ def test_a_change_that_outlasts_the_timeout_reports_progress_and_keeps_concurren
             assert parts
             await fs.append("/big", b"more")
             if crashes:
+                await asyncio.sleep(TIMEOUT_S)
                 (worker,) = (name for name, node in cluster.running().items() if node.fs._replica_changes)
                 await cluster.faults.restart(worker)
             return await change
 
         began_s = cluster.time_s
         assert cluster.run(change_while_appending())["replicas"] == 4
-        assert cluster.time_s - began_s > 5
+        assert cluster.time_s - began_s > TIMEOUT_S
         assert (sum(parts), min(parts) >= 0) == (len(data), True)
         assert fs.read_sync("/big") == data + b"more"
         assert copies(cluster, data + b"more") == {4}
+
+
+def test_a_change_fails_in_the_usual_time_if_its_shard_loses_the_majority():
+    with store(7, db={"shards": 1}) as cluster:
+        cluster.fs.write_sync("/file", content(1, 30), replicas=5)
+        (shard,) = cluster.snapshot_sync()["health"]["shards"]
+        for name in cluster.nodes:
+            cluster.faults.slow_disk_sync(name, 0.06)
+
+        async def change_during_outage():
+            change = asyncio.ensure_future(cluster.fs.update("/file", replicas=4))
+            await asyncio.sleep(0.5)
+            (worker,) = (name for name, node in cluster.running().items() if node.fs._replica_changes)
+            await cluster.faults.kill([name for name in shard["voters"] if name != worker][:2])
+            await asyncio.wait_for(change, 2 * TIMEOUT_S)
+
+        with pytest.raises(gs.GoStoreError, match="shard 0"):
+            cluster.run(change_during_outage())
 
 
 def test_a_change_that_finds_no_room_leaves_the_file_as_it_was():
