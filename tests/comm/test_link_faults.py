@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.comm import Links
+from gostore.comm.link_faults import Links
 from gostore.core.errors import BadRequest
 from gostore.core.link_fault import NO_FAULT, OVERTAKE_S_MAX, LinkFault
 

@@ -7,26 +7,20 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from gostore.consensus import (
+from gostore.consensus import RaftTunables
+from gostore.consensus.configuration import Configuration
+from gostore.consensus.messages import (
     COMMAND,
-    LEADER,
     ORIGIN,
-    Configuration,
-    HardState,
+    AppendReply,
+    Chunk,
     LogEntry,
     Message,
     Point,
-    Raft,
-    RaftTunables,
-    ReadState,
-    RestoredState,
-    Snapshot,
-)
-from gostore.consensus.messages import (
-    AppendReply,
-    Chunk,
     VoteReply,
 )
+from gostore.consensus.raft import Raft
+from gostore.consensus.ready import LEADER, HardState, ReadState, RestoredState, Snapshot
 
 TUNABLES = RaftTunables(election_timeout_s=1.0, heartbeat_s=0.25, retry_s=0.4, quiet_after_s=100.0)
 THREE = Configuration(("n1", "n2", "n3"))

@@ -17,25 +17,20 @@ from typing import Any
 
 import msgpack
 
-from gostore.consensus import (
+from gostore.consensus import RaftTunables
+from gostore.consensus.configuration import Configuration
+from gostore.consensus.messages import (
     CONFIGURATION,
-    FOLLOWER,
-    LEADER,
     ORIGIN,
-    Configuration,
-    HardState,
+    Append,
+    Heartbeat,
     LogEntry,
     Message,
     Point,
-    Raft,
-    RaftTunables,
-    ReadState,
-    Ready,
-    RestoredState,
-    Snapshot,
     message_from_wire,
 )
-from gostore.consensus.messages import Append, Heartbeat
+from gostore.consensus.raft import Raft
+from gostore.consensus.ready import FOLLOWER, LEADER, HardState, ReadState, Ready, RestoredState, Snapshot
 from gostore.core.errors import GoStoreError
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")

@@ -10,19 +10,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
-from gostore.consensus import (
-    COMMAND,
-    CONFIGURATION,
-    NOOP,
-    ORIGIN,
-    PROFILES,
-    Configuration,
-    LogEntry,
-    Point,
-    RestoredState,
-)
+from gostore.consensus import PROFILES
+from gostore.consensus.configuration import Configuration
 from gostore.consensus.log import RaftLog
-from gostore.consensus.ready import HardState, Snapshot
+from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, ORIGIN, LogEntry, Point
+from gostore.consensus.ready import HardState, RestoredState, Snapshot
 
 TUNABLES = replace(PROFILES["fast"], cache_entries_max=3, cache_size_bytes_max=20, committed_size_bytes_max=15)
 FIRST = Configuration(("a", "b", "c"))

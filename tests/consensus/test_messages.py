@@ -7,9 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gostore.consensus import CHUNK_SIZE_BYTES_MAX, COMMAND, CONFIGURATION, NOOP, Configuration, LogEntry, Point
+from gostore.consensus.configuration import Configuration
 from gostore.consensus.messages import (
+    COMMAND,
+    CONFIGURATION,
     MESSAGES,
+    NOOP,
     NUMBER_MAX,
     Append,
     AppendReject,
@@ -18,7 +21,9 @@ from gostore.consensus.messages import (
     ChunkReply,
     Heartbeat,
     HeartbeatReply,
+    LogEntry,
     Message,
+    Point,
     ReadReply,
     ReadRequest,
     StaleTermReply,
@@ -27,7 +32,7 @@ from gostore.consensus.messages import (
     VoteReply,
     message_from_wire,
 )
-from gostore.consensus.tunables import APPEND_ENTRIES_MAX
+from gostore.consensus.tunables import APPEND_ENTRIES_MAX, CHUNK_SIZE_BYTES_MAX
 
 number = st.integers(0, NUMBER_MAX)
 term = st.integers(1, NUMBER_MAX)

@@ -13,10 +13,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.consensus import COMMAND, ORIGIN, Configuration, HardState, LogEntry, Point
 from gostore.consensus import persistent_state as module
+from gostore.consensus.configuration import Configuration
+from gostore.consensus.messages import COMMAND, ORIGIN, LogEntry, Point
 from gostore.consensus.persistent_state import ReplicaJournal
-from gostore.consensus.ready import RestoredState
+from gostore.consensus.ready import HardState, RestoredState
 from gostore.consensus.snapshot_fragments import FRAGMENT_SIZE_BYTES_MAX, fragments, join_fragments
 from gostore.core.errors import Corrupt, NotSupported, Unavailable
 from gostore.storage.wal import Record

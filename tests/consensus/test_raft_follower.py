@@ -4,25 +4,22 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.consensus import (
-    FOLLOWER,
-    ORIGIN,
-    HardState,
-    Message,
-    Point,
-)
 from gostore.consensus.messages import (
+    ORIGIN,
     Append,
     AppendReject,
     AppendReply,
     Chunk,
     Heartbeat,
     HeartbeatReply,
+    Message,
+    Point,
     StaleTermReply,
     TimeoutNow,
     Vote,
 )
 from gostore.consensus.outbox import COMMIT_HINT_ENTRIES
+from gostore.consensus.ready import FOLLOWER, HardState
 from gostore.core.errors import Corrupt
 
 from .bench import NOW, THREE, Bench, entry, kinds

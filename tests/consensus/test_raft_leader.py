@@ -4,13 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.consensus import (
-    LEADER,
-    ORIGIN,
-    Configuration,
-    Point,
-)
+from gostore.consensus.configuration import Configuration
 from gostore.consensus.messages import (
+    ORIGIN,
     Append,
     AppendReject,
     AppendReply,
@@ -18,8 +14,10 @@ from gostore.consensus.messages import (
     ChunkReply,
     Heartbeat,
     HeartbeatReply,
+    Point,
 )
 from gostore.consensus.progress import Progress
+from gostore.consensus.ready import LEADER
 from gostore.core.errors import NotOwner, TooLarge, Unavailable
 
 from .bench import NOW, TUNABLES, Bench, entry, kinds

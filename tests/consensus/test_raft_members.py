@@ -4,16 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from gostore.consensus import (
-    CONFIGURATION,
-    FOLLOWER,
-    LEADER,
-    ORIGIN,
-    Configuration,
-    LogEntry,
-    Point,
-)
+from gostore.consensus.configuration import Configuration
 from gostore.consensus.messages import (
+    CONFIGURATION,
+    ORIGIN,
     Append,
     AppendReject,
     AppendReply,
@@ -21,11 +15,14 @@ from gostore.consensus.messages import (
     ChunkReply,
     Heartbeat,
     HeartbeatReply,
+    LogEntry,
+    Point,
     StaleTermReply,
     TimeoutNow,
     Vote,
     VoteReply,
 )
+from gostore.consensus.ready import FOLLOWER, LEADER
 from gostore.core.errors import BadRequest, NotOwner, Unavailable
 
 from .bench import NOW, THREE, Bench, entry, kinds

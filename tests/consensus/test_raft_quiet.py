@@ -7,20 +7,18 @@ from typing import Any
 
 import pytest
 
-from gostore.consensus import (
-    LEADER,
-    PROFILES,
-    Point,
-)
+from gostore.consensus import PROFILES
 from gostore.consensus.messages import (
     Append,
     AppendReply,
     Heartbeat,
     HeartbeatReply,
+    Point,
     ReadRequest,
     Vote,
     VoteReply,
 )
+from gostore.consensus.ready import LEADER
 
 from .bench import NOW, TUNABLES, Bench, kinds
 

@@ -7,26 +7,22 @@ import random
 
 import pytest
 
-from gostore.consensus import (
-    ORIGIN,
-    PRECANDIDATE,
-    Configuration,
-    Point,
-    Raft,
-    ReadState,
-    RestoredState,
-)
+from gostore.consensus.configuration import Configuration
 from gostore.consensus.messages import (
+    ORIGIN,
     Append,
     AppendReply,
     Heartbeat,
     HeartbeatReply,
+    Point,
     ReadReply,
     ReadRequest,
     StaleTermReply,
     Vote,
     VoteReply,
 )
+from gostore.consensus.raft import Raft
+from gostore.consensus.ready import PRECANDIDATE, ReadState, RestoredState
 from gostore.core.errors import NotOwner, Unavailable
 
 from .bench import NOW, THREE, TUNABLES, Bench, entry, kinds

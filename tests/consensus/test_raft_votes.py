@@ -6,25 +6,18 @@ import random
 
 import pytest
 
-from gostore.consensus import (
-    CANDIDATE,
-    FOLLOWER,
-    LEADER,
+from gostore.consensus.configuration import Configuration
+from gostore.consensus.messages import (
     NOOP,
     ORIGIN,
-    PRECANDIDATE,
-    Configuration,
-    HardState,
-    Point,
-    Raft,
-    RestoredState,
-)
-from gostore.consensus.messages import (
     Append,
+    Point,
     TimeoutNow,
     Vote,
     VoteReply,
 )
+from gostore.consensus.raft import Raft
+from gostore.consensus.ready import CANDIDATE, FOLLOWER, LEADER, PRECANDIDATE, HardState, RestoredState
 
 from .bench import NOW, THREE, TUNABLES, Bench, kinds
 

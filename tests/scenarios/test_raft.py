@@ -29,30 +29,22 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from gostore.consensus import (
+from gostore.consensus import RaftTunables
+from gostore.consensus.configuration import Configuration
+from gostore.consensus.messages import (
     COMMAND,
-    LEADER,
     NOOP,
     ORIGIN,
-    Chunk,
-    Configuration,
-    HardState,
-    LogEntry,
-    Message,
-    Point,
-    Raft,
-    RaftTunables,
-    Ready,
-    RestoredState,
-    Snapshot,
-)
-from gostore.consensus.messages import (
     Append,
     AppendReject,
     AppendReply,
+    Chunk,
     ChunkReply,
     Heartbeat,
     HeartbeatReply,
+    LogEntry,
+    Message,
+    Point,
     ReadReply,
     ReadRequest,
     StaleTermReply,
@@ -60,6 +52,8 @@ from gostore.consensus.messages import (
     Vote,
     VoteReply,
 )
+from gostore.consensus.raft import Raft
+from gostore.consensus.ready import LEADER, HardState, Ready, RestoredState, Snapshot
 from gostore.core.errors import GoStoreError
 from tests.support.chance import Steady
 

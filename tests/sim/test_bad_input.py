@@ -17,7 +17,7 @@ from gostore.experiments.simulation import run_seed
 from gostore.faults import WORDS, Faults, Nemesis, Step, UnknownFault, draw
 from gostore.sim import World, simulate
 from gostore.sim.machines.errors import LimitError, SimulationError
-from gostore.testbed import STATES
+from gostore.testbed.store_cluster import STATES
 
 WHERE = r"\[seed 7, virtual time \d+\.\d{6} s\]"
 

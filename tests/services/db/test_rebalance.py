@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from gostore.cluster.member_state import Member, NodeState
 from gostore.cluster.view import RingSpec, View
-from gostore.consensus import Configuration
+from gostore.consensus.configuration import Configuration
 from gostore.core.address import Address
 from gostore.services.db.rebalance import Move, next_move, plan
 

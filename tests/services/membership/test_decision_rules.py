@@ -6,16 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gostore.cluster import (
-    DEFAULT_POLICY,
-    MASTERS_RING,
-    NodeState,
-    RingCache,
-    RingSpec,
-    View,
-    initial_shard_members,
-    shard_key,
-)
+from gostore.cluster import DEFAULT_POLICY, NodeState, RingCache, RingSpec, View, initial_shard_members, shard_key
+from gostore.cluster.member_state import MASTERS_RING
 from gostore.core.address import Address
 from gostore.core.errors import AlreadyExists, BadRequest, Fenced, NotFound
 from gostore.core.policy_slots import PolicySource
