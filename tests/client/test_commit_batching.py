@@ -365,10 +365,10 @@ def test_an_indefinite_first_attempt_is_remembered_when_the_retry_fails() -> Non
                     raise Timeout("nobody knows")
                 return [told[0], NotOwner("lost with the lead", owner=None)]
 
-            def served(function: str, args: list[Any], deadline_s: float) -> Any:
+            def served(function: str, args: list[Any], *others: Any) -> Any:
                 if function == "commit":
                     alone.append(args[0][2])
-                return serve(function, args, deadline_s)
+                return serve(function, args, *others)
 
             shard.replication.propose_all, shard.serve = propose_all, served
             await asyncio.gather(*(store.commit((), [Write("add", "a", "n", number)]) for number in (1, 10)))

@@ -99,6 +99,7 @@ fs get /d/a copy.txt
 fs sync tree gostore:/tree
 fs rm /d/c
 remove n4
+stop n3
 """
 
 UP = "up --nodes 3 --set db.shards=1 --json"

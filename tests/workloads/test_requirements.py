@@ -34,7 +34,7 @@ def is_quick(node: Planted) -> bool:
 
 
 def test_every_requirement_is_documented_and_has_a_planted_node() -> None:
-    options = {"clients": 2, "consistency": "strict-serializable", "key_count": 1}
+    options = {"clients": 2, "consistency_model": "strict-serializable", "key_count": 1}
     declared = {
         (name, requirement)
         for name, kind in WORKLOADS.items()

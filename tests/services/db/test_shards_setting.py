@@ -22,7 +22,7 @@ async def filled(cluster: SimCluster) -> None:
 
 
 @pytest.mark.parametrize("shards", [4, 16])
-def test_a_newcomer_with_another_number_ends_before_it_answers(shards: int) -> None:
+def test_a_newcomer_with_another_number_ends_before_it_answers(shards: int, monkeypatch: pytest.MonkeyPatch) -> None:
     with gs.simulate(3, seed=1, db={"shards": 8}) as cluster:
 
         async def read(key: str) -> str:
@@ -33,6 +33,10 @@ def test_a_newcomer_with_another_number_ends_before_it_answers(shards: int) -> N
 
         async def scenario() -> None:
             await filled(cluster)
+            with pytest.raises(gs.ConfigError, match=r"db\.shards differs"):
+                await cluster.add_node("n4", db={"shards": shards})
+            # Nothing checks the settings of a node that is started by hand.
+            monkeypatch.setattr("gostore.sim.clusters.store_cluster.refuse_overrides", lambda *args, **options: None)
             await cluster._add_node("n4", {"db": {"shards": shards}})
             answers = await asyncio.gather(*map(read, KEYS))  # from the moment at which it takes calls
             assert set(answers) <= {"Unavailable", "Unreachable", "Timeout", "Forgotten"}

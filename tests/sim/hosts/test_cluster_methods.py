@@ -106,7 +106,8 @@ def test_every_public_method_is_tried():
 
 
 def test_hosts_have_every_public_member_of_a_protocol_cluster_without_being_one():
-    public = [name for name in dir(ProtocolCluster) if not name.startswith("_")]
+    of_checks = {"changed_globals", "watch_globals"}  # Checks use these, which analyse a protocol's classes.
+    public = [name for name in dir(ProtocolCluster) if not name.startswith("_") and name not in of_checks]
     with two_hosts() as cluster:
         assert not isinstance(cluster, GraphCluster)
         assert [name for name in public if not hasattr(cluster, name)] == []
