@@ -244,6 +244,42 @@ def test_a_write_at_one_obeys_a_raised_size_limit(monkeypatch: pytest.MonkeyPatc
         assert cluster.db.get_sync("t", "k", consistency="all") == bytes(2000)
 
 
+@pytest.mark.parametrize(
+    ("read_quorum", "level", "stale"), [(1, None, ["n3"]), (2, None, ["n2", "n3"]), (2, "quorum", ["n2", "n3"])]
+)
+def test_a_write_that_a_stale_read_quorum_rejects_never_takes_effect(
+    read_quorum: int, level: str | None, stale: list[str]
+) -> None:
+    settings = {"replication": "quorum", "shards": 1, "read_quorum": read_quorum, "write_quorum": 1}
+    with gs.simulate(3, seed=1, db=settings) as cluster:
+        fill(cluster)
+        cluster.db.set_sync("t", "k", "text", consistency="all", via="n3")
+        cluster.faults.partition_sync(stale)
+        cluster.db.set_sync("t", "k", 5, via="n1")
+        cluster.sleep_sync(0.01)
+        with pytest.raises(gs.WrongType) as caught:
+            cluster.db.add_sync("t", "k", 1, consistency=level, via="n3")
+        assert caught.value.definite
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        assert cluster.db.get_sync("t", "k", consistency="all") == 5
+
+
+def test_a_failed_condition_stays_failed_when_an_earlier_deletion_arrives() -> None:
+    with gs.simulate(
+        3, seed=1, db={"replication": "quorum", "shards": 1, "read_quorum": 1, "write_quorum": 1}
+    ) as cluster:
+        fill(cluster)
+        cluster.faults.isolate_sync("n3")
+        cluster.db.delete_sync("t", "k", via="n1")
+        cluster.sleep_sync(0.01)
+        with pytest.raises(gs.PreconditionFailed):
+            cluster.db.set_sync("t", "k", 1, if_version=0, via="n3")
+        cluster.faults.heal_sync()
+        cluster.wait_settled_sync()
+        assert cluster.db.scan_sync("t", consistency="all") == []
+
+
 @pytest.mark.parametrize("lost", [2, 3])
 def test_a_node_without_a_replica_refuses_for_a_raft_group_that_has_lost_its_majority(lost: int) -> None:
     with store("raft", 7) as cluster:
