@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import pickle
 import sys
 from collections.abc import Iterator
 
@@ -37,6 +38,28 @@ def test_no_method_denies_a_stored_file_during_an_outage(unavailable: GoStoreFil
 def test_a_mapper_does_not_deny_a_stored_key_during_an_outage(unavailable: GoStoreFileSystem) -> None:
     with pytest.raises(GoStoreError):
         assert "a.csv" in unavailable.get_mapper("/data")
+
+
+def test_a_mapper_reports_a_deletion_that_fails_during_an_outage(unavailable: GoStoreFileSystem) -> None:
+    mapper = pickle.loads(pickle.dumps(unavailable.get_mapper("/data")))
+    with pytest.raises(GoStoreError):
+        del mapper["a.csv"]
+    with pytest.raises(GoStoreError):
+        mapper.clear()
+
+
+@pytest.mark.parametrize("root", ["/", "/data"])
+def test_a_mapper_deletes_its_keys_and_ignores_only_what_is_missing(root: str) -> None:
+    with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
+        mapper = cluster.fs.to_fsspec().get_mapper(root)
+        mapper.clear()
+        mapper.update({"a": b"1", "b[1]": b"2", "c/d": b"3"})
+        del mapper["a"]
+        with pytest.raises(KeyError):
+            del mapper["a"]
+        assert sorted(mapper) == ["b[1]", "c/d"]
+        mapper.clear()
+        assert not mapper
 
 
 def test_an_old_fsspec_is_refused_with_the_version_that_is_needed(monkeypatch: pytest.MonkeyPatch) -> None:
