@@ -1,7 +1,7 @@
 """Recognizes a launch that can never become ready, because most of the masters have lost their data directories.
 
 The nodes' reports decide, not a look at the directories: only the surviving logs say which nodes vote, and a launch
-that has failed leaves new directories behind.
+that has failed leaves new directories behind. A single node is the exception, because it has nobody to wait for.
 """
 
 from __future__ import annotations
@@ -10,10 +10,19 @@ import shlex
 from pathlib import Path
 
 from gostore.client.status.wait_conditions import Status, Statuses, successful_statuses
-from gostore.core.errors import Timeout
+from gostore.core.errors import ConfigError, Timeout
 from gostore.launch.cluster_dir import RECORD
 
 _PUT_BACK = "If you still have the directories, put them back in place of the new, empty ones."
+
+
+def refuse_lost_only_node(root: Path, members: list[str]) -> None:
+    """Raise :class:`ConfigError` if an existing cluster's only node has no log, and so would found an empty one."""
+    if len(members) == 1 and not any((root / members[0]).glob("wal/*")):
+        raise ConfigError(
+            f"{root}: the data directory of its only node, {members[0]}, is missing or empty. If you still have the "
+            f"directory, put it back. To start a new cluster, delete {RECORD}, or choose another path"
+        )
 
 
 def refuse_lost_masters(root: Path, statuses: Statuses) -> None:

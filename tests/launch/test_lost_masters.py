@@ -40,6 +40,16 @@ def test_the_error_names_the_lost_nodes_each_time_and_its_command_recovers_the_c
         assert cluster.db.get_sync("table", "key") == "value"
 
 
+def test_a_single_node_without_its_directory_serves_no_empty_store(tmp_path):
+    path = tmp_path / "store"
+    make_cluster(path, 1, ["n1"])
+    with pytest.raises(gs.ConfigError, match="missing or empty"):
+        gs.launch(path=path)
+    shutil.move(tmp_path / "n1", path / "n1")
+    with gs.launch(path=path) as cluster:
+        assert cluster.db.get_sync("table", "key") == "value"
+
+
 @pytest.mark.slow
 def test_the_cluster_starts_once_the_directories_are_back(tmp_path):
     path = tmp_path / "store"
@@ -71,9 +81,7 @@ def test_the_loss_of_the_only_master_is_named_although_most_nodes_remain(tmp_pat
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("nodes", "lost", "masters_max"), [(1, ["n1"], 5), (2, ["n2"], 5), (3, ["n2", "n3"], 1), (5, ["n1", "n2"], 5)]
-)
+@pytest.mark.parametrize(("nodes", "lost", "masters_max"), [(2, ["n2"], 5), (3, ["n2", "n3"], 1), (5, ["n1", "n2"], 5)])
 def test_a_cluster_that_can_elect_a_master_starts(tmp_path, nodes, lost, masters_max):
     make_cluster(tmp_path / "store", nodes, lost, cls={"masters_max": masters_max})
     with gs.launch(path=tmp_path / "store") as cluster:
