@@ -8,13 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from gostore.cluster.member_state import MemberChange, NodeState
+from gostore.cluster.member_state import MemberChange
 from gostore.cluster.view import View
 
 Watcher = Callable[[View, View, Sequence[MemberChange]], None]
 """A callback that takes (old view, new view, member changes). The changes may be empty, as for a new policy."""
-
-MemberWatcher = Callable[[MemberChange, View], None]
 
 
 class Watchers:
@@ -41,16 +39,6 @@ class Watchers:
             self._watchers.pop(key, None)
 
         return unwatch
-
-    def on(self, state: NodeState, callback: MemberWatcher) -> Callable[[], None]:
-        """Call ``callback`` whenever a member enters ``state`` (joining, connecting, online, ...)."""
-
-        def watcher(_old: View, new: View, changes: Sequence[MemberChange]) -> None:
-            for change in changes:
-                if change.state_changed and change.new.state is state:
-                    callback(change, new)
-
-        return self.watch(watcher)
 
     def notify(self, old: View, new: View, changes: Sequence[MemberChange]) -> None:
         for callback in tuple(self._watchers.values()):

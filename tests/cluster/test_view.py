@@ -216,18 +216,17 @@ def test_watchers_are_called_in_order_and_one_that_raises_harms_nobody() -> None
 
     watchers.watch(bad)
     unwatch = watchers.watch(lambda old, new, changes: calls.append((old.epoch, new.epoch, len(changes))))
-    for state in NodeState:
-        watchers.on(state, lambda change, view, state=state: calls.append((change.name, state.value)))  # type: ignore[misc]
+    watchers.watch(lambda old, new, changes: calls.extend((it.name, it.new.state.value) for it in changes))
     old = view_of(member(1), member(2))
     new = old.with_members([member(1, NodeState.OFFLINE), member(2, weight=2.0), member(3, NodeState.JOINING)])
     watchers.notify(old, new, changes_between(old, new))
-    assert calls == [(7, 8, 3), ("node-3", "joining"), ("node-1", "offline")]
+    assert calls == [(7, 8, 3), ("node-1", "offline"), ("node-2", "online"), ("node-3", "joining")]
     assert [str(error) for error in errors] == ["bad watcher"]
     unwatch()
     unwatch()
     watchers.notify(new, new, ())
-    assert len(calls) == 3
-    assert len(watchers) == 8
+    assert len(calls) == 4
+    assert len(watchers) == 2
 
 
 @pytest.mark.parametrize("wire", [[1, 1], [64, 4096], [1, 4096], [64, 1]])
@@ -347,7 +346,7 @@ def test_a_policy_is_loaded_once_and_rules_rings_that_are_not_our_own() -> None:
     assert loaded == [*(source.name for source in sources), "P0"], "of 17 the longest unused was forgotten"
 
 
-def test_a_watcher_may_end_itself_and_hears_of_its_state_only() -> None:
+def test_a_watcher_may_end_itself() -> None:
     watchers = Watchers(lambda error: None)
     heard: list[object] = []
 
@@ -357,7 +356,7 @@ def test_a_watcher_may_end_itself_and_hears_of_its_state_only() -> None:
 
     unwatch = watchers.watch(once)
     watchers.watch(lambda old, new, changes: heard.append((old.epoch, new.epoch)))
-    end = watchers.on(NodeState.ONLINE, lambda change, view: heard.append((change.name, view.epoch)))
+    end = watchers.watch(lambda old, new, changes: heard.extend((it.name, new.epoch) for it in changes))
     old = view_of(member(1, NodeState.OFFLINE), member(2))
     new = view_of(member(1, incarnation=2), member(2), epoch=8)
     assert len(watchers) == 3

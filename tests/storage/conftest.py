@@ -165,7 +165,7 @@ def state_of(wal: Wal) -> State:
         assert [record.index for record in records] == list(range(first, wal.last_index(group) + 1))
         assert all(record.group == group for record in records)
         for record in records[:2] + records[-2:]:
-            assert wal.entry(group, record.index) == record
+            assert next(wal.records(group, record.index)) == record
         assert all(wal.term(group, record.index) == record.term for record in records)
         found[group] = (first, tuple((record.term, record.kind, record.payload) for record in records))
     return found

@@ -32,8 +32,8 @@ def test_entries_are_there_at_once_and_after_a_restart(kit: Any) -> None:
             for synced in (False, True):
                 if synced:
                     await log.sync()
-                assert list(log.records(1)) == [expected[1]] == [log.entry(1, 1)]
-                assert list(log.records(2)) == [expected[2]] == [log.entry(2, 40)]
+                assert list(log.records(1)) == [expected[1]] == [next(log.records(1, 1))]
+                assert list(log.records(2)) == [expected[2]] == [next(log.records(2, 40))]
             assert (log.first_index(2), log.last_index(2), log.term(2, 40)) == (40, 40, 6)
             await log.close()
         async with kit.wal(disk) as log:
@@ -59,7 +59,7 @@ def test_records_from_an_index_on_and_while_the_log_changes(kit: Any) -> None:
             log.append(1, 99, 12, b"new")
             assert [(record.index, record.term) for record in reader] == [(11, 2), (12, 99)]
             await log.sync()
-            assert log.entry(1, 12).payload == b"new"
+            assert next(log.records(1, 12)).payload == b"new"
 
     kit.run(main())
 
@@ -78,7 +78,7 @@ def test_truncations(kit: Any) -> None:
             log.truncate_prefix(2, 50)  # as after a snapshot from elsewhere
             for missing in (3, 8):
                 with pytest.raises(NotFound, match="it has 4 to 7"):
-                    log.entry(1, missing)
+                    log.term(1, missing)
             await log.sync()
         async with kit.wal(disk) as log:
             assert (log.first_index(1), log.last_index(1)) == (4, 7)
@@ -417,10 +417,8 @@ def test_damage_after_the_opening_is_noticed_by_who_reads(kit: Any) -> None:
             size = wal_format.HEAD_SIZE_BYTES + wal_format.RECORD_SIZE_BYTES
             disk.corrupt("wal/0000000001.wal", size + 5)
             with pytest.raises(Corrupt, match=f"wal/0000000001.wal is damaged at offset {wal_format.HEAD_SIZE_BYTES}"):
-                log.entry(1, 1)
-            with pytest.raises(Corrupt):
                 next(log.records(1))
-            assert log.entry(1, 2).index == 2
+            assert next(log.records(1, 2)).index == 2
 
     kit.run(main())
 

@@ -51,10 +51,6 @@ class SimClock:
         """Return the number of seconds by which this clock is ahead of true time."""
         return self.wall_s() - EPOCH_S - self._scheduler.now
 
-    def heal(self) -> None:
-        """Reset the clock to true time and remove its drift."""
-        self._rebase(EPOCH_S + self._scheduler.now, 1.0)
-
     def _rebase(self, wall_s: float, rate: float) -> None:
         self.jumps_s += wall_s - self.wall_s()
         self._base = wall_s

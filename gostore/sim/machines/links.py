@@ -180,14 +180,9 @@ class Links:
         self.special[source, target] = link
         self.is_uniform = False
 
-    def clear(self, source: str | None = None, target: str | None = None) -> None:
-        """Reset the network links from ``source`` to ``target`` to the default parameters. None matches any node."""
-        if source is not None and target is not None:
-            self.special.pop((source, target), None)
-            return
-        for pair in list(self.special):
-            if source in (None, pair[0]) and target in (None, pair[1]):
-                del self.special[pair]
+    def clear(self) -> None:
+        """Reset all network links to the default parameters."""
+        self.special.clear()
 
     def __iter__(self) -> Iterator[tuple[str, str, Link]]:
         """Yield (source, target, link) for each link that differs from the default, in the order of the changes."""

@@ -522,13 +522,13 @@ def test_a_node_that_was_paused_is_expelled_and_comes_back(run: Run) -> None:
     async def scenario(nodes: Nodes) -> None:
         await nodes.launch(4)
         paused, watched = nodes.running["n4"], []
-        paused.cls.watchers.on(NodeState.ONLINE, lambda change, view: watched.append(change.name))
+        paused.cls.watchers.watch(lambda old, new, changes: watched.extend(changes))
         paused.endpoint.pause()
         for name in ("n1", "n2", "n3"):
             await nodes.running[name].wait(lambda view: "n4" not in view.online)
         paused.endpoint.resume()
         await nodes.wait_online(["n1", "n2", "n3", "n4"])
-        assert "n4" in watched
+        assert any(it.name == "n4" and it.state_changed and it.new.state is NodeState.ONLINE for it in watched)
         assert paused.view.members["n4"].incarnation > paused.endpoint.incarnation
         assert len(paused.published("node_ready")) == 1
 

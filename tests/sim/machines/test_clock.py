@@ -24,9 +24,6 @@ def test_jump_drift_offset_heal():
     clock.jump(3602)
     scheduler.now = 22.0
     assert clock.offset_s() == 8
-    clock.heal()
-    scheduler.now = 30.0
-    assert clock.offset_s() == 0
     with pytest.raises(ValueError, match="runs forward"):
         clock.drift(0)
 

@@ -306,8 +306,6 @@ def test_links_change_one_direction_and_clear():
     assert links.get("a", "b") == Link(loss=0.5, delay_s=1.0)
     assert links.get("a", "c") is links.default
     assert [(a, b) for a, b, _ in links] == [("a", "b"), ("b", "a")]
-    links.clear("a")
-    assert [(a, b) for a, b, _ in links] == [("b", "a")]
     links.clear()
     assert list(links) == []
     with pytest.raises(TypeError):
