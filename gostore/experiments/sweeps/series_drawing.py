@@ -34,12 +34,10 @@ class Curve:
     percentile: float | None = None
     trials: int = 0
     """The number of trials behind each value if the values are proportions, otherwise 0."""
-    shift: tuple[int, int] = (0, 1)
-    """The index of this series and the number of series, used to position boxes or bars side by side."""
     open_ends: int = field(default=0)
     """The number of points with too few runs for a confidence interval. It is counted while drawing."""
     slots: dict[float, tuple[float, float]] = field(default_factory=dict)
-    """The x centre and the width of this series at the positions where a layout overrides ``shift``."""
+    """The x centre and the width of this series at the positions that a layout has divided among several."""
     x_errors: dict[float, float] = field(default_factory=dict)
     """If x is measured, the horizontal error bar at each position, in the order in which the line passes them."""
 
@@ -55,11 +53,7 @@ class Curve:
 
     def beside(self, place: float) -> tuple[float, float]:
         """Return the x centre and the width of this series' box or bar at the x position ``place``."""
-        if place in self.slots:
-            return self.slots[place]
-        number, count = self.shift
-        width = BESIDE / count
-        return place + (number - (count - 1) / 2) * width, width
+        return self.slots.get(place, (place, BESIDE))
 
     def level(self, place: float, value: float) -> list[tuple[float, float]]:
         """Return the points of a horizontal line at ``value`` across this series' bar, followed by a gap (NaN)."""

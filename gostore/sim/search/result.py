@@ -53,7 +53,6 @@ class Trial:
     seed: int | str
     schedule: list[Any]
     cluster: Any
-    has_begun: bool = False
     has_ended: bool = False
     may_lack_await: bool = False
     """Whether a run with faults has dropped a coroutine. Only a run without them shows if that is a mistake."""

@@ -9,17 +9,12 @@ support shows the final state.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
-
-from gostore.viz.cluster.view_model import Picture
+from typing import Final
 
 SIZE_MAX: Final = 400_000
 """Maximum total size, in characters, of the SVG of all frames. A large cluster therefore gets fewer frames."""
 SHOWN_S: Final = 2.0
 LAST_SHOWN_S: Final = 4.0
-
-Moment = tuple[Picture, dict[str, Any]]
-"""One frame of the animation: a picture and its token ring."""
 
 
 def animate_frames(drawn: Sequence[str]) -> str:
