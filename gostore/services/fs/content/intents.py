@@ -19,12 +19,14 @@ loses data.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from gostore.cluster.view import View
 from gostore.core.errors import Conflict, GoStoreError, Unavailable
 from gostore.core.keyvalue import KeyValue, PointRead, Read, Write
+from gostore.services.fs.cluster_interfaces import ViewSource
 from gostore.services.fs.header import Chunk, chunks_to_value
 from gostore.services.fs.namespace.sharding import INTENTS, entry_key
 from gostore.services.fs.namespace.transactions import Transactions
@@ -58,10 +60,11 @@ class Intent:
     """The database record (*intent*) of one write in flight, which protects the write's chunks from garbage collection.
 
     It has one db object per :data:`PART_CHUNKS_MAX` chunks. ``doubtful`` is set once a commit has tried to delete it,
-    so a retry must first check that it still exists.
+    so a retry must first check that it still exists. ``view`` is the membership view in which the write began.
     """
 
     directory_id: str
+    view: View
     parts: list[_Part] = field(default_factory=list)
     doubtful: bool = False
 
@@ -72,11 +75,16 @@ class Intent:
 class Intents:
     """Opens, extends, consumes and aborts this node's write intents, and tracks which of them are open.
 
-    An intent is a db record that protects the chunks of an unfinished write from garbage collection.
+    An intent is a db record that protects the chunks of an unfinished write from garbage collection. When a write has
+    committed its header, ``on_commit`` gets the view in which it began.
     """
 
-    def __init__(self, node: str, kv: KeyValue, transactions: Transactions) -> None:
+    def __init__(
+        self, node: str, kv: KeyValue, transactions: Transactions, cls: ViewSource, on_commit: Callable[[View], None]
+    ) -> None:
         self._node = node
+        self._cls = cls
+        self._on_commit = on_commit
         self._kv = kv
         self._transactions = transactions
         self._open: dict[str, None] = {}
@@ -99,7 +107,7 @@ class Intents:
         """
         if self._count >= INTENTS_OPEN_MAX:
             raise Unavailable(f"{self._node} has {INTENTS_OPEN_MAX} writes in progress; try again")
-        intent = Intent(directory_id)
+        intent = Intent(directory_id, self._cls.view)
         self._count += 1
         try:
             await self.extend(intent, chunks)
@@ -152,6 +160,7 @@ class Intents:
     def consumed(self, intent: Intent) -> None:
         """Stop tracking a write's intent (the record of its chunks) after the file's commit has deleted it from db."""
         self._close(intent)
+        self._on_commit(intent.view)
 
     async def may_remain(self, intent: Intent) -> bool:
         """Return whether a consumed intent may still be in db, because a retry on another node has committed first."""
