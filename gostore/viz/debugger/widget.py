@@ -153,11 +153,6 @@ class Debugger(DebuggerWidget):
         self._document = Document(self._diagram.title)
         self._document.add(self._run)
 
-    @property
-    def pasts(self) -> list[list[int]]:
-        """For each row of the static diagram, the rows in its causal past."""
-        return [list(past) for past in self._diagram.pasts]
-
     def space_time(self) -> SpaceTime:
         return self._diagram
 

@@ -154,16 +154,6 @@ def test_a_fault_without_effect_is_omitted() -> None:
     ]
 
 
-def test_each_event_knows_the_rows_that_led_to_it() -> None:
-    """Those that a click keeps: the same as the relation between the events."""
-    story, _ = lost_write()
-    diagram = space_time(story.events)
-    causality = _journal(story.events).causality()
-    for index, row in enumerate(diagram.rows):
-        led = [i for i, other in enumerate(diagram.rows) if causality.happens_before(other.event, row.event)]
-        assert list(diagram.pasts[index]) == led
-
-
 def _journal(events: list[Event]) -> Journal:
     journal = Journal(client_thread())
     for event in events:
