@@ -7,9 +7,9 @@ from unittest.mock import patch
 
 import pytest
 
-from gostore.experiments.files_workload import run_files
 from gostore.services.fs.namespace.tree import Tree
 from tests.support import seeds
+from tests.support.files_workload import run_files
 
 
 @pytest.mark.parametrize("profile", ["power", pytest.param("promised", marks=pytest.mark.slow)])
