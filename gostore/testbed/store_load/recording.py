@@ -196,14 +196,15 @@ class _StoreRecording:
         operation.argument[VERSIONS]["reads"].append([name, found.version])
         return found
 
-    async def get_many(self, arguments: Mapping[str, Any], send: Proceed) -> dict[str, VersionedValue]:
+    async def get_many(self, arguments: Mapping[str, Any], send: Proceed) -> dict[str, list[Any]]:
         """Record one read for each key, because they may see different moments."""
         names = {key: self._name(arguments["container"], key) for key in arguments["keys"]}
         reads = {key: self._invoke("read", name) for key, name in names.items()}
-        found: dict[str, VersionedValue] = await self._request.await_reply(reads.values(), send())
+        found: dict[str, list[Any]] = await self._request.await_reply(reads.values(), send())
         for key, read in reads.items():
-            self._load.history.ok(read, _fingerprint(found[key].value))
-            read.argument[VERSIONS]["reads"].append([names[key], found[key].version])
+            one = VersionedValue.from_wire(found[key])
+            self._load.history.ok(read, _fingerprint(one.value))
+            read.argument[VERSIONS]["reads"].append([names[key], one.version])
         return found
 
     async def commit(self, arguments: Mapping[str, Any], send: Proceed) -> CommitResult:

@@ -162,8 +162,10 @@ class KeyRequests:
             if error is not None:
                 request.error = type(error).__name__
                 request.is_definite = request.verb in ("get", "end") or getattr(error, "definite", False)
+            elif request.operation.name == "kv.get_many":
+                self._judge(request, VersionedValue.from_wire(result[request.place[1]]))
             elif request.verb == "get":
-                self._judge(request, result[request.place[1]] if request.operation.name == "kv.get_many" else result)
+                self._judge(request, result)
             elif request.operation.name == "kv.commit":
                 request.versions = result.versions
             elif request.operation.name in _PLAIN_WRITES:
