@@ -1,6 +1,7 @@
 """No sequence of faults and clicks stops a board, or leaves it behind."""
 
 import asyncio
+import math
 import random
 from contextlib import closing, suppress
 
@@ -15,6 +16,12 @@ STEPS = 30
 NODES_MAX = 5
 PATIENCE_S = 2
 """The virtual time after which the lecturer goes on, although a join or a removal still waits."""
+
+
+@pytest.fixture(autouse=True)
+def always_in_sight(monkeypatch):
+    """No page reports on these boards, so they would pause after a real time that a slow machine can reach."""
+    monkeypatch.setattr("gostore.viz.live.controller.SIGHT_S", math.inf)
 
 
 class Lecture:
