@@ -102,5 +102,7 @@ def test_no_classic_mistake_holds_if_crashes_is_left_out(mistake):
 
 @pytest.mark.slow
 def test_find_bugs_restarts_a_node_of_a_class_that_can_spare_none():
-    found = gs.find_bugs(gs.rules(gs.algorithms.Paxos).mistakes["NeverSaves"].cls, nodes=1, runs=500, jobs=1)
+    forgetful = gs.rules(gs.algorithms.Paxos).mistakes["NeverSaves"].cls
+    spec = gs.problems.specify(forgetful, 1, ask={"n1": [("propose", "a"), ("propose", "b")]})
+    found = gs.find_bugs(spec, runs=500, jobs=1)
     assert (found.outcome, found.spec.crash_budget) == ("violated", 1)
