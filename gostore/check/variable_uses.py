@@ -12,7 +12,7 @@ import types
 import warnings
 from collections.abc import Iterator
 from enum import Enum, auto
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from gostore.check.witnesses import Unmet, none_of
 from gostore.usercode.free_names import codes_in
@@ -200,7 +200,7 @@ class _Syntax:
             case ast.Constant(value):
                 return value
             case ast.Name(name) if name not in self._locals and name not in function.__code__.co_freevars:
-                return function.__globals__.get(name, function.__builtins__.get(name, _UNKNOWN))
+                return function.__globals__.get(name, cast(Any, function).__builtins__.get(name, _UNKNOWN))
             case ast.Attribute(owner, name) if issubclass(type(module := self._value(owner)), types.ModuleType):
                 return object.__getattribute__(module, "__dict__").get(name, _UNKNOWN)
         return _UNKNOWN
