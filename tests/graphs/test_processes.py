@@ -89,7 +89,9 @@ def test_real_processes_delay_the_messages_of_an_edge_with_a_latency():
         assert cluster.ask_sync(0, "ping") >= 0.19
         with pytest.raises(gs.ConfigError, match="'loss'"):
             cluster.add_link_sync(0, 1, loss=0.5)
-        cluster.add_link_sync(0, 1, latency_s=0.2)
+        with pytest.raises(gs.ConfigError, match="contradict"):  # The edge would keep its latency_ms.
+            cluster.add_link_sync(0, 1, latency_s=0.2)
+        cluster.add_link_sync(0, 1, latency_ms=200)
         assert cluster.ask_sync(1, "ping") >= 0.39
 
 

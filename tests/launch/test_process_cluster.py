@@ -516,5 +516,7 @@ def test_a_living_fork_holds_neither_the_launcher_nor_the_directory(little: Litt
         cluster.stop_sync()
         assert cluster._place.process.returncode == 0  # it has ended in order, and was not killed
         assert "n1 ends" in (tmp_path / "n1" / "node.log").read_text()
+        (tmp_path / "n1" / "wal").mkdir()  # The stand-in writes no log, and a lone node without one is refused.
+        (tmp_path / "n1" / "wal" / "segment").touch()
         with little(1, path=tmp_path):
             pass
