@@ -47,9 +47,9 @@ def check_replicas(reading, now, before, claims=None):
 def check_reads(cluster, now, claims, contents, short_s):
     """Read each file and shard through each running node. ``contents`` has what a read of each must return."""
 
-    async def try_read(name, node):
+    async def try_read(name, node, timeout_s):
         try:
-            async with asyncio.timeout(PATIENT_S if (name, node) in claims.can else short_s):
+            async with asyncio.timeout(PATIENT_S if (name, node) in claims.can else timeout_s):
                 if name.startswith("/") and name not in contents:  # one chunk of several
                     path, _, number = name.partition(" chunk ")
                     start = (int(number) - 1) * CHUNK_BYTES
@@ -61,15 +61,22 @@ def check_reads(cluster, now, claims, contents, short_s):
         except (gs.GoStoreError, TimeoutError):
             return False
 
-    async def try_all():
-        return await asyncio.gather(*(try_read(*pair) for pair in pairs))
+    async def succeeding(pairs, timeout_s):
+        results = await asyncio.gather(*(try_read(*pair, timeout_s) for pair in pairs))
+        return {pair for pair, has_read in zip(pairs, results, strict=True) if has_read}
+
+    def find_readers():
+        return {name: {node for other, node in done if other == name} for name in (*contents, *now.rows)}
 
     everywhere = {(name, node) for name in (*now.files, *now.rows, *claims.counted) for node in now.members}
     pairs = sorted(everywhere | claims.can | claims.cannot)
-    done = {pair for pair, has_read in zip(pairs, cluster.run(try_all()), strict=True) if has_read}
+    done = cluster.run(succeeding(pairs, short_s))
     assert not claims.can - done, f"wrong side: promised, but failed: {sorted(claims.can - done)}"
     assert not claims.cannot & done, f"wrong side: denied, but succeeded: {sorted(claims.cannot & done)}"
-    readers = {name: {node for other, node in done if other == name} for name in (*contents, *now.rows)}
+    if not all(is_true(find_readers()) for is_true in claims.tests.values()):
+        # A count promises reads without naming them, so these have not had the time that named ones get.
+        done |= cluster.run(succeeding(sorted(set(pairs) - done - claims.cannot), PATIENT_S))
+    readers = find_readers()
     for words, is_true in claims.tests.items():
         assert is_true(readers), f"wrong side: {words!r}, but the readers are {readers}"
     claims.counts.update({"promised reads": len(claims.can), "denied reads": len(claims.cannot)})
