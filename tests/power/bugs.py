@@ -394,11 +394,13 @@ def snapshot_without_sessions() -> Any:
 @bug("services.db.mvcc", "deleted objects are in the snapshot again (no tombstone)", dense("kill"))
 def deleted_is_back() -> Any:
     def freeze(self: mvcc.Store) -> mvcc.FrozenStore:
-        containers = {name: entries.copy() for name, entries in self._containers.items()}
-        for change in self._changes:
-            if change.container in containers and change.previous is not None:
-                containers[change.container].setdefault(change.key, change.previous)
-        return mvcc.FrozenStore(containers)
+        copy = mvcc.Store()
+        for name in self.containers():
+            copy.load(name, self.rows(name))
+        for _, _, container, key, previous in self._changes:
+            if container in self._containers and previous is not None and not copy.current(container, key):
+                copy.load(container, [mvcc.Row(key, *previous)])
+        return mvcc.FrozenStore(copy._containers)
 
     return patch.object(mvcc.Store, "freeze", freeze)
 

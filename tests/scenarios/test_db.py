@@ -22,6 +22,7 @@ from __future__ import annotations
 from gostore.core.errors import GoStoreError
 from gostore.core.keyvalue import PointRead, RangeRead, prefix_end
 from gostore.core.values import pack, unpack
+from gostore.services.db.mvcc import ABSENT
 from gostore.services.db.state_machine import ShardMachine, pack_command, unpack_command
 
 SIZE = 1 << 20
@@ -38,9 +39,9 @@ class Transaction:
         self.writes: list[list] = []
 
     def get(self, key: str) -> str:
-        stored = self.machine.store.read(CONTAINER, key, self.snapshot)
-        self.reads.append(PointRead(CONTAINER, key, 0 if stored is None else stored.version))
-        return f"{key} is absent" if stored is None else f"{key} = {unpack(stored.packed)}, version {stored.version}"
+        version, packed = self.machine.store.read(CONTAINER, key, self.snapshot) or ABSENT
+        self.reads.append(PointRead(CONTAINER, key, version))
+        return f"{key} is absent" if packed is None else f"{key} = {unpack(packed)}, version {version}"
 
     def list(self, prefix: str) -> str:
         end = prefix_end(prefix)

@@ -37,9 +37,10 @@ class Holdings:
         for shard in range(len(next(iter(self.up.values())).db.replicas)):
             machines = [replica.machine for replica in self.replicas(shard).values()]
             for machine in sorted(machines, key=lambda machine: machine.applied)[-1:]:
-                for container, rows in machine.store._containers.items():
+                for container in machine.store.containers():
                     if container.startswith("fs@"):
-                        entries |= {key: (shard, msgpack.unpackb(row.packed)) for key, row in rows.items()}
+                        rows = machine.store.rows(container)
+                        entries |= {row.key: (shard, msgpack.unpackb(row.packed)) for row in rows}
         files = {}
         folders = [("root", "")]
         for folder, path in folders:

@@ -24,8 +24,8 @@ class ShardLog:
 
     def value(self, key: str) -> Any:
         """The value of a key in the container ``c``; None if there is none."""
-        stored = self.machine.store.current("c", key)
-        return None if stored is None else unpack(stored.packed)
+        packed = self.machine.store.packed("c", key)
+        return None if packed is None else unpack(packed)
 
     def restore(self) -> None:
         """Continue with a machine that was restored from a snapshot."""

@@ -91,7 +91,7 @@ class Pins:
         rows = {container: store.columns(container) for container in store.containers()}
         if ATTACHED in rows:  # A backup has no versions, by which it could tell which attachments are in force.
             live = [row for row in store.rows(ATTACHED) if is_attached(store, row.key)]
-            rows[ATTACHED] = [row.key for row in live], [StoredValue(row.version, row.packed) for row in live]
+            rows[ATTACHED] = [row.key for row in live], [(row.version, row.packed) for row in live]
         self._cuts.setdefault(cut, {})[shard] = _Pin(store, store.newest, rows)
         self._touch(cut)
 
@@ -111,11 +111,11 @@ class Pins:
         page: list[list[Any]] = []
         size = 0
         upto = place + PAGE_ROWS_MAX
-        for key, stored in zip(keys[place:upto], values[place:upto], strict=True):
-            size += len(key) + len(stored.packed)
+        for key, (_, packed) in zip(keys[place:upto], values[place:upto], strict=True):
+            size += len(key) + len(packed)
             if page and size > PAGE_SIZE_BYTES_MAX:
                 break
-            page.append([key, stored.packed])
+            page.append([key, packed])
         after = place + len(page)
         return [page, after if after < len(keys) else None]
 

@@ -165,8 +165,8 @@ class LeaseKeeper:
             self._timers[lease] = _Timer(_now_s() + left_s, task)
 
     def _record(self, lease: str) -> dict[str, Any] | None:
-        stored = self._store.current(LEASES, lease)
-        return None if stored is None else dict(unpack(stored.packed))
+        packed = self._store.packed(LEASES, lease)
+        return None if packed is None else dict(unpack(packed))
 
     def _leads(self) -> bool:
         """Return whether this node leads in the term for which the timers were set."""

@@ -178,10 +178,10 @@ def adds_no_data(store: Store, write: Any, files: Sequence[str]) -> bool:
         case ["set", str(container), str(key), [], bytes(packed)]:
             if container == ADMITTED:
                 return True  # A shard may need this record before it accepts a deletion. Each container has one.
-            if (stored := store.current(container, key)) is None:
+            if (stored := store.packed(container, key)) is None:
                 return False
             if container == SYSTEM:
-                return len(packed) <= len(stored.packed)  # A drop first marks the container's record.
+                return len(packed) <= len(stored)  # A drop first marks the container's record.
             # Pruning a file rewrites its metadata: shorter, or unchanged if there is no version to delete.
-            return len(packed) < len(stored.packed) or (packed == stored.packed and display_name(container) in files)
+            return len(packed) < len(stored) or (packed == stored and display_name(container) in files)
     return False

@@ -24,9 +24,9 @@ import heapq
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Final, NamedTuple
 
-from sortedcontainers import SortedDict
+from sortedcontainers import SortedList
 
 from gostore.core.errors import Compacted, Conflict
 
@@ -36,32 +36,27 @@ HISTORY_CHANGES_MAX = 4096
 HISTORY_SIZE_BYTES_MAX = 8 * 1024 * 1024
 """The maximum total size of the overwritten values kept per shard."""
 
+UNSORTED_KEYS_MAX = 4096
+"""The most new keys that a container sorts at once. More would be cheaper per key, but would block a node longer."""
+
 RECORD_OVERHEAD_BYTES = 200
 """A low estimate of the memory that an object or an undo record takes in CPython, beyond its key and value."""
 
+# Every write leaves one of each of these records on every replica. They are plain tuples, because Python's garbage
+# collector stops scanning those, but scans named tuples for as long as they exist.
 
-_new_record: Any = tuple.__new__
-"""Creates a named tuple in half the time of its constructor. Every write needs two, on every replica."""
+StoredValue = tuple[int, bytes]
+"""An object's (version, serialized value). The version is the log index of its last change."""
 
+ABSENT: Final = (0, None)
+"""The version and the value of an object that does not exist."""
 
-class StoredValue(NamedTuple):
-    """The serialized value of an object, with its version: the log index of its last change."""
+Change = tuple[int, int, str, str, StoredValue | None]
+"""An undo record: (index, prepared, container, key, previous).
 
-    version: int
-    packed: bytes
-
-
-class Change(NamedTuple):
-    """An undo record: the log entry ``index`` overwrote the value ``previous`` (None if the object was absent).
-
-    ``prepared`` is the index at which the writing transaction locked the object, or ``index`` if it took no lock.
-    """
-
-    index: int  # type: ignore[assignment]  # tuple.index is not missed here
-    prepared: int
-    container: str
-    key: str
-    previous: StoredValue | None
+The log entry ``index`` overwrote the value ``previous``, which is None if the object was absent. ``prepared`` is the
+index at which the writing transaction locked the object, or ``index`` if it took no lock.
+"""
 
 
 class WrittenValue(NamedTuple):
@@ -89,12 +84,26 @@ class Row(NamedTuple):
     packed: bytes
 
 
+class _Objects(dict[str, StoredValue]):
+    """The objects of one container. New keys are sorted together when their order is needed, which costs less."""
+
+    def __init__(self) -> None:
+        self._sorted = SortedList()
+        self.unsorted: list[str] = []
+
+    def sorted_keys(self) -> SortedList:
+        if self.unsorted:
+            self._sorted.update(self.unsorted)
+            self.unsorted.clear()
+        return self._sorted
+
+
 class FrozenStore:
     """A store's objects at one moment, by copy-on-write: the store calls :meth:`save` before each change."""
 
-    def __init__(self, containers: dict[str, SortedDict]) -> None:
+    def __init__(self, containers: dict[str, _Objects]) -> None:
         self._containers = dict(containers)
-        self.keys = {name: list(containers[name]) for name in sorted(containers)}
+        self.keys = {name: list(containers[name].sorted_keys()) for name in sorted(containers)}
         self._saved: dict[tuple[str, str], StoredValue] = {}
 
     def rows(self, container: str) -> Iterator[Row]:
@@ -103,7 +112,7 @@ class FrozenStore:
 
     def save(self, container: str, key: str) -> None:
         """Keep an object's value before its first change. The entries of a dropped container never change."""
-        if stored := self._containers.get(container, {}).get(key):
+        if (entries := self._containers.get(container)) and (stored := entries.get(key)):
             self._saved.setdefault((container, key), stored)
 
 
@@ -111,9 +120,9 @@ class Store:
     """The in-memory, multi-version objects of one shard. It is deterministic and performs no I/O."""
 
     def __init__(self) -> None:
-        self._containers: dict[str, SortedDict] = {}  # container -> key -> StoredValue; no container is empty
+        self._containers: dict[str, _Objects] = {}  # No container is empty.
         self._changes: deque[Change] = deque()  # the history, oldest first
-        self._changes_size = 0  # the sum of _change_size over the history
+        self._changes_size = 0  # the bytes of its keys and overwritten values
         self._frozen: list[weakref.ref[FrozenStore]] = []  # weak, because a snapshot may be abandoned at any time
         self.history_floor = 0
         """The index after which every change is in the history, and so the oldest snapshot that can be read."""
@@ -141,8 +150,13 @@ class Store:
 
     def version(self, container: str, key: str) -> int:
         """Return the current version of an object, or 0 if it does not exist."""
-        stored = self.current(container, key)
-        return 0 if stored is None else stored.version
+        version, _ = self.current(container, key) or ABSENT
+        return version
+
+    def packed(self, container: str, key: str) -> bytes | None:
+        """Return the current serialized value of an object, or None if it does not exist."""
+        _, packed = self.current(container, key) or ABSENT
+        return packed
 
     def containers(self) -> list[str]:
         return sorted(self._containers)
@@ -151,8 +165,7 @@ class Store:
         """Return all current objects of a container (key-value collection), as a shallow copy that later changes do not
         affect.
         """
-        entries = self._containers.get(container, {})
-        return [Row(key, stored.version, stored.packed) for key, stored in entries.items()]
+        return list(self.scan(container, "", None))
 
     def freeze(self) -> FrozenStore:
         """Return all current objects, unaffected by later changes. This copies only the lists of keys."""
@@ -165,8 +178,8 @@ class Store:
 
         This is ten times as fast as :meth:`rows`.
         """
-        entries = self._containers.get(container, {})
-        keys = list(entries)
+        entries = self._containers.get(container) or _Objects()
+        keys = list(entries.sorted_keys())
         return keys, list(map(entries.__getitem__, keys))
 
     def load(self, container: str, rows: list[Row]) -> None:
@@ -174,8 +187,9 @@ class Store:
 
         The keys must be new to the container, or the counters would be wrong.
         """
-        entries = self._containers.setdefault(container, SortedDict())
-        entries.update({row.key: StoredValue(row.version, row.packed) for row in rows})
+        entries = self._containers.setdefault(container, _Objects())
+        entries.update({key: (version, packed) for key, version, packed in rows})
+        entries.sorted_keys().update(row.key for row in rows)
         self.objects += len(rows)
         self.size_bytes += sum(_size(row.key, row.packed) for row in rows)
 
@@ -200,32 +214,39 @@ class Store:
                 if packed is None:
                     continue
                 if entries is None:
-                    entries = self._containers[container] = SortedDict()
-                entries[key] = _new_record(StoredValue, (index, packed))
+                    entries = self._containers[container] = _Objects()
+                entries[key] = (index, packed)
+                entries.unsorted.append(key)
+                if len(entries.unsorted) == UNSORTED_KEYS_MAX:
+                    entries.sorted_keys()
                 self.objects += 1
                 self.size_bytes += len(key) + len(packed)
-                self._changes_size += len(key)  # the same as _change_size, without a call on this hot path
+                self._changes_size += len(key)
             else:
                 for snapshot in frozen:
                     snapshot.save(container, key)
-                self._replace(container, key, previous, packed, index)
-                self._changes_size += len(key) + len(previous.packed)
+                _, overwritten = previous
+                self._replace(container, key, overwritten, packed, index)
+                self._changes_size += len(key) + len(overwritten)
             self.newest = index
-            self._changes.append(_new_record(Change, (index, prepared, container, key, previous)))
-        self._evict(self.newest)
+            self._changes.append((index, prepared, container, key, previous))
+        while len(self._changes) > HISTORY_CHANGES_MAX or self._changes_size > HISTORY_SIZE_BYTES_MAX:
+            if not self._discard_oldest(self.newest - 1):
+                break  # Keep the newest entry whole: watches read it when it is applied.
 
-    def _replace(self, container: str, key: str, previous: StoredValue, packed: bytes | None, index: int) -> None:
+    def _replace(self, container: str, key: str, previous: bytes, packed: bytes | None, index: int) -> None:
         """Overwrite or delete an object that exists."""
         entries = self._containers[container]
         if packed is None:
             del entries[key]
+            entries.sorted_keys().remove(key)
             self.objects -= 1
-            self.size_bytes -= _size(key, previous.packed)
+            self.size_bytes -= _size(key, previous)
             if not entries:
                 del self._containers[container]
-        else:  # SortedDict is a dict, and its sorting can be bypassed since the keys are unchanged.
-            dict.__setitem__(entries, key, _new_record(StoredValue, (index, packed)))
-            self.size_bytes += len(packed) - len(previous.packed)
+        else:
+            entries[key] = (index, packed)
+            self.size_bytes += len(packed) - len(previous)
 
     def drop(self, container: str, index: int) -> None:
         """Remove a whole container (key-value collection).
@@ -233,9 +254,9 @@ class Store:
         The history does not record the removed objects, so the caller must refuse all later reads of this container.
         Snapshots and watches of other containers are not affected.
         """
-        for key, stored in self._containers.pop(container, {}).items():
+        for key, (_, packed) in self._containers.pop(container, _Objects()).items():
             self.objects -= 1
-            self.size_bytes -= _size(key, stored.packed)
+            self.size_bytes -= _size(key, packed)
         self.newest = index
 
     def forget_history(self, floor: int) -> None:
@@ -246,22 +267,21 @@ class Store:
 
     def trim_history(self, through: int, keep_bytes: int) -> None:
         """Discard the oldest changes, up to the index ``through``, until the history takes at most ``keep_bytes``."""
-        changes = self._changes
-        while changes and changes[0].index <= through and self.history_bytes > keep_bytes:
-            oldest = changes.popleft()
-            self._changes_size -= _change_size(oldest)
-            self.history_floor = oldest.index  # The state before this index can no longer be rebuilt.
+        while self.history_bytes > keep_bytes and self._discard_oldest(through):
+            pass
 
-    def _evict(self, newest: int) -> None:
-        """Discard the oldest changes while the history exceeds its bounds."""
-        changes = self._changes
-        while len(changes) > HISTORY_CHANGES_MAX or self._changes_size > HISTORY_SIZE_BYTES_MAX:
-            index, _, _, key, previous = changes[0]
-            if index == newest:
-                break  # Keep the newest entry whole: watches read it when it is applied.
-            changes.popleft()
-            self._changes_size -= len(key) if previous is None else len(key) + len(previous.packed)
-            self.history_floor = index  # The state before this index can no longer be rebuilt.
+    def _discard_oldest(self, through: int) -> bool:
+        """Discard the oldest change, unless it is later than the index ``through``. Return whether one is gone."""
+        if not self._changes:
+            return False
+        index, _, _, key, previous = self._changes[0]
+        if index > through:
+            return False
+        self._changes.popleft()
+        _, overwritten = previous or (0, b"")
+        self._changes_size -= len(key) + len(overwritten)
+        self.history_floor = index  # The state before this index can no longer be rebuilt.
+        return True
 
     def read(self, container: str, key: str, at: int | None = None) -> StoredValue | None:
         """Return an object's current value, or its value as of the log index ``at``.
@@ -273,13 +293,15 @@ class Store:
         if at is None:
             return stored
         self._check_snapshot(at)
-        if stored is not None and stored.version <= at:  # unchanged since the snapshot
+        version, _ = stored or ABSENT
+        if 0 < version <= at:  # unchanged since the snapshot
             return stored
         first_later_change: Change | None = None
         for change in reversed(self._changes):  # Only changes since the snapshot are visited: few, unless it is old.
-            if change.index <= at:
+            index, _, changed_container, changed_key, _ = change
+            if index <= at:
                 break
-            if change.key == key and change.container == container:
+            if changed_key == key and changed_container == container:
                 first_later_change = change  # Going backwards, the last match is the earliest change.
         if first_later_change is None:
             return stored
@@ -292,8 +314,8 @@ class Store:
         An ``end`` of None is unbounded. Raises the same errors as :meth:`read`. The store must not be changed while the
         iterator is in use.
         """
-        entries = self._containers.get(container) or SortedDict()
-        keys: Iterator[str] = entries.irange(start, end, inclusive=(True, False))
+        entries = self._containers.get(container) or _Objects()
+        keys: Iterator[str] = entries.sorted_keys().irange(start, end, inclusive=(True, False))
         if at is None:
             for key in keys:
                 yield Row(key, *entries[key])
@@ -306,7 +328,7 @@ class Store:
             if key == previous_key:  # A key that exists now and has changed is in both.
                 continue
             previous_key = key
-            stored = _replaced(changed[key], at) if key in changed else self._present(container, key)
+            stored = _replaced(changed[key], at) if key in changed else entries[key]
             if stored is not None:  # None: the object was created after the snapshot.
                 yield Row(key, *stored)
 
@@ -314,16 +336,12 @@ class Store:
         """Return the first change after the index ``at`` for each key in [start, end) that has one."""
         first_changes: dict[str, Change] = {}
         for change in reversed(self._changes):
-            if change.index <= at:
+            index, _, changed_container, key, _ = change
+            if index <= at:
                 break
-            if change.container == container and start <= change.key and (end is None or change.key < end):
-                first_changes[change.key] = change  # Going backwards, an earlier change replaces a later one.
+            if changed_container == container and start <= key and (end is None or key < end):
+                first_changes[key] = change  # Going backwards, an earlier change replaces a later one.
         return first_changes
-
-    def _present(self, container: str, key: str) -> StoredValue:
-        """Return the current value of an object that is known to exist."""
-        stored: StoredValue = self._containers[container][key]
-        return stored
 
     def written(self, container: str, start: str, end: str | None, after: int) -> list[WrittenValue]:
         """Return the changes to the objects with ``start <= key < end`` after the index ``after``, in log order."""
@@ -347,15 +365,15 @@ class Store:
         changes: list[WrittenObject] = []
         # Going backwards: a change wrote the value that the object's next change overwrote, or else the current one.
         overwritten_next: dict[tuple[str, str], StoredValue | None] = {}
-        for change in reversed(self._changes):
-            if change.index <= after:
+        for index, _, container, key, previous in reversed(self._changes):
+            if index <= after:
                 break
-            if is_wanted(change.container, change.key):
-                place = (change.container, change.key)
+            if is_wanted(container, key):
+                place = (container, key)
                 written = overwritten_next[place] if place in overwritten_next else self.current(*place)
-                packed = None if written is None else written.packed
-                changes.append(WrittenObject(change.index, change.container, change.key, packed))
-                overwritten_next[place] = change.previous
+                _, packed = written or ABSENT
+                changes.append(WrittenObject(index, container, key, packed))
+                overwritten_next[place] = previous
         changes.reverse()
         return changes
 
@@ -365,8 +383,8 @@ class Store:
         if entries is None:
             return 0, 0
         # A write raises the highest version, and deletions without a write lower the number.
-        keys = entries.irange(start, end, inclusive=(True, False))
-        versions = [entries[key].version for key in keys]
+        keys = entries.sorted_keys().irange(start, end, inclusive=(True, False))
+        versions = [version for version, _ in map(entries.__getitem__, keys)]
         return len(versions), max(versions, default=0)
 
     def count(self, container: str, start: str, end: str | None) -> int:
@@ -374,8 +392,9 @@ class Store:
         entries = self._containers.get(container)
         if entries is None:
             return 0
-        keys_below_end: int = len(entries) if end is None else entries.bisect_left(end)
-        keys_below_start: int = entries.bisect_left(start)
+        keys = entries.sorted_keys()
+        keys_below_end: int = len(keys) if end is None else keys.bisect_left(end)
+        keys_below_start: int = keys.bisect_left(start)
         return max(0, keys_below_end - keys_below_start)  # 0 if the end is below the start
 
     def _check_snapshot(self, at: int) -> None:
@@ -391,19 +410,15 @@ def _size(key: str, packed: bytes) -> int:
     return len(key) + len(packed)
 
 
-def _change_size(change: Change) -> int:
-    """Return the bytes that an undo record counts toward the history's size: its key and the overwritten value."""
-    return len(change.key) + (0 if change.previous is None else len(change.previous.packed))
-
-
 def _replaced(change: Change, at: int) -> StoredValue | None:
     """Return the object's value at the snapshot ``at``, given its first change after that index.
 
     Raises ``Conflict`` if a cross-shard transaction had already prepared the change, because the change may then have
     been visible in another shard when the snapshot was taken.
     """
-    if change.prepared <= at:
+    _, prepared, _, key, previous = change
+    if prepared <= at:
         raise Conflict(
-            f"{change.key!r} was being changed by a transaction across shards at index {at}: run the transaction again"
+            f"{key!r} was being changed by a transaction across shards at index {at}: run the transaction again"
         )
-    return change.previous
+    return previous

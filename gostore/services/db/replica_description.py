@@ -76,8 +76,9 @@ def describe_replica(shard: Shard, places: Places) -> ReplicaReport | None:
 def _read_value(store: Store, container: str, key: str) -> tuple[ReportedValue, Mapping[str, str]]:
     for name in store.containers():
         if name.partition("@")[0] == container and (stored := store.current(name, key)):
-            text, fields = describe_value(stored.packed)
-            return ReportedValue(text, stored.version, xxh32_intdigest(stored.packed)), fields
+            version, packed = stored
+            text, fields = describe_value(packed)
+            return ReportedValue(text, version, xxh32_intdigest(packed)), fields
     return ReportedValue("absent", 0, 0), {}
 
 

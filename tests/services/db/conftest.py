@@ -22,6 +22,7 @@ from gostore.core.keyvalue import (
     prefix_end,
 )
 from gostore.core.values import pack, unpack
+from gostore.services.db.mvcc import ABSENT
 from gostore.services.db.state_machine import ShardMachine, pack_command, unpack_command
 from gostore.services.db.values import read_packed
 
@@ -89,11 +90,9 @@ class MachineStore:
             await Step()
         self.steps += 1
         at = (snapshot or {}).get(shard)
-        stored = machine.store.read(container, key, at)
-        value, found = read_packed(None if stored is None else stored.packed, path)
-        return VersionedValue(
-            value, 0 if stored is None else stored.version, found, shard, machine.applied if at is None else at
-        )
+        version, packed = machine.store.read(container, key, at) or ABSENT
+        value, found = read_packed(packed, path)
+        return VersionedValue(value, version, found, shard, machine.applied if at is None else at)
 
     async def scan(
         self,

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import gc
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -334,3 +336,32 @@ def test_a_frozen_store_keeps_its_rows_through_all_later_changes(operations) -> 
     ]
     snapshots.clear()
     assert not store._frozen
+
+
+@given(writes, st.integers(1, 4), st.sampled_from(["rows", "columns", "freeze", "count", "fingerprint"]))
+def test_each_reader_finds_the_newest_keys_in_order_and_few_wait_to_be_sorted(steps, unsorted_max, reader):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(mvcc, "UNSORTED_KEYS_MAX", unsorted_max)
+        store, states = build(steps)
+    assert all(len(entries.unsorted) < unsorted_max for entries in store._containers.values())
+    keys = sorted(key for container, key in states[-1] if container == "one")
+    match reader:
+        case "rows":
+            assert [row.key for row in store.rows("one")] == keys
+        case "columns":
+            assert store.columns("one") == (keys, [states[-1]["one", key] for key in keys])
+        case "freeze":
+            assert store.freeze().keys.get("one", []) == keys
+        case "count":
+            assert store.count("one", "a", "b") == sum("a" <= key < "b" for key in keys)
+        case "fingerprint":
+            assert store.fingerprint("one", "", None)[0] == len(keys)
+
+
+def test_the_garbage_collector_does_not_scan_stored_values_or_the_history():
+    store = Store()
+    for index in (1, 2):
+        store.write("one", "a", b"value", index)
+    gc.collect()
+    gc.collect()  # A tuple is released only after those that it holds.
+    assert not any(map(gc.is_tracked, [store.current("one", "a"), *store._changes]))
