@@ -74,6 +74,7 @@ REASONS = {
         "everybody tells everybody": COSTS,
         "sends once and forgets": WAITS,
         "all texts in every message": COSTS,
+        "answers every digest with all texts": COSTS,
         "all by way of one node": WAITS,
         "answers when everybody knows": WAITS,
         "every text travels alone": COSTS,
