@@ -349,7 +349,10 @@ def _variables_of(
 
 
 def _called_by(root: Any) -> object:
-    """Return the bound method ``__call__`` for a callable object of the user's, and anything else as it is."""
+    """Return the code that a call of ``root`` runs.
+
+    For a callable instance of a user's class, that is its bound method ``__call__``. Any other value is returned as is.
+    """
     is_callable_object = callable(root) and not _is_a(root, _CODE) and _is_users_class(type(root))
     return types.MethodType(type(root).__call__, root) if is_callable_object else root
 
@@ -464,7 +467,9 @@ def _container_of(value: object) -> Any:
 def _members_of(value: Any, of_dict: Callable[[Any], Iterable[object]]) -> Iterable[object]:
     """Return the members of a built-in container, and none for another value. ``of_dict`` lists a dictionary's."""
     container = _container_of(value)
-    return () if container is None else of_dict(value) if container is dict else container.__iter__(value)
+    if container is None:
+        return ()
+    return of_dict(value) if container is dict else container.__iter__(value)
 
 
 def _attributes_of(value: object) -> Iterator[tuple[object, object]]:

@@ -38,8 +38,10 @@ def roles_or_classes_in(given: Any) -> list[Role | type]:
 
 def classes_in(given: Any) -> list[type]:
     """Return the classes in such an argument."""
-    found = roles_or_classes_in(given)
-    return [cls for one in found for cls in (classes_in(one.protocol) if isinstance(one, Role) else [one])]
+    classes: list[type] = []
+    for one in roles_or_classes_in(given):
+        classes += classes_in(one.protocol) if isinstance(one, Role) else [one]
+    return classes
 
 
 def _replaced(given: Any, replacements: Mapping[type, type]) -> Any:
