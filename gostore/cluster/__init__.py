@@ -4,7 +4,7 @@ It performs no I/O.
 """
 
 from gostore.cluster.member_state import GLOBAL_RING, LIVE, Member, MemberChange, NodeState, node_of, replica_of
-from gostore.cluster.ring import TOKENS, Arc, HashRing, Move, Placement, arcs_of, check_placement, diff
+from gostore.cluster.ring import TOKENS, Arc, HashRing, Placement, arcs_of, check_placement
 from gostore.cluster.spread_ring import SpreadRing
 from gostore.cluster.view import DEFAULT_POLICY, RingCache, RingSpec, View, changes_between, initial_shard_members
 from gostore.cluster.watchers import Watchers
@@ -19,7 +19,6 @@ __all__ = [
     "HashRing",
     "Member",
     "MemberChange",
-    "Move",
     "NodeState",
     "Placement",
     "RingCache",
@@ -30,7 +29,6 @@ __all__ = [
     "arcs_of",
     "changes_between",
     "check_placement",
-    "diff",
     "initial_shard_members",
     "node_of",
     "replica_of",

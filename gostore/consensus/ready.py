@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, Protocol
 
 from gostore.consensus.configuration import NOBODY, Configuration
-from gostore.consensus.messages import CONFIGURATION, ORIGIN, Chunk, LogEntry, Message, Point
+from gostore.consensus.messages import ORIGIN, Chunk, LogEntry, Message, Point
 from gostore.core.fast_dataclass import record
 
 FOLLOWER: Final = "follower"
@@ -100,27 +100,6 @@ class RestoredState:
     last: int = 0
     runs: Sequence[tuple[int, int]] = ()
     configurations: Sequence[tuple[int, Configuration]] = ()
-
-    @classmethod
-    def of(
-        cls, hard_state: HardState, start: Point, configuration: Configuration, entries: Iterable[LogEntry]
-    ) -> RestoredState:
-        """Build the state from which a Raft replica starts, from a list of its log entries.
-
-        Raises ``ValueError`` unless the entries follow ``start`` without gaps and their terms never decrease.
-        """
-        last = start
-        runs = []
-        configurations = []
-        for entry in entries:
-            if entry.index != last.index + 1 or entry.term < last.term:
-                raise ValueError(f"entry {entry.index} of term {entry.term} cannot follow {last}")
-            if entry.term != last.term:
-                runs.append((entry.index, entry.term))
-            if entry.kind == CONFIGURATION:
-                configurations.append((entry.index, Configuration.unpack(entry.payload)))
-            last = Point(entry.index, entry.term)
-        return cls(hard_state, start, configuration, last.index, runs, configurations)
 
 
 @record

@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from xxhash import xxh3_64_intdigest
 
@@ -18,15 +18,14 @@ from gostore.cluster.ring import (
     Arc,
     CheckedPlacement,
     HashRing,
-    Move,
     arcs_of,
     check_placement,
-    diff,
     token_of,
 )
 from gostore.core.errors import PolicyError
 from gostore.core.policy_slots import SLOTS, PolicySource
 from gostore.usercode.runtime.loader import load_policy
+from tests.support.ring_moves import diff
 
 names = st.lists(st.text("abcdef-0123456789", min_size=1, max_size=8), unique=True, max_size=12)
 replicas = st.integers(1, 5)
@@ -130,13 +129,6 @@ def test_nothing_moves_between_equal_rings(names: list[str], replicas: int, toke
     ring = HashRing(dict.fromkeys(names, 1.0), replicas, tokens)
     assert diff(ring, ring) == []
     assert diff(ring, HashRing(dict.fromkeys(reversed(names), 1.0), replicas, tokens)) == []
-
-
-def test_diff_from_the_empty_ring_is_everything() -> None:
-    one = HashRing(nodes_of(1), 3, 8)
-    empty = HashRing({}, 3, 8)
-    assert diff(empty, one) == [Move(0, TOKENS, (), ("node-1",))]
-    assert diff(one, empty) == [Move(0, TOKENS, ("node-1",), ())]
 
 
 @given(st.integers(1, 12), replicas, st.integers(1, 64))
@@ -289,16 +281,6 @@ def test_a_policy_that_fails_at_work_is_one_clear_error() -> None:
         CheckedPlacement(type("Bad", (), {"owners": lambda self, key: ()}), policy, nodes_of(3), 2, 8)
 
 
-@settings(max_examples=30)
-@given(names, names)
-def test_two_moves_compose(before: list[str], after: list[str]) -> None:
-    """What moves there and back again is the same ranges with the sides exchanged."""
-    old, new = (HashRing(dict.fromkeys(names, 1.0), 2, 4) for names in (before, after))
-    there = [(m.start, m.end, m.old_owners, m.new_owners) for m in diff(old, new)]
-    back = [(m.start, m.end, m.new_owners, m.old_owners) for m in diff(new, old)]
-    assert there == back
-
-
 @given(st.dictionaries(st.sampled_from("abcdef"), st.floats(0.01, 64.0), max_size=4), tokens)
 def test_tokens_are_hashes_of_names_and_numbers(nodes: dict[str, float], tokens: int) -> None:
     """The papers' definition, and what nodes of all releases must agree on."""
@@ -328,7 +310,6 @@ def test_the_circle_has_two_to_the_64_tokens() -> None:
     (low, first), (high, second) = ring.tokens
     assert ring.arcs() == [Arc(0, low + 1, (first,)), Arc(low + 1, high + 1, (second,)), Arc(high + 1, 2**64, (first,))]
     assert [arc.share for arc in ring.arcs()] == [(low + 1) / 2**64, (high - low) / 2**64, (2**64 - high - 1) / 2**64]
-    assert Move(2**62, 2**63, (), ("a",)).share == 0.25
 
 
 def test_equal_lists_are_one_object() -> None:
@@ -338,13 +319,12 @@ def test_equal_lists_are_one_object() -> None:
     assert len({id(owners) for owners in ring._owners}) == len(set(ring._owners)) == 6
 
 
-def test_arcs_and_moves_are_values() -> None:
-    for value in (Arc(0, 1, ("a",)), Move(0, 1, (), ("a",))):
-        with pytest.raises(FrozenInstanceError):
-            value.start = 1  # type: ignore[misc]
-        assert hash(value) == hash(replace(value))
+def test_arcs_are_values() -> None:
+    arc = Arc(0, 1, ("a",))
+    with pytest.raises(FrozenInstanceError):
+        arc.start = 1  # type: ignore[misc]
+    assert hash(arc) == hash(replace(arc))
     assert sorted([Arc(2, 3, ()), Arc(0, 2, ())])[0].start == 0
-    assert sorted([Move(2, 3, (), ()), Move(0, 2, (), ())])[0].start == 0
 
 
 @pytest.mark.parametrize("count", [1, 4])
@@ -361,23 +341,6 @@ def test_the_picture_of_a_placement_shows_every_sample_halfway_to_the_next(count
         assert arcs[place].owners == placement.owners(key)
     assert place == len(arcs) - 1
     assert set(arc.end for arc in arcs) <= set(borders)
-
-
-def test_neighbours_with_equal_moves_are_one() -> None:
-    """Two placements that agree on a half: the other half is one move, however many arcs it has."""
-
-    class Halves(Rendezvous):
-        def __init__(self, *owners: str) -> None:
-            self.halves = owners
-
-        def owners(self, key: bytes) -> tuple[str, ...]:
-            return (self.halves[token_of(key) >= TOKENS // 2],)
-
-    (move,) = diff(Halves("a", "b"), Halves("a", "c"))
-    assert (move.end, move.old_owners, move.new_owners) == (TOKENS, ("b",), ("c",))
-    assert move.start == pytest.approx(TOKENS / 2, rel=0.01)
-    first, second = diff(Halves("a", "b"), Halves("c", "d"))
-    assert (first.start, first.end, second.end) == (0, second.start, TOKENS)
 
 
 class Honest:

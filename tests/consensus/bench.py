@@ -20,7 +20,8 @@ from gostore.consensus.messages import (
     VoteReply,
 )
 from gostore.consensus.raft import Raft
-from gostore.consensus.ready import LEADER, HardState, ReadState, RestoredState, Snapshot
+from gostore.consensus.ready import LEADER, HardState, ReadState, Snapshot
+from tests.support.raft_logs import restored_state
 
 TUNABLES = RaftTunables(election_timeout_s=1.0, heartbeat_s=0.25, retry_s=0.4, quiet_after_s=100.0)
 THREE = Configuration(("n1", "n2", "n3"))
@@ -44,7 +45,7 @@ class Bench:
         self.state = [b"state"]
         self.full = False
         self.later: list[tuple[str, Message]] = []
-        restored = RestoredState.of(HardState(term, vote, commit), start, configuration, list(self.log))
+        restored = restored_state(HardState(term, vote, commit), start, configuration, list(self.log))
         self.raft = Raft("n1", restored, self, replace(TUNABLES, **tunables), random.Random(0), now_s)
 
     def entries(self, first: int, last: int) -> Iterable[LogEntry]:

@@ -30,8 +30,9 @@ from gostore.consensus.messages import (
     message_from_wire,
 )
 from gostore.consensus.raft import Raft
-from gostore.consensus.ready import FOLLOWER, LEADER, HardState, ReadState, Ready, RestoredState, Snapshot
+from gostore.consensus.ready import FOLLOWER, LEADER, HardState, ReadState, Ready, Snapshot
 from gostore.core.errors import GoStoreError
+from tests.support.raft_logs import restored_state
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 VOTERS = NAMES[:3]
@@ -120,7 +121,7 @@ class Node:
         self.restore(self.medium.state, self.medium.start)
         rng = random.Random(f"{self.world.seed} {self.name} {self.lives}")
         medium = self.medium
-        restored = RestoredState.of(medium.hard, medium.start, medium.configuration, list(medium.entries))
+        restored = restored_state(medium.hard, medium.start, medium.configuration, list(medium.entries))
         self.raft = Raft(self.name, restored, self, self.world.tunables, rng, self.world.now_s)
 
     def restore(self, state: bytes, point: Point) -> None:

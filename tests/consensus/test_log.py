@@ -15,6 +15,7 @@ from gostore.consensus.configuration import Configuration
 from gostore.consensus.log import RaftLog
 from gostore.consensus.messages import COMMAND, CONFIGURATION, NOOP, ORIGIN, LogEntry, Point
 from gostore.consensus.ready import HardState, RestoredState, Snapshot
+from tests.support.raft_logs import restored_state
 
 TUNABLES = replace(PROFILES["fast"], cache_entries_max=3, cache_size_bytes_max=20, committed_size_bytes_max=15)
 FIRST = Configuration(("a", "b", "c"))
@@ -131,7 +132,7 @@ class Machine(RuleBasedStateMachine):
     def restart(self) -> None:
         """All was synced, and the log is made again of it."""
         self.ready()
-        restored = RestoredState.of(HardState(), self.start, self.base, self.all)
+        restored = restored_state(HardState(), self.start, self.base, self.all)
         committed = self.log.committed
         self.durable, self.number = self.last.index, 0
         self.log = RaftLog(restored, self, TUNABLES)

@@ -17,10 +17,11 @@ from gostore.consensus import persistent_state as module
 from gostore.consensus.configuration import Configuration
 from gostore.consensus.messages import COMMAND, ORIGIN, LogEntry, Point
 from gostore.consensus.persistent_state import ReplicaJournal
-from gostore.consensus.ready import HardState, RestoredState
+from gostore.consensus.ready import HardState
 from gostore.consensus.snapshot_fragments import FRAGMENT_SIZE_BYTES_MAX, fragments, join_fragments
 from gostore.core.errors import Corrupt, NotSupported, Unavailable
 from gostore.storage.wal import Record
+from tests.support.raft_logs import restored_state
 
 GROUP = 3
 
@@ -93,7 +94,7 @@ class Model:
 def fields(journal: ReplicaJournal) -> Any:
     restored = journal.restored()
     entries = list(journal.standing())
-    assert restored == RestoredState.of(restored.hard_state, restored.start, restored.configuration, entries)
+    assert restored == restored_state(restored.hard_state, restored.start, restored.configuration, entries)
     return (
         restored.hard_state, restored.start, restored.configuration, entries, journal.take_state(), journal.tomb
     )  # fmt: skip

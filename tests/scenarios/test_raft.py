@@ -53,9 +53,10 @@ from gostore.consensus.messages import (
     VoteReply,
 )
 from gostore.consensus.raft import Raft
-from gostore.consensus.ready import LEADER, HardState, Ready, RestoredState, Snapshot
+from gostore.consensus.ready import LEADER, HardState, Ready, Snapshot
 from gostore.core.errors import GoStoreError
 from tests.support.chance import Steady
+from tests.support.raft_logs import restored_state
 
 # The scenarios follow the paper's elections, including its split votes.
 TUNABLES = RaftTunables(
@@ -155,7 +156,7 @@ class Replica:
         self.written = list(disk.entries)
         self.state = disk.state
         self.applied = disk.start.index
-        restored = RestoredState.of(disk.hard, disk.start, disk.configuration, list(disk.entries))
+        restored = restored_state(disk.hard, disk.start, disk.configuration, list(disk.entries))
         patience = 0.1 * int(self.name[1:])
         self.raft = Raft(self.name, restored, self, self.world.tunables, Patience(patience), self.world.now_s)
 

@@ -12,7 +12,8 @@ Commands:
 
 from __future__ import annotations
 
-from gostore.cluster.ring import TOKENS, HashRing, diff, token_of
+from gostore.cluster.ring import TOKENS, HashRing, token_of
+from tests.support.ring_moves import diff
 
 
 def percent(token: int) -> str:

@@ -43,10 +43,6 @@ class TransferBudget:
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._given_s = 0.0
 
-    @property
-    def held(self) -> int:
-        return self._places - self._free
-
     def try_take(self) -> bool:
         """Take a slot (memory for one chunk) of the transfer budget without waiting.
 

@@ -14,6 +14,7 @@ from gostore.services.fs.content import transfer_budget as rooms
 from gostore.services.fs.content.transfer_budget import PLACES_MIN, STALLED_S, UNCOUNTED_BYTES, TransferBudget
 from gostore.services.fs.filesystem import READ_SIZE_BYTES_MAX
 from gostore.services.fs.ops.write_path import Writer
+from tests.support.transfer_slots import slots_held
 
 CHUNK = 128 * 1024
 WRITERS = 24
@@ -33,7 +34,7 @@ def test_places_are_granted_in_order_and_a_cancelled_waiter_leaks_none(kit: Simp
         async def transfer(number: int) -> None:
             await room.take()
             served.append(number)
-            assert room.held <= 6
+            assert slots_held(room) <= 6
             try:
                 await asyncio.sleep(rng.random() * STALLED_S / 2)
             finally:
@@ -47,7 +48,7 @@ def test_places_are_granted_in_order_and_a_cancelled_waiter_leaks_none(kit: Simp
         assert all(result is None or isinstance(result, asyncio.CancelledError) for result in results)
         assert served == sorted(served)
         assert len(served) >= 150
-        assert room.held == 0
+        assert slots_held(room) == 0
 
     kit.run(main)
 
@@ -60,7 +61,7 @@ def test_a_slow_disk_gets_no_more_to_do(kit: SimpleNamespace) -> None:
         room.storing = PLACES_MIN
         waiting = asyncio.ensure_future(room.take())
         await asyncio.sleep(10 * STALLED_S)
-        assert (waiting.done(), room.held) == (False, PLACES_MIN)
+        assert (waiting.done(), slots_held(room)) == (False, PLACES_MIN)
         room.storing -= 1
         room.give()
         await waiting
@@ -77,12 +78,12 @@ def test_idle_holders_delay_others_and_do_not_block_them(kit: SimpleNamespace) -
         loop = asyncio.get_running_loop()
         since_s = loop.time()
         await asyncio.gather(*(room.take() for _ in range(1000)))
-        assert room.held == PLACES_MIN + 1000
+        assert slots_held(room) == PLACES_MIN + 1000
         # 4 places become 1,024 in eight steps.
         assert loop.time() - since_s <= 8 * STALLED_S + 0.01
         room.give()
         assert room.try_take(), "while the others are idle, the added places stay"
-        room.give(room.held)
+        room.give(slots_held(room))
         assert [room.try_take() for _ in range(PLACES_MIN + 1)] == [True] * PLACES_MIN + [False]
 
     kit.run(main)
@@ -114,7 +115,7 @@ def test_many_uploads_share_the_memory(kit: SimpleNamespace) -> None:
             await asyncio.gather(*(upload(number) for number in rng.sample(range(WRITERS), WRITERS)))
             # A small beginning needs no place; the last piece of a chunk may reach into the next.
             assert most <= 6 * CHUNK + WRITERS * CHUNK // 2
-            assert fs.writer_context.room.held == 0
+            assert slots_held(fs.writer_context.room) == 0
             for number in range(WRITERS):
                 if number % 4 == 0:
                     with pytest.raises(NotFound):
@@ -123,7 +124,7 @@ def test_many_uploads_share_the_memory(kit: SimpleNamespace) -> None:
                 header = await fs.find(f"/{number}")
                 content = b"".join([piece async for piece in fs.stream(header, 0, header.size)])
                 assert content == b"".join(bytes([number, piece]) * (CHUNK // 4) for piece in range(10))
-            assert fs.writer_context.room.held == 0
+            assert slots_held(fs.writer_context.room) == 0
 
     kit.run(main)
 
@@ -146,7 +147,7 @@ def test_a_small_file_waits_for_no_large_one(kit: SimpleNamespace) -> None:
             assert asyncio.get_running_loop().time() - since_s < STALLED_S / 2
             for transfer in stalled:
                 await transfer.aclose()
-            assert fs.writer_context.room.held == 0
+            assert slots_held(fs.writer_context.room) == 0
 
     kit.run(main)
 
@@ -168,7 +169,7 @@ def test_small_files_keep_no_large_one_waiting(kit: SimpleNamespace) -> None:
                 await asyncio.sleep(STALLED_S / 4)
             for transfer in transfers:
                 await transfer.aclose()
-            assert fs.writer_context.room.held == 0
+            assert slots_held(fs.writer_context.room) == 0
 
     kit.run(main)
 

@@ -16,6 +16,7 @@ from gostore.services.fs.content.replicas import Replicas
 from gostore.services.fs.ops import write_path
 from gostore.services.fs.ops.chunk_buffer import ChunkBuffer
 from gostore.sim.machines import world
+from tests.support.transfer_slots import slots_held
 
 CHUNK = 256 * 1024
 
@@ -73,7 +74,7 @@ def test_the_window_opens_only_for_fast_owners(kit, monkeypatch, delay_s, fails,
             header = await fs.find("/large")
             for disk in cluster.disks.values():
                 assert b"".join(disk.data[chunk.key] for chunk in header.chunks) == content
-            assert fs.writer_context.room.held == 0
+            assert slots_held(fs.writer_context.room) == 0
 
     kit.run(main)
     assert max(widths) == window
@@ -149,7 +150,7 @@ def test_a_hash_that_ends_after_its_write_was_cancelled_does_no_harm(kit, monkey
             for compute in unfinished:  # A thread cannot be cancelled.
                 compute()
             assert writer.written()[1] == b""
-            assert fs.writer_context.room.held == 0
+            assert slots_held(fs.writer_context.room) == 0
             with pytest.raises(NotFound):
                 await fs.find("/large")
 
