@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -221,7 +222,8 @@ def test_a_container_that_is_dropped_during_its_admission_stays_dropped(monkeypa
         look_up, lookups = slow._lookup, 0
 
         async def replaced() -> None:
-            other = cluster.services["n0"].database
+            catalogue = cluster.services["n0"].database.catalogue
+            other = SimpleNamespace(create_container=catalogue.create, drop_container=catalogue.drop)
             await other.drop_container("t")
             await other.create_container("t")
             await drop_many(other, KEPT, "y")
