@@ -97,7 +97,9 @@ async def put_tree(
     await make_top_directory(fs, source, path)
     with MultiStepCall(f"the upload to {path}"):
         await make_directories(fs, base, folders, skipped, in_flight=in_flight)
-        stored = await store_files(fs, base, others, skipped, in_flight=in_flight, progress=progress, replicas=replicas)
+        stored = await store_files(
+            fs, base, others, saved, skipped, in_flight=in_flight, progress=progress, replicas=replicas
+        )
         await saved_attributes.restore(fs, base, saved, here, in_flight)
     return skipped.conclude({"files": stored.files, "bytes": stored.size_bytes})
 
@@ -122,6 +124,7 @@ async def store_files(
     fs: FileOperations,
     base: str,
     entries: Iterable[Entry],
+    saved: saved_attributes.Saved,
     skipped: SkippedEntries,
     *,
     in_flight: int,
@@ -130,12 +133,13 @@ async def store_files(
 ) -> UploadTotals:
     """Upload local files and symbolic links to the cluster's directory ``base``, and return the totals.
 
-    Their directories must already exist in the cluster.
+    Their directories must already exist in the cluster. Each file is written with its ``saved`` attributes, because
+    setting them afterwards takes a commit for each file, and a number of copies stores its content again.
     """
     stored = UploadTotals()
 
     async def store_group(group: list[Entry]) -> None:
-        small = _read_small(base, group) if len(group) > 1 else None
+        small = _read_small(base, group, saved) if len(group) > 1 else None
         if small is None or not await fs._writer.write_together(small, replicas):
             for entry in group:
                 await store(entry)
@@ -157,9 +161,9 @@ async def store_files(
                 return
             with open(entry.local, "rb") as content:
                 # Use the attributes of the open file, not those from the scan: a later sync relies on the time.
-                written = await fs.write(
-                    where, content, replicas=replicas, **stat_attributes(os.fstat(content.fileno()))
-                )
+                options = saved_attributes.of_write(saved, entry.path) | stat_attributes(os.fstat(content.fileno()))
+                options.setdefault("replicas", replicas)
+                written = await fs.write(where, content, **options)
         except OF_THIS_FILE as error:
             skipped.add(entry.local, error.message)
         except OSError as error:
@@ -176,7 +180,7 @@ async def store_files(
     return stored
 
 
-def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
+def _read_small(base: str, entries: Iterable[Entry], saved: saved_attributes.Saved) -> list[SmallFile] | None:
     """Read small local files and links into memory for a batched write.
 
     Returns None if one is unreadable or has grown too large. The caller then stores each individually, which reports
@@ -195,7 +199,8 @@ def _read_small(base: str, entries: Iterable[Entry]) -> list[SmallFile] | None:
                 data = content.read(SMALL_SIZE_BYTES + 1)
             if len(data) > SMALL_SIZE_BYTES:
                 return None
-            files.append(SmallFile(where, data, attributes=stat_attributes(status)))
+            options = saved_attributes.of_write(saved, entry.path) | stat_attributes(status)
+            files.append(SmallFile(where, data, options.pop("type", ""), options))
     except OSError:
         return None
     return files

@@ -5,6 +5,8 @@ from pathlib import Path
 import pytest
 
 import gostore as gs
+from gostore.client.transfer.batch_write import SMALL_SIZE_BYTES
+from gostore.client.tree import saved_attributes
 from gostore.client.tree.saved_attributes import FILE_NAME
 from gostore.core.errors import BadRequest, NotSupported
 
@@ -32,6 +34,23 @@ def test_attributes_survive_repeated_backups_and_a_restore(fs, tmp_path, caplog)
     assert fs.header_sync("/to/d")["meta"] == {"owner": "x"}
     assert not fs.exists_sync(f"/to/{FILE_NAME}")
     assert "not copied" not in caplog.text
+
+
+@pytest.mark.parametrize("upload", ["put_tree_sync", "sync_up_sync"])
+def test_a_restore_writes_each_file_with_its_attributes_and_updates_none(fs, tmp_path, monkeypatch, upload):
+    fs.write_sync("/from/text.txt", "ä", meta={"a": "b"})
+    fs.write_sync("/from/two", b"2", replicas=2)
+    fs.write_sync("/from/large", bytes(SMALL_SIZE_BYTES + 1), type="image/png", replicas=1, keep=1)
+    fs.get_tree_sync("/from", tmp_path)
+    updated = []
+    update = saved_attributes.update_entry
+    monkeypatch.setattr(saved_attributes, "update_entry", lambda *args: updated.append(args[1]) or update(*args))
+    getattr(fs, upload)(tmp_path, "/to")
+    assert updated == ["/to/d"]
+    for name in ("d/scan", "plain.txt", "plain", "text.txt", "two", "large"):
+        source, copy = (fs.header_sync(f"{top}/{name}") for top in ("/from", "/to"))
+        for field in (*saved_attributes.SAVED, "charset", "size"):
+            assert copy.get(field) == source.get(field), (name, field)
 
 
 def test_a_copy_says_that_it_omits_previous_versions(fs, tmp_path, caplog):
