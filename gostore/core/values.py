@@ -12,6 +12,7 @@ Values are sent and stored as msgpack. Every value enters the system through :fu
 from __future__ import annotations
 
 import math
+from contextlib import suppress
 from typing import Any, Final
 
 import msgpack
@@ -205,6 +206,8 @@ def check_value(value: Value, depth: int = 0, path: Path = ()) -> None:
             raise BadRequest(f"the value is nested more than {DEPTH_MAX} deep")
         deeper: list[Value] = []
         for item in level:
+            if isinstance(item, (bytes, str)):
+                continue
             if isinstance(item, dict):
                 for key in item:
                     if not isinstance(key, str):
@@ -216,7 +219,7 @@ def check_value(value: Value, depth: int = 0, path: Path = ()) -> None:
                 isinstance(item, float) and not math.isnan(item)
             ):
                 continue
-            elif item is not None and not isinstance(item, (str, bytes, bytearray, memoryview)):
+            elif item is not None and not isinstance(item, (bytearray, memoryview)):
                 raise _refusal(value, path)
         level = deeper
 
@@ -296,6 +299,16 @@ def pack(value: Value, size_bytes_max: int) -> bytes:
     return pack_checked(value, size_bytes_max)
 
 
+def pack_all(values: list[Value], size_bytes_max: int) -> list[bytes]:
+    """Return the results of :func:`pack` for many values, in less time, or raise its first error."""
+    with suppress(BadRequest, ValueError, OverflowError):
+        check_value(values, depth=-1)  # The list itself will not be stored.
+        packed = [*map(packing.pack, values)]
+        if max(map(len, packed), default=0) <= size_bytes_max:
+            return packed
+    return [pack(value, size_bytes_max) for value in values]
+
+
 def pack_checked(value: Value, size_bytes_max: int, path: Path = ()) -> bytes:
     """Serialize a value whose parts already passed :func:`check_value`, which is several times slower than packing."""
     try:
@@ -333,7 +346,7 @@ def private_copy(value: Value) -> Value:
 
 def unpack(packed: bytes) -> Value:
     """Deserialize the output of :func:`pack` into a new value."""
-    return msgpack.unpackb(packed, raw=False, strict_map_key=True)
+    return msgpack.unpackb(packed)
 
 
 def check_text(name: str, text: str, size_bytes_max: int) -> None:

@@ -23,6 +23,7 @@ from gostore.core.values import (
     delete_at,
     get_at,
     pack,
+    pack_all,
     padding,
     set_at,
     unpack,
@@ -209,3 +210,21 @@ def test_what_cannot_be_stored_is_named_with_its_place(value: object, path: list
     with pytest.raises(BadRequest, match=message) as caught:
         pack(value, 1000)
     assert caught.value.details["path"] == path
+
+
+def nested(depth):
+    return [nested(depth - 1)] if depth > 1 else "x"
+
+
+refusable = [float("nan"), 1 << 64, "\ud800", {1: 2}, {1}, bytes(100), nested(DEPTH_MAX), nested(DEPTH_MAX + 1)]
+
+
+@given(st.lists(values | st.sampled_from(refusable), max_size=5))
+def test_packing_many_values_gives_the_results_or_the_first_error_of_packing_each(many):
+    def outcome(call):
+        try:
+            return call()
+        except (BadRequest, TooLarge) as error:
+            return type(error), error.message
+
+    assert outcome(lambda: pack_all(many, 80)) == outcome(lambda: [pack(value, 80) for value in many])
