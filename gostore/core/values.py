@@ -12,6 +12,7 @@ Values are sent and stored as msgpack. Every value enters the system through :fu
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -344,9 +345,8 @@ def private_copy(value: Value) -> Value:
     return value
 
 
-def unpack(packed: bytes) -> Value:
-    """Deserialize the output of :func:`pack` into a new value."""
-    return msgpack.unpackb(packed)
+unpack: Final[Callable[[bytes], Value]] = msgpack.unpackb
+"""Deserializes the output of :func:`pack` into a new value."""
 
 
 def check_text(name: str, text: str, size_bytes_max: int) -> None:
