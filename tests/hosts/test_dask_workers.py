@@ -53,7 +53,8 @@ class Register:
 LAUNCH = """
 with warnings.catch_warnings(record=True) as caught:
     warnings.simplefilter("always")
-    clusters = [await gs.launch(protocol, 5, on=client, timeout_s=180) for protocol in (gs.algorithms.Raft, Register)]
+    protocols = gs.role(gs.algorithms.Raft, timeout_s=0.5), Register
+    clusters = [await gs.launch(protocol, 5, on=client, timeout_s=180) for protocol in protocols]
 [str(warning.message) for warning in caught if "encryption" in str(warning.message)]
 """
 
@@ -97,7 +98,8 @@ loads = [asyncio.ensure_future(one.load(None, request, **options)) for one in cl
 await served()
 """
 
-RAFT = "cluster = await gs.launch(gs.algorithms.Raft, 3, on=client, timeout_s=180)"
+RAFT_ROLE = "gs.role(gs.algorithms.Raft, timeout_s=0.5)"  # The launch refuses a timeout that could be Raft's.
+RAFT = f"cluster = await gs.launch({RAFT_ROLE}, 3, on=client, timeout_s=180)"
 WRITE = "await cluster.ask('n1', 'write', 5, retry=True, timeout_s=120)"
 
 
@@ -331,19 +333,19 @@ def test_missing_software_and_blocked_routes_are_refused_with_the_machine(hosts:
     assert hosts.remains() == []
 
     hosts.drop_udp("h4", "h3")
-    message = notebook.run(REFUSAL.replace("PROTOCOL", "gs.algorithms.Raft"))
+    message = notebook.run(REFUSAL.replace("PROTOCOL", RAFT_ROLE))
     assert message.startswith("the worker tcp://10.77.7.3:")
     assert "cannot reach the worker tcp://10.77.7.4:" in message
     assert "over UDP" in message
 
     hosts.drop_udp("h4", "h1")
-    message = notebook.run(REFUSAL.replace("PROTOCOL", "gs.algorithms.Raft"))
+    message = notebook.run(REFUSAL.replace("PROTOCOL", RAFT_ROLE))
     assert message.startswith("this machine cannot reach the worker tcp://10.77.7.4:")
 
     # This worker has not imported GoStore yet, and now finds a package without the modules for dask.
     (Path(hosts.environment("h2")["PYTHONPATH"]) / "gostore.py").touch()
     notebook.run("workers = 'h2'")
-    message = notebook.run(REFUSAL.replace("PROTOCOL", "gs.algorithms.Raft"))
+    message = notebook.run(REFUSAL.replace("PROTOCOL", RAFT_ROLE))
     assert message.startswith("the worker tcp://10.77.7.2:")
     assert "cannot import this version of GoStore" in message
     assert hosts.remains() == []

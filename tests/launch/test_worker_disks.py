@@ -331,6 +331,9 @@ async def restart(nodes):
     async with asyncio.timeout(180):
         while any(cluster.state_of(node) != "killed" for node in nodes):
             await asyncio.sleep(0.05)
+        # Before dask has replaced the dead workers, any other worker of this machine would take the nodes.
+        while len(client.nthreads().keys() - {cluster.workers[node] for node in nodes}) < 3:
+            await asyncio.sleep(0.05)
     await cluster.faults.restart(nodes)
 """
 

@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[2]
 TOOLS = Path(sys.prefix) / "tab"
 LIBRARIES = (
     "msgpack,xxhash,sortedcontainers,aiohttp,aiohappyeyeballs,aiosignal,attrs,frozenlist,idna,multidict,propcache,yarl"
-    ",networkx"
+    ",networkx,chardet"
 )
 LABS = ("03", "07", "08")
 
