@@ -40,6 +40,7 @@ SUBSTITUTES: Final = {
     DOCS / "README.md": DOCS / "index.md",
     ROOT / "ARCHITECTURE.md": DOCS / "development" / "architecture.md",
     ROOT / "CONTRIBUTING.md": DOCS / "development" / "contributing.md",
+    ROOT / "CHANGELOG.md": DOCS / "development" / "changelog.md",
     ROOT / "gostore" / "README.md": DOCS / "development" / "recipes.md",
     ROOT / "notebooks": DOCS / FOLDER / "tutorials.md",
     ROOT / "labs": DOCS / FOLDER / "labs.md",
