@@ -177,7 +177,7 @@ def test_no_page_loads_anything_from_another_host(pages: dict[Path, Page]) -> No
 
 def test_a_blocking_method_is_mentioned_with_its_coroutine(pages: dict[Path, Page]) -> None:
     entries = {anchor for file, page in pages.items() if file.name.startswith("api") for anchor in page.anchors}
-    assert {"gostore.Me.send", "gostore.Request.reply", "gostore.client.files.FsHandle.read"} <= entries
+    assert {"gostore.Me.send", "gostore.Request.reply", "gostore.FsHandle.read"} <= entries
     assert [entry for entry in entries if entry.endswith("_sync")] == []
     assert "ask_sync" in (SITE / "reference" / "api-protocol-clusters.html").read_text(encoding="utf-8")
 
