@@ -104,7 +104,8 @@ def work_of_calls(count, channels, *, has_graph=False, draws=False):
         cluster = gs.simulate({"n": gs.role(Gossip, count)}, channels=channels)
     work = {}
     for name, arguments, keywords in calls_on(cluster, draws=draws):
-        owner = cluster.faults if hasattr(cluster.faults, name) else cluster
+        is_fault = hasattr(cluster.faults, name) and name != "stop"  # Only the store has that fault.
+        owner = cluster.faults if is_fault else cluster
         with cProfile.Profile() as profile:
             result = getattr(owner, f"{name}_sync", getattr(owner, name))(*arguments, **keywords)
         work[name] = sum(entry.callcount for entry in profile.getstats())
