@@ -23,7 +23,7 @@ from __future__ import annotations
 import heapq
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from sortedcontainers import SortedList
@@ -147,6 +147,10 @@ class Store:
         """Return an object's latest value and version, or None if it does not exist."""
         entries = self._containers.get(container)
         return None if entries is None else entries.get(key)
+
+    def objects_of(self, container: str) -> Mapping[str, StoredValue]:
+        """Return a container's current objects by key, in no particular order. The next write may change them."""
+        return self._containers.get(container) or {}
 
     def version(self, container: str, key: str) -> int:
         """Return the current version of an object, or 0 if it does not exist."""
