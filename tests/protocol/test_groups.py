@@ -359,7 +359,8 @@ def test_an_explicit_max_down_may_break_the_assumption_of_a_group():
 @BOTH_WAYS
 def test_a_group_has_the_states_of_a_cluster_of_its_size(grouped):
     def states(protocol, writer):
-        found = gs.explore(protocol, ask={writer: [("write", 1), "read"]}, check="register", timers=0)
+        # Crashes of the other group's nodes would add states.
+        found = gs.explore(protocol, ask={writer: [("write", 1), "read"]}, check="register", timers=0, crashes=0)
         assert found.outcome == "holds"
         return found.states
 
