@@ -17,7 +17,8 @@ TOTALS: Final = Varying(f"{_BACKGROUND_FIGURES} sent received packets bytes requ
 _REPORTS: Final = {
     # Nodes that join at the same moment share an epoch, so a launch takes a varying number of epochs.
     "status": Varying(
-        "epoch pace counters shard_replicas census.rounds disk.free_bytes voting.complete figures.messages.*.delay_s",
+        "epoch pace counters shard_replicas census.rounds disk.free_bytes voting.complete figures.messages.*.delay_s "
+        "voting.disk members.*.disk",
         orders="voting.voters",
         values="members.*.address members.*.rest_port",
     ),
