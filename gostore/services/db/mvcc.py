@@ -112,8 +112,9 @@ class FrozenStore:
 
     def save(self, container: str, key: str) -> None:
         """Keep an object's value before its first change. The entries of a dropped container never change."""
-        if (entries := self._containers.get(container)) and (stored := entries.get(key)):
-            self._saved.setdefault((container, key), stored)
+        entries = self._containers.get(container)
+        if entries is not None and key in entries:
+            self._saved.setdefault((container, key), entries[key])
 
 
 class Store:
