@@ -103,6 +103,25 @@ def test_writes_go_round_a_member_that_does_not_listen(run_net: Run) -> None:
     run_net(scenario)
 
 
+def test_a_restarted_node_is_not_sought_where_its_replaced_process_has_spoken_from(run_net: Run) -> None:
+    async def scenario(net: Net) -> None:
+        replaced, restarted = await net.node("n1"), await net.node("n1", incarnation=3)
+        members = {"n1": restarted.endpoint.address}
+        connection = Connection(client_env(), cluster="test", secret=SECRET, members=members)
+        await connection.open()
+        try:
+            connection.endpoint.register(Echo())
+            connection.ended("n1")
+            await replaced.endpoint.call(connection.endpoint.address, "echo", "echo", 1)
+            connection.started("n1", restarted.endpoint.address)
+            await connection.call_node("n1", "echo", "echo", 2)
+            assert (replaced.echo.ran, restarted.echo.ran) == ({}, {"2": 1})
+        finally:
+            await connection.close()
+
+    run_net(scenario)
+
+
 def test_a_queue_that_does_not_move_is_left_early(run_net: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario(net: Net) -> None:
         a, b = await net.node("a"), await net.node("b")
