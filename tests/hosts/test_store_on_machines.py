@@ -74,11 +74,14 @@ def events_since(position):
     return [event for event in arrived[position:] if event.kind == "fault" or event.data["epoch"] > epoch]
 
 async def recover(nodes):
-    "dask replaces the worker of a machine that a busy test has kept away for too long."
-    if killed := [node for node in nodes if cluster.state_of(node) == "killed"]:
-        await cluster.faults.restart(killed)
     await believed(nodes, "online")
     await cluster.wait_settled(180)
+"""
+
+# By default, dask drops a worker after about 30 s without a network, and a busy test may keep it away for longer.
+PATIENT_DASK = """
+import dask
+dask.config.set({"distributed.comm.timeouts.tcp": "600s"});
 """
 
 BEGIN = """
@@ -162,7 +165,7 @@ def survive(notebook: Notebook, machine: str, strike: Callable[[], None]) -> Non
 def test_six_nodes_of_an_ssh_cluster_serve_a_load_while_a_machine_is_cut_off_frozen_and_killed(
     ssh_hosts: SshHosts,
 ) -> None:
-    notebook = ssh_hosts.notebook(HELPERS)
+    notebook = ssh_hosts.notebook(HELPERS + PATIENT_DASK)
     notebook.run(recipe_with("SSHCluster("))
     assert notebook.run("list(cluster.zones.values())") == [f"10.77.7.{number}" for number in (2, 3, 4, 2, 3, 4)]
     assert notebook.run("cluster.pids()") == []
