@@ -244,7 +244,7 @@ class Debugger(DebuggerWidget):
         """Return :meth:`still`. That of a simulated run differs only in its id, so nbval can compare it."""
         html = super().stored_html() if self._run.is_real else self.still()
         if self._run.is_noted:
-            NOTES.passages.append(("diagram", html))
+            NOTES.passages.append(("diagram", html.replace(self.place, "")))  # The comparison sees no id.
         return html
 
     def _text(self) -> str:
