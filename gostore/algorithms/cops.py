@@ -159,8 +159,8 @@ class COPS:
 
     @classmethod
     def example_progress(cls) -> gs.Specification:
-        """Return a write and a read in two data centres, which must answer them and converge."""
-        ask: dict[str, list[Any]] = {"n1": [("write", "x", 1)], "n2": [("read", "x")]}
+        """Return a write in one data centre and two reads in another, which must answer them and converge."""
+        ask: dict[str, list[Any]] = {"n1": [("write", "x", 1)], "n2": [("read", "x"), ("read", "x")]}
         return gs.problems.specify(cls, 2, channels="fifo", ask=ask, timers=0)
 
     def recover(self) -> None:
