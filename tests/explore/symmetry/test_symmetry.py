@@ -88,7 +88,13 @@ SCENARIOS = {
         ALL,
         "violated",
     ),
-    "sequential consistency": (REGISTER.replace(protocol=HastyRegister, consistency="sequential"), ALL[1:], "holds"),
+    "sequential consistency": (
+        REGISTER.replace(
+            protocol=HastyRegister, consistency="sequential", ask={**REGISTER.ask, "n1": [("write", 5), "read"]}
+        ),
+        ALL[1:],
+        "holds",
+    ),
     "causal delivery": (REGISTER.replace(check="causal", ask={"n1": [("write", 5)]}), ALL[1:], None),
     "deliveries": (REGISTER.replace(check="once"), ALL[1:], "holds"),
     "a delivery repeated after a crash": (REGISTER.replace(check="once", crashes=1), ALL[1:], "violated"),
