@@ -61,18 +61,18 @@ def delivered_by(log, node):
     return [value for who, kind, value in log if (who, kind) == (node, "deliver")]
 
 
-def breaks_order(log, check):
-    """Return whether a node has delivered a value before one that precedes it."""
+def order_tests(log, check):
+    """Yield, for each delivery of a value that must follow another, whether it did. Total order is one such test."""
     if check == "total-order":
         pairs = [set(combinations(dict.fromkeys(delivered_by(log, node)), 2)) for node in NODES]
-        return any((b, a) in other for one in pairs for other in pairs for a, b in one)
+        yield not any((b, a) in other for one in pairs for other in pairs for a, b in one)
+        return
     broadcast = {value for _, kind, value in log if kind == "broadcast"}
     for (sender, kind, first), (node, later_kind, second) in combinations(log, 2):
         if node == sender and later_kind == "broadcast" and first != second and first in broadcast:
             for own in (delivered_by(log, node) for node in NODES if check == "causal" or kind == "broadcast"):
-                if second in own and first not in own[: own.index(second)]:
-                    return True
-    return False
+                if second in own:
+                    yield first in own[: own.index(second)]
 
 
 def is_invented(log):
@@ -102,7 +102,8 @@ def test_an_order_of_deliveries(check, cases):
             repeats = any(len(set(log)) < len(log) for log in logs)
             if not repeats and not any(map(is_invented, logs)):
                 break
-        return search(table, check=check), "violated" if any(breaks_order(log, check) for log in logs) else "holds"
+        passed = {is_in_order for log in logs for is_in_order in order_tests(log, check)}
+        return search(table, check=check), "violated" if False in passed else "holds" if passed else "inconclusive"
 
     compare(cases, outcomes)
 
