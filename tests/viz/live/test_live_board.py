@@ -455,7 +455,7 @@ def test_a_connected_client_is_offered_only_network_faults(show):
         guest = show(client)
         for view in (owner, guest):
             pick(view, "n3")
-        assert set(owner.picture["can"]) == {"kill", "pause", "cut", "add"}
+        assert set(owner.picture["can"]) == {"kill", "stop", "pause", "cut", "add"}
         assert guest.picture["can"] == ["cut"]
         guest._inject("cut", ["n3"])
         guest.refresh()
