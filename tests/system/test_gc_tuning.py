@@ -6,6 +6,7 @@ import asyncio
 import gc
 import subprocess
 import sys
+from contextlib import ExitStack
 
 from gostore.client.io_thread import client_thread
 from gostore.system.gc_tuning import (
@@ -52,6 +53,16 @@ def test_collections_are_rare_only_meanwhile() -> None:
     usual = gc.get_threshold()
     with fewer_collections():
         assert gc.get_threshold()[0] == COLLECTED_AFTER
+    assert gc.get_threshold() == usual
+
+
+def test_the_last_of_two_overlapping_blocks_restores_the_thresholds():
+    usual = gc.get_threshold()
+    with ExitStack() as first:
+        first.enter_context(fewer_collections())
+        with fewer_collections():
+            first.close()
+            assert gc.get_threshold()[0] == COLLECTED_AFTER
     assert gc.get_threshold() == usual
 
 
