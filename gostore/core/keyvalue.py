@@ -306,6 +306,28 @@ class VersionedValue:
         return cls(value, version, found, shard, index)
 
 
+class ReadColumns(NamedTuple):
+    """The results of many reads: their keys, and one list for each field of :class:`VersionedValue`.
+
+    An object for each key would trigger full garbage collections of the user's program, which outlast the reads.
+    """
+
+    keys: list[str]
+    values: list[Value]
+    versions: list[int]
+    found: list[bool]
+    shards: list[int]
+    indices: list[int]
+
+    def extend(self, columns: Iterable[Iterable[Any]]) -> None:
+        """Append further results, given as columns. There may be none."""
+        for own, added in zip(self, columns, strict=False):
+            own.extend(added)
+
+    def by_key(self) -> dict[str, VersionedValue]:
+        return dict(zip(self.keys, map(VersionedValue, *self[1:]), strict=True))
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
     """One key-value object in the result of a range scan."""

@@ -118,7 +118,7 @@ def test_each_shard_gets_one_request_also_with_a_separator():
         requests = count_requests(cluster)
         await cluster.db.set_many("c", VALUES)
         await cluster.db.get_many("c", VALUES)
-        assert (requests["commit"], requests["gets"], requests["get"]) == (SHARDS, SHARDS, 0)
+        assert (requests["commit"], requests["get_many"], requests["get"]) == (SHARDS, SHARDS, 0)
         await cluster.db.set_many("s", {f"one/{key}": 1 for key in VALUES})
         assert requests["commit"] == SHARDS + 1
 
@@ -132,7 +132,7 @@ def test_the_groups_keep_within_the_limits_of_transactions_and_replies():
         await cluster.db.set_many("c", values)
         requests = count_requests(cluster)
         assert await cluster.db.get_many("c", list(values)[5:]) == dict(list(values.items())[5:])
-        assert (requests["gets"], requests["get"]) <= (8, 4)
+        assert (requests["get_many"], requests["get"]) <= (8, 4)
         assert await cluster.db.get_many("c", values) == values
 
     on_a_store(scenario, shards=1, transaction_operations_max=20)
@@ -254,6 +254,16 @@ def test_a_bulk_call_survives_a_fault_at_any_step(call, fault, step, monkeypatch
         assert (result or await cluster.db.get_many("c", VALUES)) == VALUES
 
     on_a_store(scenario, seed=step)
+
+
+def test_a_node_of_the_last_release_gets_single_reads():
+    async def scenario(cluster):
+        await cluster.db.set_many("c", VALUES)
+        for node in cluster.running().values():
+            del node.endpoint._dispatcher._routes[b"db.get_many"]
+        assert await cluster.db.get_many("c", [*VALUES, "absent"]) == VALUES
+
+    on_a_store(scenario)
 
 
 def test_a_read_waits_for_a_locked_key_and_reads_the_others_in_batches(monkeypatch):

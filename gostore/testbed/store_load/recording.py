@@ -14,7 +14,7 @@ from gostore.client.connection import Connection
 from gostore.client.operations import TASK_OBSERVERS, Proceed
 from gostore.client.remote_keyvalue import RemoteKeyValue
 from gostore.core.errors import BadRequest, Conflict, GoStoreError, NotFound, NotSupported
-from gostore.core.keyvalue import CommitResult, PointRead, VersionedValue, Write
+from gostore.core.keyvalue import CommitResult, PointRead, ReadColumns, VersionedValue, Write
 from gostore.core.ring_tokens import hash_key, shard_of
 from gostore.core.values import pack
 
@@ -196,13 +196,14 @@ class _StoreRecording:
         operation.argument[VERSIONS]["reads"].append([name, found.version])
         return found
 
-    async def get_many(self, arguments: Mapping[str, Any], send: Proceed) -> dict[str, list[Any]]:
+    async def get_many(self, arguments: Mapping[str, Any], send: Proceed) -> ReadColumns:
         """Record one read for each key, because they may see different moments."""
         names = {key: self._name(arguments["container"], key) for key in arguments["keys"]}
         reads = {key: self._invoke("read", name) for key, name in names.items()}
-        found: dict[str, list[Any]] = await self._request.await_reply(reads.values(), send())
+        found: ReadColumns = await self._request.await_reply(reads.values(), send())
+        answers = found.by_key()
         for key, read in reads.items():
-            one = VersionedValue.from_wire(found[key])
+            one = answers[key]
             self._load.history.ok(read, _fingerprint(one.value))
             read.argument[VERSIONS]["reads"].append([names[key], one.version])
         return found

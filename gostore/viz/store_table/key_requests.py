@@ -163,7 +163,7 @@ class KeyRequests:
                 request.error = type(error).__name__
                 request.is_definite = request.verb in ("get", "end") or getattr(error, "definite", False)
             elif request.operation.name == "kv.get_many":
-                self._judge(request, VersionedValue.from_wire(result[request.place[1]]))
+                self._judge(request, result.by_key()[request.place[1]])
             elif request.verb == "get":
                 self._judge(request, result)
             elif request.operation.name == "kv.commit":
