@@ -321,8 +321,9 @@ class ReadColumns(NamedTuple):
 
     def extend(self, columns: Iterable[Iterable[Any]]) -> None:
         """Append further results, given as columns. There may be none."""
-        for own, added in zip(self, columns, strict=False):
-            own.extend(added)
+        own: tuple[list[Any], ...] = self
+        for column, added in zip(own, columns, strict=False):
+            column.extend(added)
 
     def by_key(self) -> dict[str, VersionedValue]:
         return dict(zip(self.keys, map(VersionedValue, *self[1:]), strict=True))
