@@ -309,7 +309,7 @@ class VersionedValue:
 class ReadColumns(NamedTuple):
     """The results of many reads: their keys, and one list for each field of :class:`VersionedValue`.
 
-    An object for each key would trigger full garbage collections of the user's program, which outlast the reads.
+    An object for each key would trigger a full garbage collection in the client, which takes longer than the reads.
     """
 
     keys: list[str]
