@@ -30,7 +30,7 @@ stuck.append(
 );
 const loading = Object.assign(document.createElement("span"), { textContent: LOADING });
 const started = watchStart((why) => (loading.textContent = `Python has not started. ${why}`));
-const corrected = Object.assign(document.createElement("span"), { hidden: true });
+const corrected = Object.assign(document.createElement("span"), { id: "gs-corrected", hidden: true });
 corrected.append(
   "This notebook has been corrected since you began. Your version stays as it is.",
   Object.assign(document.createElement("button"), { textContent: "Open the corrected notebook", onclick: openCorrected }),

@@ -230,7 +230,7 @@ def test_links_file_names_and_corrections(tools: ModuleType, chromium: Any, cour
     page.script(CORRECT)
     chromium.refresh()
     page.wait("the notice", lambda: "has been corrected" in page_text(chromium))
-    opens("#gs-busy span:last-child button", "07_mutual_exclusion_corrected_")
+    opens("#gs-corrected button", "07_mutual_exclusion_corrected_")
     assert page.script(f"{CELLS} return cells[0].model.sharedModel.getSource()") == "# my work"
 
 
