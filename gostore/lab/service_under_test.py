@@ -252,11 +252,11 @@ def _failure_of(found: StoreSearchResult, *, is_unhandled: bool) -> Wrong:
     elif found.has_exception:
         wrong = Wrong(headline, hint=ServiceSubject.RAISED)
     elif isinstance(own, Wrong):
-        wrong = type(own)(own.text, hint=own.hint, kind=own.kind)
+        wrong = type(own)(own.text, hint=own.hint, kind=own.kind, focus=own.focus)
     elif found.violation:
         wrong = Wrong(str(own or "") or headline)
     else:
         wrong = Inconclusive(headline, kind=LIVENESS)
-    wrong.story = "\n".join(found.describe_story(STORY_ROWS_MAX))
+    wrong.story = "\n".join(found.describe_story(STORY_ROWS_MAX, wrong.focus))
     wrong.time_s = found.last_row_s
     return wrong

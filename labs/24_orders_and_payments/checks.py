@@ -144,7 +144,8 @@ class Client:
         for request in requests:
             reply, expected = await self.send(request, hint), self.model.apply(request)
             if not is_answer(request, reply, expected):
-                raise Wrong(f"{shown(request)} returned {reply!r}, but should return {expected!r}", hint=hint)
+                text = f"{shown(request)} returned {reply!r}, but should return {expected!r}"
+                raise Wrong(text, hint=hint, focus=request[1])
 
     async def audit(self, hint=""):
         """Compare all balances, receipts and stocks with the model, once the replicas have caught up."""
@@ -166,7 +167,8 @@ class Client:
                 return
         raise Wrong(
             f"no order of these concurrent requests explains the replies: {listed(requests, replies)}; "
-            f"afterwards, {listed(then, read)}"
+            f"afterwards, {listed(then, read)}",
+            focus=[request[1] for request in requests],
         )
 
     async def cut_off(self, node):

@@ -273,6 +273,30 @@ def test_the_stores_own_services_are_out_of_reach():
             assert "'admin' is no name for a service of yours" in running(**options)
 
 
+POLLS_AFTER_WRITING = """
+    async def work(db):
+        await db.set("c", "job7", "done")
+        for number in range(40):
+            await db.get("c", f"other{number}", default=None)
+"""
+
+
+@pytest.mark.parametrize("focus", [(), "job7", ["job7", "job8"]])
+def test_a_short_story_has_the_calls_in_the_focus_of_its_failure(focus):
+    def check(program, rng):
+        async def scenario(cluster):
+            await program.call("work", cluster.db)
+            raise Wrong("the job is wrong", focus=focus)
+
+        program.run(1, scenario, rng, setup=setup, services=[], **STORE)
+
+    with subject_for(POLLS_AFTER_WRITING) as subject:
+        story = failure(subject, check).story
+    assert ("db.set('c', 'job7', 'done')" in story) == bool(focus)
+    assert "'other39'" in story
+    assert "'other20'" not in story
+
+
 def test_a_missing_part_fails_only_the_checks_that_need_it():
     with subject_for("async def work(db): ...", "work", "absent") as program:
         assert "'absent' is not defined" in failure(program, calling("absent")).text

@@ -44,6 +44,7 @@ class ServiceRun:
             raise
         self._found = self._subject.found
         self._headline = self.wrong.text.partition("\n")[0] if self.wrong else "The check passes. This is its last run."
+        self._focus = self.wrong.focus if self.wrong else ()
 
     @property
     def story(self) -> list[StoryRow]:
@@ -65,7 +66,7 @@ class ServiceRun:
 
     def still(self) -> str:
         """Return the story as HTML."""
-        return f"<p><b>{escape(self._headline)}</b></p>{self._found.story_html()}"
+        return f"<p><b>{escape(self._headline)}</b></p>{self._found.story_html(self._focus)}"
 
     def board_at_fault(self) -> str:
         """Return a picture of the board just after the first fault, or else at the end of the story, as HTML."""
@@ -79,7 +80,7 @@ class ServiceRun:
                 return f"<p>The store at {moment}:</p>{board.still().svg}"
 
     def __repr__(self) -> str:
-        return "\n".join([self._headline, *self._found.describe_story(TEXT_ROWS_MAX)])
+        return "\n".join([self._headline, *self._found.describe_story(TEXT_ROWS_MAX, self._focus)])
 
     @html_output
     def _repr_html_(self) -> str:

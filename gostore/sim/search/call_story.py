@@ -25,17 +25,24 @@ LOOP_ROWS_MAX: Final = 4
 _START_DISTANCE: Final = 4
 """When rows are left out, a service's read before the workload counts as this many rows from a fault, or more."""
 
+_FOCUS_STEP: Final = 0.5
+"""The latest call with a word of the focus counts as a fault, and each earlier one as this many rows further away."""
+
 _MARKED: Final = "background: rgba(255, 150, 0, 0.25); font-weight: bold"
 _COLUMNS: Final = ("time (s)", "client", "line", "call", "result", "fault")
 
 
 @dataclass(frozen=True, slots=True)
 class StoryReport:
-    """Formats the rows of a run whose workload began at ``began_s``. ``failed_line`` has the failed assertion."""
+    """Formats the rows of a run whose workload began at ``began_s``. ``failed_line`` has the failed assertion.
+
+    If rows must be left out, the calls that have a word of ``focus`` in their arguments are among the last to go.
+    """
 
     rows: Sequence[StoryRow]
     began_s: float
     failed_line: Line | None
+    focus: Sequence[str] = ()
 
     def text(self, rows_max: int = TEXT_ROWS_MAX) -> Iterator[str]:
         if not (table := list(self._table(rows_max))):
@@ -71,7 +78,7 @@ class StoryReport:
 
     def _table(self, rows_max: int) -> Iterator[tuple[str, ...]]:
         counts = _without_repeats(_with_folded_watches(self.rows))
-        kept = set(_rows_near_faults(list(counts), rows_max, self.began_s))
+        kept = set(self._most_telling(list(counts), rows_max))
         left_out = 0
         for row, count in counts.items():
             if row not in kept:
@@ -83,6 +90,22 @@ class StoryReport:
             result = f"{row.result} ({count:,} times)".strip() if count > 1 else row.result
             place = " from ".join(line.place for line in row.lines[:2])
             yield f"{row.time_s - self.began_s:.3f}", row.client, place, row.text, result, row.fault
+
+    def _most_telling(self, rows: Sequence[StoryRow], count: int) -> list[StoryRow]:
+        """Return the workload's last call, the calls in focus, and the rows that are nearest to a fault or the end."""
+        distances = _distances_from_faults(rows, self.began_s)
+        in_focus = [row for row in rows if any(word in row.text for word in self.focus)]
+        for rank, row in enumerate(reversed(in_focus)):
+            distances[row] = min(distances[row], rank * _FOCUS_STEP)
+        # Its result is usually what has failed. If it repeats an earlier call, that call's row stands for it.
+        if own := [row for row in self.rows if isinstance(row, Call) and row.is_of_workload]:
+            equal = (row for row in reversed(rows) if _content_of(row) == _content_of(own[-1]))
+            distances[next(equal, own[-1])] = -1
+        return sorted(rows, key=distances.__getitem__)[:count]
+
+
+def _content_of(row: StoryRow) -> tuple[object, ...]:
+    return row.client, row.text, row.lines, row.result, row.fault
 
 
 def _with_folded_watches(rows: Sequence[StoryRow]) -> list[StoryRow]:
@@ -121,17 +144,16 @@ def _without_repeats(rows: Iterable[StoryRow]) -> dict[StoryRow, int]:
         # The calls after a fault or a write are news, even if they look like earlier ones.
         if row.fault or (isinstance(row, Call) and row.has_succeeded and not row.is_read):
             recent.clear()
-        content = row.text, row.lines, row.result, row.fault
         candidates = recent[row.client][-LOOP_ROWS_MAX:]
-        first = next((one for one in candidates if (one.text, one.lines, one.result, one.fault) == content), row)
+        first = next((one for one in candidates if _content_of(one) == _content_of(row)), row)
         counts[first] = counts.get(first, 0) + 1
         if first is row:
             recent[row.client].append(row)
     return counts
 
 
-def _rows_near_faults(rows: Sequence[StoryRow], count: int, began_s: float) -> list[StoryRow]:
-    """Return the rows that are nearest to a fault or the end. Those that are related to a fault count as nearer."""
+def _distances_from_faults(rows: Sequence[StoryRow], began_s: float) -> dict[StoryRow, float]:
+    """Return each row's distance from a fault or the end. Rows that are related to a fault count as nearer."""
     faults = [(index, row) for index, row in enumerate(rows) if row.fault]
     early_reads = [row for row in rows if row.time_s < began_s and isinstance(row, Call) and row.is_read]
     from_start: dict[StoryRow, int] = {row: _START_DISTANCE + rank for rank, row in enumerate(early_reads)}
@@ -147,7 +169,7 @@ def _rows_near_faults(rows: Sequence[StoryRow], count: int, began_s: float) -> l
         from_end = 2 * (len(rows) - 1 - index)
         return min([from_end, from_start.get(rows[index], from_end), *(from_fault(*fault) for fault in faults)])
 
-    return [rows[index] for index in sorted(range(len(rows)), key=distance)[:count]]
+    return {row: distance(index) for index, row in enumerate(rows)}
 
 
 @dataclass(slots=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from html import escape
@@ -67,17 +67,22 @@ class StoreSearchResult(FaultSearchResult):
         """Whether the violation is an exception of a service."""
         return NO_EXCEPTION in self._run.violated
 
-    def describe_story(self, rows_max: int) -> list[str]:
+    def describe_story(self, rows_max: int, focus: Sequence[str] = ()) -> list[str]:
         """Return the story as lines of text.
 
         Args:
             rows_max: The most rows to show. Those that are nearest to a fault or to the end are kept.
+            focus: Words, such as keys. The calls that have one in their arguments are kept too, the latest first.
         """
-        return list(self._story_report().text(rows_max))
+        return list(self._story_report(focus).text(rows_max))
 
-    def story_html(self) -> str:
-        """Return the story as a table in HTML."""
-        return self._story_report().html()
+    def story_html(self, focus: Sequence[str] = ()) -> str:
+        """Return the story as a table in HTML.
+
+        Args:
+            focus: As for :meth:`describe_story`.
+        """
+        return self._story_report(focus).html()
 
     def repeat(self) -> SimCluster:
         """Return a new, started cluster in which this run takes place again as its virtual time advances."""
@@ -123,8 +128,8 @@ class StoreSearchResult(FaultSearchResult):
     def _headline(self) -> list[str]:
         return [self.summary, *self.violation.splitlines()[1:]] if self._run.ends_search else [self._display()]
 
-    def _story_report(self) -> StoryReport:
-        return StoryReport(self.story, self._run.began_s, self._failed_line)
+    def _story_report(self, focus: Sequence[str] = ()) -> StoryReport:
+        return StoryReport(self.story, self._run.began_s, self._failed_line, focus)
 
     def _closing_lines(self) -> Iterator[str]:
         yield from self.call_coverage.describe_unhandled()

@@ -325,6 +325,19 @@ def test_the_coverage_names_a_line_that_fails_even_without_faults():
     assert "each of its calls raises NotFound" in repr(search(misspell, faults="none"))
 
 
+def test_a_short_story_keeps_the_last_call_of_the_workload_among_many_faults():
+    async def write(cluster):
+        for number in range(8):
+            with suppress(Timeout):
+                await cluster.db.set("c", "k", number)
+        assert await cluster.db.get("c", "missing", default=None)
+
+    result = search(write, schedule=[fault("timeout", "write", "db.set", number=number) for number in range(1, 7)])
+    story = "\n".join(result.describe_story(4))
+    assert "db.get('c', 'missing', default=None) returns None" in story
+    assert story.count("<<< FAULT") == 3
+
+
 def test_a_long_story_keeps_the_fault_and_the_end():
     async def write(cluster):
         for number in range(150):
