@@ -139,7 +139,8 @@ async def expect_attempt(cluster, job, number, limit_s, since, hint):
     """Wait until a job's attempt with this number has begun, and return it."""
     if not await wait_for(cluster, lambda: len(attempts(cluster, job)) >= number, limit_s):
         again = " again" if number > 1 else ""
-        raise Wrong(f"no worker has begun {job!r}{again} within {limit_s} s after {since}", hint=hint, kind="liveness")
+        text = f"no worker has begun {job!r}{again} within {limit_s} s after {since}"
+        raise Wrong(text, hint=hint, kind="liveness", focus=job)
     return attempts(cluster, job)[number - 1]
 
 
@@ -154,7 +155,7 @@ async def result_of(cluster, job):
     with suppress(gs.NotFound):  # The container may not exist yet.
         result = await cluster.db.get("results", job, default=None)
     if result not in [None, *(one["image"] for one in attempts(cluster, job))]:
-        raise Wrong(f"the result of {job!r} is {result!r:.80}, which is no image of this job", hint=FOREIGN)
+        raise Wrong(f"the result of {job!r} is {result!r:.80}, which is no image of this job", hint=FOREIGN, focus=job)
     return result
 
 
@@ -162,25 +163,28 @@ async def expect_result(cluster, job, limit_s, hint=UNSTORED):
     deadline_s = cluster.time_s + limit_s
     while (result := await result_of(cluster, job)) is None:
         if cluster.time_s >= deadline_s:
-            raise Wrong(f"{job!r} has no result in time, although a worker has begun it", hint=hint, kind="liveness")
+            text = f"{job!r} has no result in time, although a worker has begun it"
+            raise Wrong(text, hint=hint, kind="liveness", focus=job)
         await cluster.sleep(min(1, deadline_s - cluster.time_s + 0.001))
     return result
 
 
 async def expect_unchanged(cluster, job, result, hint=CHANGED):
     if (later := await result_of(cluster, job)) != result:
-        raise Wrong(f"the result of {job!r} was {result!r}, and is now {later!r}", hint=hint)
+        raise Wrong(f"the result of {job!r} was {result!r}, and is now {later!r}", hint=hint, focus=job)
 
 
 def expect_once(cluster, job, hint):
     if len(workers := [one["worker"] for one in attempts(cluster, job)]) > 1:
-        raise Wrong(f"{job!r} was begun by {' and again by '.join(workers[:2])}, without any fault", hint=hint)
+        text = f"{job!r} was begun by {' and again by '.join(workers[:2])}, without any fault"
+        raise Wrong(text, hint=hint, focus=job)
 
 
 def expect_one_at_a_time(cluster):
     for first, second in combinations(attempts(cluster), 2):
         if first["worker"] == second["worker"] and second["began_s"] < first["began_s"] + first["seconds"]:
-            raise Wrong(f"{first['worker']} began {second['job']!r} while it rendered {first['job']!r}", hint=BUSY)
+            text = f"{first['worker']} began {second['job']!r} while it rendered {first['job']!r}"
+            raise Wrong(text, hint=BUSY, focus=[first["job"], second["job"]])
 
 
 @check(points=2, title="Jobs are spread over the workers", hint=IDLE, stage="Scheduling")
@@ -279,7 +283,8 @@ async def wake_and_expect_fence(cluster, frozen, hint):
     for _ in ("soon after the worker has woken", "when the other attempt has ended"):
         if await result_of(cluster, job) == frozen["image"]:
             successor = attempts(cluster, job)[1]["worker"]
-            raise Wrong(f"{successor} had taken {job!r} over, but the result is the image of {worker}", hint=hint)
+            text = f"{successor} had taken {job!r} over, but the result is the image of {worker}"
+            raise Wrong(text, hint=hint, focus=job)
         await cluster.sleep(ends_in(cluster, attempts(cluster, job)[1]))
         await expect_result(cluster, job, PROMPT_S)
 
@@ -363,7 +368,7 @@ def the_fence_holds_between_any_two_calls(program, rng):
         if (stored := await result_of(cluster, "intro")) is None:
             if len(attempts(cluster)) == 1:
                 text = f"no worker has begun 'intro' again within {RECOVERY_S} s after {worker} froze"
-                raise Wrong(text, hint=FROZEN, kind="liveness")
+                raise Wrong(text, hint=FROZEN, kind="liveness", focus="intro")
             await wake_and_expect_fence(cluster, frozen, GAP)
             return False
         if len(attempts(cluster)) > 1:
@@ -397,7 +402,8 @@ async def expect_next(cluster, customer, last, hint, skipped_max=0):
     ticket = await take(cluster, customer)
     if not last < ticket <= last + 1 + skipped_max:
         text = f"{customer!r} got the ticket {ticket} after {last}" if last else f"the first ticket is {ticket}"
-        raise Wrong(text, hint=SKIPPED if skipped_max and ticket > last and hint is CRASHED else hint)
+        has_skipped = skipped_max and ticket > last and hint is CRASHED
+        raise Wrong(text, hint=SKIPPED if has_skipped else hint, focus=customer)
     return ticket
 
 
@@ -483,6 +489,12 @@ def tickets_increase_across_faults(program, rng):
                 await change(cluster, faults.restart, await owner_of(cluster, customers[0]), "online")
             await change(cluster, faults.resume, owner, "online")
             await take_some(WOKEN, (1 + restarts) * SKIPPED_MAX)
+        # No block may be as large as this run of tickets, so the owner has to reserve another before it crashes.
+        last = latest[customers[0]]
+        for _ in range(SKIPPED_MAX + 10):
+            last = await expect_next(cluster, customers[0], last, COUNTING)
+        await change(cluster, faults.restart, owner, "online")
+        await expect_next(cluster, customers[0], last, CRASHED, 2 * SKIPPED_MAX)
 
     run_tickets(program, rng, scenario)
 
@@ -496,7 +508,8 @@ def no_ticket_is_given_out_twice(program, rng):
             with suppress(*gs.OUTAGE_ERRORS):  # A node may refuse, and may be cut off.
                 ticket = await cluster.call(node, "tickets", "take", customer, timeout_s=PROMPT_S)
                 if earlier := given.get((customer, repr(ticket))):
-                    raise Wrong(f"{customer!r} got the ticket {ticket!r:.40} from {earlier}, and again from {node}")
+                    text = f"{customer!r} got the ticket {ticket!r:.40} from {earlier}, and again from {node}"
+                    raise Wrong(text, focus=customer)
                 given[customer, repr(ticket)] = node
 
         async def take_everywhere(customer):
@@ -516,6 +529,7 @@ def no_ticket_is_given_out_twice(program, rng):
             await take_everywhere(customer)
             ticket = await take(cluster, customer)
             if earlier := given.get((customer, repr(ticket))):
-                raise Wrong(f"{customer!r} got the ticket {ticket} from {earlier}, and again after the partition")
+                text = f"{customer!r} got the ticket {ticket} from {earlier}, and again after the partition"
+                raise Wrong(text, focus=customer)
 
     run_tickets(program, rng, scenario)

@@ -197,6 +197,7 @@ MISTAKES = [
         checks.CRASHED,
         (RESERVE, RESERVE.replace(" + BLOCK_SIZE", "")),
     ),
+    Mistake("counts on past the end of a block", INCREASE, checks.CRASHED, (" or block.next == block.end", "")),
     Mistake(
         "a woken owner writes its old number back",
         INCREASE,
