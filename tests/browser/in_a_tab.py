@@ -210,6 +210,8 @@ def test_a_traceback_shows_the_lines_of_precompiled_code(tools: ModuleType, chro
     page.enter(0, "import gostore, json\ngostore.role(object, json.loads('x'))")
     shown = page.wait("the error", lambda: page.script("return document.querySelector('[data-mime-type$=stderr]')"))
     assert "raise JSONDecodeError(" in shown.text
+    lexer = "import ipython_pygments_lexers as lexers\nlexers.IPython3Lexer.name"
+    assert "IPython" in text(page.run(1, lexer)), "the site has each lexer that IPython imports"
 
 
 def test_a_student_solves_lab_07(tools: ModuleType, chromium: Any, address: str, tmp_path: Path) -> None:
