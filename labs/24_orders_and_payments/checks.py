@@ -245,9 +245,11 @@ def repetitions_change_nothing(program, rng):
 
     async def scenario(client):
         await client.expect(("add_item", "tea", 4, price), payment, accepted, poor, sold_out, kept)
-        await client.expect(("pay", "p2", "bob", price))
+        await client.expect(("pay", "p2", "bob", price), ("balance", "ann"))
+        # This comes before the audit, so that a shop which has no receipts yet learns of its double payment.
+        await client.expect(payment, payment, ("balance", "ann"), hint=REPEATED)
         await client.audit()
-        await client.expect(payment, payment, ("balance", "ann"), accepted, accepted, poor, hint=REPEATED)
+        await client.expect(accepted, accepted, poor, hint=REPEATED)
         await client.audit(REPEATED)
         await client.expect(("cancel", "o1"))
         await client.audit()
