@@ -87,14 +87,7 @@ def test_the_check_with_the_least_cost_per_catch_runs_first() -> None:
     assert ranking.order(checks) == [best, useless, slow]
 
 
-UNGRADED = "25_job_scheduler"
-"""This lab has no ``mutants.json`` yet. ``gostore lab prove 25 --mutants`` writes it."""
-
-GRADED = [folder.parent.name for folder in sorted(LABS.glob("*/lab.toml")) if folder.parent.name != UNGRADED]
-
-
-def test_only_a_lab_without_results_is_left_out() -> None:
-    assert not (LABS / UNGRADED / "mutants.json").exists(), "delete UNGRADED"
+GRADED = [folder.parent.name for folder in sorted(LABS.glob("*/lab.toml"))]
 
 
 @pytest.mark.slow_except("02_exactly_once", "03_vector_clocks", "08_crdts", "14_byzantine_broadcast")
