@@ -1,4 +1,4 @@
-"""Plans by dynamic programming, asks `stat` for the lost chunks, renames a new file, and repeats whole operations."""
+"""Plans by dynamic programming, asks `stat` for the lost chunks, renames a new file, and repeats whole phases."""
 
 import asyncio
 from contextlib import suppress
@@ -62,7 +62,7 @@ async def report(fs):
 
 
 async def salvage(fs, path):
-    async def rewrite():
+    async def read_records():
         header = await fs.header(path)
         start, lines = 0, []
         for end, following in [*await holes_of(fs, path), [header["size"], None]]:
@@ -70,8 +70,14 @@ async def salvage(fs, path):
                 *ended, _ = (await fs.read(path, start, end - start)).split(b"\n")
                 lines += [line + b"\n" for line in ended if line.startswith(b">")]
             start = following
-        await fs.write(path + ".new", b"".join(lines), replicas=header["replicas"])
-        await fs.move(path + ".new", path, overwrite=True)
-        return len(lines)
+        return lines, header["replicas"]
 
-    return await until_done(rewrite)
+    async def replace():
+        await fs.write(path + ".new", b"".join(lines), replicas=replicas)
+        with suppress(gs.NotFound):  # An earlier move has taken effect late.
+            await fs.move(path + ".new", path, overwrite=True)
+
+    # A move that has timed out may still replace the file, so the file is not read again after one.
+    lines, replicas = await until_done(read_records)
+    await until_done(replace)
+    return len(lines)
