@@ -155,7 +155,7 @@ async def result_of(cluster, job):
     with suppress(gs.NotFound):  # The container may not exist yet.
         result = await cluster.db.get("results", job, default=None)
     if result not in [None, *(one["image"] for one in attempts(cluster, job))]:
-        raise Wrong(f"the result of {job!r} is {result!r:.80}, which is no image of this job", hint=FOREIGN, focus=job)
+        raise Wrong(f"the result of {job!r} is {result!r:.80}, not an image of this job", hint=FOREIGN, focus=job)
     return result
 
 
