@@ -171,7 +171,8 @@ def test_a_redefined_class_is_reported_and_restarted(start, monkeypatch):
         cluster.ask_sync("copy1", "write", 1)
         view._tick()
         assert view.cluster is cluster, "the view follows the cluster that the user's code drives"
-        assert not restarted.snapshot_sync()["running"]
+        with view._exclusive():  # If the view's own thread has ticked first, it may still be stopping the restart.
+            assert not restarted.snapshot_sync()["running"]
 
 
 def test_a_failed_check_that_does_not_repeat_opens_in_the_debugger():
