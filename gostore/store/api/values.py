@@ -352,6 +352,11 @@ unpack: Final[Callable[[bytes], Value]] = msgpack.unpackb
 _SHOWN_MAX: Final = 50  # the characters of a long key that its error shows
 
 
+def are_short_ascii(texts: list[str], size_bytes_max: int) -> bool:
+    """Return whether all texts are ASCII and pass :func:`check_text`, in a fraction of its time."""
+    return all(texts) and "".join(texts).isascii() and max(map(len, texts), default=0) <= size_bytes_max
+
+
 def check_text(name: str, text: str, size_bytes_max: int) -> None:
     """Validate a key or name. Raises ``BadRequest`` if it is empty or not UTF-8, and ``TooLarge`` if it is too long."""
     if not text:

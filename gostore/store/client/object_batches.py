@@ -7,20 +7,20 @@ request id and an outcome of its own. Here, a group has one of each: it is an or
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from itertools import compress, islice, repeat, takewhile
+from collections.abc import Iterable, Mapping
+from itertools import compress, islice, takewhile
 from operator import add, not_
-from typing import Any, Final
+from typing import Final
 
 from gostore.common.errors import BadRequest, GoStoreError, TooLarge
 from gostore.store.api.keyvalue import LINEARIZABLE, Value, Write, check_consistency, check_write_level
 from gostore.store.api.ring_tokens import shard_of
-from gostore.store.api.values import check_text, is_utf8, pack_all
+from gostore.store.api.values import are_short_ascii, check_text, is_utf8, pack_all
 from gostore.store.client.leader_cache import Layout
 from gostore.store.client.remote_keyvalue import RemoteKeyValue, stored_size
 from gostore.store.client.transfer.bounded_tasks import run_all
 from gostore.store.client.tree.partial_failure import MultiStepCall
+from gostore.store.client.write_groups import WriteGroup
 
 KEYS_MAX: Final = 768
 """The most keys in a group. More would save little, and would occupy a node for longer while other calls wait."""
@@ -30,31 +30,6 @@ SIZE_BYTES_MAX: Final = 256 * 1024
 
 IN_FLIGHT: Final = 64
 """The most groups that are sent at a time. Several for each shard let them share the syncs of its log."""
-
-
-@dataclass(frozen=True)
-class _Group(Sequence[Write]):
-    """The writes of one group, which are created only while they are read.
-
-    Thousands of long-lived :class:`Write` objects would trigger a full garbage collection in the client process.
-    """
-
-    container: str
-    keys: list[str]
-    values: list[Value]
-    lease: str
-
-    def __len__(self) -> int:
-        return len(self.keys)
-
-    def __getitem__(self, position: Any) -> Any:
-        if isinstance(position, slice):
-            return _Group(self.container, self.keys[position], self.values[position], self.lease)
-        return Write("set", self.container, self.keys[position], self.values[position], (), self.lease)
-
-    def __iter__(self) -> Iterator[Write]:
-        fields = zip(repeat("set"), repeat(self.container), self.keys, self.values, repeat(()), repeat(self.lease))
-        return map(tuple.__new__, repeat(Write), fields)  # several times as fast as the constructor
 
 
 def _split(store: RemoteKeyValue, layout: Layout, keys: list[str], sizes: Iterable[int]) -> list[list[str]]:
@@ -80,9 +55,9 @@ def _checked_keys(store: RemoteKeyValue, given: Iterable[str]) -> list[str]:
     """Return the keys as a list, or raise the error of the first one that a node would refuse."""
     keys = list(given)
     limit = (store.limits.stated or store.limits).key_size_bytes_max
+    if {*map(type, keys)} == {str} and are_short_ascii(keys, limit):
+        return keys
     for key in keys:
-        if isinstance(key, str) and key.isascii() and 0 < len(key) <= limit:  # the usual case, without a call
-            continue
         if not isinstance(key, str) or not key or not is_utf8(key):
             raise BadRequest(f"key = {key!a:.50}: expected a string of valid UTF-8 that is not empty")
         check_text("key", key, limit)
@@ -113,8 +88,9 @@ async def set_many(
     errors: list[GoStoreError] = []
 
     async def commit(keys: list[str]) -> None:
+        group = WriteGroup(container, keys, [values[key] for key in keys], lease, sum(map(sizes.__getitem__, keys)))
         try:
-            await store.commit((), _Group(container, keys, [values[key] for key in keys], lease), level=level)
+            await store.commit((), group, level=level)
         except GoStoreError as error:  # The other commits in flight go on, because cancelling would hide their outcome.
             errors.append(error)
             uncertain.extend(() if error.definite else keys)
@@ -126,8 +102,9 @@ async def set_many(
             check_write_level(level, is_conditional=bool(lease))
         values = dict(values)
         keys = _checked_keys(store, values)
-        sizes = map(add, map(len, keys), _sizes(store, container, values))
-        groups = _split(store, await store._connection().routes.layout(container, store.via, level), keys, sizes)
+        sizes = dict(zip(keys, map(add, map(len, keys), _sizes(store, container, values)), strict=True))
+        layout = await store._connection().routes.layout(container, store.via, level)
+        groups = _split(store, layout, keys, sizes.values())
         await run_all(takewhile(lambda _: not errors, groups), commit, IN_FLIGHT)
         if errors:
             errors[0].add_note(

@@ -30,6 +30,7 @@ from gostore.store.api.values import check_value, pack_checked, without_numpy
 from gostore.store.client.connection import Connection
 from gostore.store.client.operations import observed
 from gostore.store.client.retries import Numbering, Request
+from gostore.store.client.write_groups import WriteGroup
 from gostore.store.comm.call_constants import CONFLICT_PAUSE_S, LOCKED_LOOKS_MAX, PATIENCE_S
 
 
@@ -130,7 +131,10 @@ class RemoteKeyValue:
     ) -> CommitResult:
         reads = tuple(reads)
         connection = self._connection()
-        connection.limits.check(len(reads) + len(writes), writes)
+        if isinstance(writes, WriteGroup):
+            connection.limits.check_size(writes.size_bytes)  # One value may be larger than a transaction.
+        else:
+            connection.limits.check(len(reads) + len(writes), writes)
         if is_condition and 2 * len(reads) + len(writes) <= connection.limits.transaction_operations_max:
             reads *= 2  # See has_condition.
         wait: _LockWait | None = None

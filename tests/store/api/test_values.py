@@ -18,6 +18,7 @@ from gostore.store.api.values import (
     DEPTH_MAX,
     MISSING,
     add_at,
+    are_short_ascii,
     check_path,
     check_text,
     delete_at,
@@ -178,6 +179,11 @@ def test_keys_are_text() -> None:
         check_text("key", "", 16)
     with pytest.raises(BadRequest, match="UTF-8"):
         check_text("key", "\udcff", 16)
+
+
+@given(st.lists(st.text("aä\0", max_size=4), max_size=4))
+def test_the_quick_check_of_many_keys_accepts_exactly_the_valid_ascii_ones(keys):
+    assert are_short_ascii(keys, 3) == all(0 < len(key) <= 3 and "ä" not in key for key in keys)
 
 
 @given(st.text(min_size=1), st.text())

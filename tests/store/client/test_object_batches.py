@@ -13,6 +13,8 @@ from gostore.common.packing import pack
 from gostore.store.api.keyvalue import Write
 from gostore.store.api.ring_tokens import shard_of
 from gostore.store.client import object_batches
+from gostore.store.client.write_groups import WriteGroup
+from gostore.store.comm import wire
 from gostore.store.db import database
 from gostore.store.db.shard_reads import ShardReader
 from tests.store.client.test_at_most_once import intercept_first_mutation, lose_reply
@@ -246,6 +248,28 @@ def test_the_groups_keep_within_the_limits_of_transactions_and_replies():
         assert await cluster.db.get_many("c", values) == values
 
     on_a_store(scenario, shards=1, transaction_operations_max=20)
+
+
+@pytest.mark.parametrize("lease", ["", "1.2"])
+def test_a_group_equals_the_list_of_its_writes(lease):
+    writes = [Write("set", "c", key, value, lease=lease) for key, value in VALUES.items()]
+    group = WriteGroup("c", [*VALUES], [*VALUES.values()], lease, 0)
+    assert ([*group], group[-1], group[3:9]) == (writes, writes[-1], writes[3:9])
+    assert group.to_wire() == [write.to_wire() for write in writes]
+
+
+@pytest.mark.parametrize(("count", "size_bytes"), [(500, 10), (2, 100_000)])
+def test_a_large_group_is_serialized_once(count, size_bytes, monkeypatch):
+    values = {f"large{number}": bytes(size_bytes) for number in range(count)}
+    pack_arguments, packed = wire.pack_arguments, []
+
+    async def scenario(cluster):
+        monkeypatch.setattr(wire, "pack_arguments", lambda args: packed.append(pack_arguments(args)) or packed[-1])
+        await cluster.db.set_many("c", values)
+        assert sum(b"large1" in one for one in packed) == 1
+        assert dict(await cluster.db.scan("c")) == values
+
+    on_a_store(scenario, nodes=1, shards=1)
 
 
 @pytest.mark.parametrize(
