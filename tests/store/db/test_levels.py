@@ -19,6 +19,7 @@ from gostore.store.db.raft import RaftReplication
 from tests.support.levels import DELAY_S, EXPECTED_S, LEVELS, PAIRS, measure, overlap
 
 POLICIES = ("quorum", "raft")
+READS_MIN = 20
 REFUSAL_S = 0.1
 
 
@@ -119,7 +120,9 @@ def missed_writes(policy: str, write: str, read: str, seed: int) -> tuple[int, i
 
     async def scenario() -> None:
         tasks = [*map(asyncio.create_task, [*map(write_forever, completed), *map(read_forever, cluster.nodes)])]
-        await cluster.random_faults(12, ["kill", "power_cut", "pause", "partition", "loss", "reorder"])
+        for _ in range(3):  # Reads at "all" succeed only between faults, and some schedules leave little time for them.
+            if len(outcomes) <= READS_MIN:
+                await cluster.random_faults(12, ["kill", "power_cut", "pause", "partition", "loss", "reorder"])
         for task in tasks:
             task.cancel()
 
@@ -135,7 +138,7 @@ def missed_writes(policy: str, write: str, read: str, seed: int) -> tuple[int, i
 @pytest.mark.parametrize(("write", "read"), PAIRS)
 def test_overlapping_levels_miss_no_completed_write_under_faults(policy: str, write: str, read: str) -> None:
     missed, reads = missed_writes(policy, write, read, seed=1 + PAIRS.index((write, read)))
-    assert reads > 20
+    assert reads > READS_MIN
     if overlap(policy, write, read):
         assert missed == 0
     elif write == read == "one":  # The check can fail.
