@@ -182,7 +182,7 @@ def test_a_quorum_waits_for_an_order_statistic(channels):
         (2, {"service_time": {"n2": [0.02, 0.18]}}, 0.08**2),
         (2, {"service_time": {"n2": lambda rng: rng.expovariate(10)}}, 0.1**2),
         (2, {"bandwidth": 4_430}, 0),
-        (pair(bandwidth=4_430), {}, 0),
+        (pair(bandwidth_bytes_per_s=4_430), {}, 0),
     ],
 )
 def test_queues_follow_pollaczek_khinchine(nodes, options, variance, channels):
