@@ -1,7 +1,7 @@
 """The store keeps serving under bursts and overload, and a dead shard blocks no other. All times are virtual."""
 
 import asyncio
-from statistics import median
+from statistics import mean, median
 
 import pytest
 
@@ -15,6 +15,7 @@ from tests.support.overload import (
     LOADS,
     SLOW_CPU,
     TIMES,
+    Rates,
     connect,
     get,
     put,
@@ -29,7 +30,10 @@ from tests.support.overload import (
 @pytest.mark.parametrize("times", TIMES)
 @pytest.mark.parametrize("load", LOADS)
 def test_an_overloaded_store_serves_most_of_its_peak_rate(load, times, connections):
-    rates = simulate_overload(load, times, connections, seed=1)
+    """A run has only about a hundred transactions, and its share varies by 20 points, so three runs are averaged."""
+    seeds = (1, 2, 3) if load == "transactions" else (1,)
+    peaks, served, stable = zip(*(simulate_overload(load, times, connections, seed) for seed in seeds), strict=True)
+    rates = Rates(mean(peaks), mean(served), all(stable))
     assert rates.is_sound, str(rates)
 
 
