@@ -50,7 +50,10 @@ def find_original(owner: Any, name: str) -> Any:
         path = f"{owner.__qualname__}.{name}" if isinstance(owner, type) else name
         return thing.__qualname__ == path and _package_of(thing).lstrip("_") in packages
 
-    return named if is_original(named) else next(filter(is_original, gc.get_objects()), named)
+    if is_original(named):
+        return named
+    # A class may extend one in C that has the same name, as socket.socket extends _socket.socket.
+    return min(filter(is_original, gc.get_objects()), key=lambda one: _package_of(one) != package, default=named)
 
 
 def _package_of(thing: Any) -> str:

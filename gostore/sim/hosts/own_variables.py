@@ -38,6 +38,7 @@ from typing import Any, Final
 
 from gostore.check.reachable_code import UNSET, Variable, assigned_in
 from gostore.common.errors import ConfigError
+from gostore.common.system.original_functions import find_original
 from gostore.common.usercode.free_names import codes_in, names_in
 from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import is_library, is_standard_library, is_third_party
@@ -52,7 +53,7 @@ _DATA: Final = (
 
 _CONSTANTS: Final = (
     type, enum.Enum, types.FunctionType, types.BuiltinFunctionType, types.ModuleType, range, slice, re.Pattern,
-    datetime.date, datetime.time, datetime.timedelta, datetime.tzinfo, numbers.Number, os.PathLike,
+    find_original(datetime, "date"), datetime.time, datetime.timedelta, datetime.tzinfo, numbers.Number, os.PathLike,
 )  # fmt: skip
 
 _MAKERS: Final[dict[type, Callable[[Any], object]]] = {
