@@ -412,7 +412,7 @@ async def fail_apps(cluster, rng):
     assert not cluster.events.of_kind("suspect")
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 100))])
+@pytest.mark.parametrize("seed", [0, 99, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 99))])
 def test_the_store_and_its_other_clients_do_not_notice_the_failures_of_apps(seed):
     with gs.simulate(3, seed=seed, apps={"worker": gs.role(Registrant, len(APP_FAULTS))}, **SMALL) as cluster:
         cluster.run(fail_apps(cluster, Random(seed)))

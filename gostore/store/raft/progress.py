@@ -62,8 +62,8 @@ class Progress:
     """
 
     __slots__ = (
-        "_inflight", "_inflight_size", "_resends", "_sent_round", "heard_s", "leave_s", "leaving", "match", "next",
-        "owed", "quiet", "replica", "round", "sent_s", "snapshot_s", "state", "told", "transfer",
+        "_inflight", "_inflight_size", "_resends", "_sent_round", "_was_overtaken", "heard_s", "leave_s", "leaving",
+        "match", "next", "owed", "quiet", "replica", "round", "sent_s", "snapshot_s", "state", "told", "transfer",
     )  # fmt: skip
 
     def __init__(self, next_index: int, now_s: float, replica: str = "") -> None:
@@ -85,6 +85,7 @@ class Progress:
         self._inflight_size = 0
         self._resends = 0  # the recent resends of large appends to a follower that answers
         self._sent_round = 0
+        self._was_overtaken = False  # whether the latest probe began with its rejection, while it was up to date
 
     def statistics(self) -> dict[str, Any]:
         """Return a follower's replication state, match index, next index and any unacknowledged snapshot ``chunk``."""
@@ -97,8 +98,11 @@ class Progress:
 
     @property
     def up_to_date(self) -> bool:
-        """Whether the follower has all entries written while it was down. Newer entries may still be in flight."""
-        return self.state == REPLICATE and self.match >= self.owed and not self.leaving
+        """Whether the follower has all entries written while it was down.
+
+        Newer entries may still be in flight, or be sent again because one append has overtaken another.
+        """
+        return (self._was_overtaken or (self.state == REPLICATE and self.match >= self.owed)) and not self.leaving
 
     def may_send(self, tunables: RaftTunables) -> bool:
         if self.state == PROBE:
@@ -142,6 +146,7 @@ class Progress:
         """Retry from ``next_index``, as a follower rejected the entries after ``index``. Ignore stale rejections."""
         if self.state == SNAPSHOT or index <= self.match or (self.state == PROBE and index != self.next - 1):
             return
+        self._was_overtaken = self.up_to_date
         self._enter(PROBE, max(self.match + 1, min(next_index, index)))
 
     def probe_lost(self, number: int) -> bool:
@@ -171,9 +176,11 @@ class Progress:
         self.probe_again()
 
     def probe_again(self) -> None:
+        self._was_overtaken = False
         self._enter(PROBE, self.match + 1 if self.state == REPLICATE else self.next)
 
     def send_snapshot(self, transfer: Transfer) -> None:
+        self._was_overtaken = False
         self._enter(SNAPSHOT, self.next)
         self.transfer = transfer
 

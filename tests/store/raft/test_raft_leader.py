@@ -282,3 +282,16 @@ def test_the_resends_of_a_large_append_back_off_while_the_follower_answers():
     assert 4 <= len(resent_s) <= 6, "without the backoff, there would be about 36"
     progress.resend(now_s, TUNABLES, is_silent=True)
     assert progress.may_send(TUNABLES), "a follower that returns gets its entries at once"
+
+
+def test_a_follower_is_up_to_date_after_an_overtaken_append_but_not_after_a_lost_one():
+    progress = Progress(1, 0.0)
+    progress.rejected(0, 1)
+    assert not progress.up_to_date, "a new leader knows nothing about its log"
+    progress.accepted(1, 0.0)
+    for last in (2, 3):
+        progress.sent(last, 10, 0, 0.0)
+    progress.rejected(2, 2)
+    assert (progress.state, progress.up_to_date) == ("probe", True)
+    progress.probe_again()
+    assert not progress.up_to_date
