@@ -94,9 +94,10 @@ def copy(target: Path, *, solutions: bool = False) -> MaterialsCopyResult:
 
 def _find_outdated(target: Path) -> dict[Path, Path | None]:
     """Return :attr:`MaterialsCopyResult.outdated` for a folder into which an earlier release has copied its files."""
-    tutorials = {file.name.partition("_")[2]: Path("notebooks", file.name) for file in folder("notebooks").iterdir()}
+    numbered = "[0-9][0-9]_*.ipynb"
+    tutorials = {one.name.partition("_")[2]: Path("notebooks", one.name) for one in folder("notebooks").glob(numbered)}
     outdated = {}
-    for kind, pattern in (("notebooks", "[0-9][0-9]_*.ipynb"), ("docs", "**/*.md")):
+    for kind, pattern in (("notebooks", numbered), ("docs", "**/*.md")):
         for file in sorted((target / kind).glob(pattern)):
             relative = file.relative_to(target / kind)
             if not (folder(kind) / relative).exists() and not set(relative.parts).intersection(_SKIPPED):

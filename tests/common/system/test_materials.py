@@ -109,3 +109,11 @@ def test_the_outdated_files_of_an_older_folder_are_named_and_stay(tmp_path: Path
     assert len(lines) == len(names)
     assert [line.rpartition(" ")[2] for line in lines if "is now" in line] == ["05_transactions.ipynb"]
     assert {(tmp_path / name).read_text() for name in names} == {"my notes"}
+
+
+def test_a_users_file_among_the_tutorials_of_a_clone_is_no_successor(tmp_path, monkeypatch):
+    for name in ("clone/notebooks/run.gsrec", "clone/labs/README.md", "clone/docs/README.md", "old/docs/operations.md"):
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).touch()
+    monkeypatch.setattr(materials, "PACKAGE_ROOT", tmp_path / "clone" / "gostore")
+    assert materials.copy(tmp_path / "old").outdated == {Path("docs/operations.md"): None}
