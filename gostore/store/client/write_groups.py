@@ -12,7 +12,7 @@ from gostore.store.api.keyvalue import Value, Write
 
 @dataclass(frozen=True)
 class WriteGroup(Sequence[Write]):
-    """Sets valid keys of one shard to valid values. ``size_bytes`` is the size of both.
+    """The checked writes to some keys of one shard. ``size_bytes`` is the total size of the keys and values.
 
     Each :class:`Write` is created only if an observer reads it. Thousands of long-lived ones would trigger a full
     garbage collection in the client process.

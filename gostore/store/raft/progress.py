@@ -85,7 +85,7 @@ class Progress:
         self._inflight_size = 0
         self._resends = 0  # the recent resends of large appends to a follower that answers
         self._sent_round = 0
-        self._was_overtaken = False  # whether the latest probe began with its rejection, while it was up to date
+        self._was_overtaken = False  # whether the latest probe began because an up-to-date follower rejected an append
 
     def statistics(self) -> dict[str, Any]:
         """Return a follower's replication state, match index, next index and any unacknowledged snapshot ``chunk``."""

@@ -285,9 +285,9 @@ def test_the_resends_of_a_large_append_back_off_while_the_follower_answers():
 
 
 def test_a_follower_is_up_to_date_after_an_overtaken_append_but_not_after_a_lost_one():
-    progress = Progress(1, 0.0)
-    progress.rejected(0, 1)
-    assert not progress.up_to_date, "a new leader knows nothing about its log"
+    progress = Progress(5, 0.0)
+    progress.rejected(4, 1)
+    assert (progress.next, progress.up_to_date) == (1, False), "a follower that was never up to date stays behind"
     progress.accepted(1, 0.0)
     for last in (2, 3):
         progress.sent(last, 10, 0, 0.0)
