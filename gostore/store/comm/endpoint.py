@@ -417,6 +417,8 @@ class Endpoint:
             await self._writable(peer, deadline_s, patience_s or math.inf)
             if self._closed:
                 raise Unavailable(f"{self.name} has stopped")
+            if peer.is_forgotten:
+                raise Unreachable(f"{to} has left before {service}.{function} was sent")
         call = self._requests.start(peer, frame, deadline_s, attempts, None, patience_s, repeatable)
         if leave is not None:
             call.leave = leave
@@ -642,8 +644,9 @@ class Endpoint:
         self._requests.lose(lost_calls, peer)
 
     def _on_dismissed(self, peer: Peer) -> None:
-        """Drop the session and the unsent messages of a peer that was removed from the directory."""
+        """Drop the session, the probes and the unsent messages of a peer that was removed from the directory."""
         self._answers.callee.forget(peer.name)
+        self.presence.forget(peer.name)
         self._outbox.discard(peer)
 
     def _on_local(self, frame: Frame) -> None:

@@ -107,6 +107,10 @@ class Presence:
         self.on_silent: Callable[[str], None] = lambda name: None
         """Is called with each probe of a silent node."""
 
+    def forget(self, name: str) -> None:
+        """Stop probing a node that the directory has dropped. Its silence says nothing about its next process."""
+        self._doubts.pop(name, None)
+
     def forget_reply_times(self) -> None:
         for peer in self._directory:
             callee = peer.conversation
@@ -191,7 +195,7 @@ class Presence:
         for name, doubt in list(self._doubts.items()):
             is_back = not (doubt.peer.conversation.quiet_s or doubt.is_cut_off)
             if name not in waiting and (is_back or now_s >= doubt.until_s):
-                del self._doubts[name]
+                self.forget(name)
             else:
                 self._examine(doubt, waiting.get(name, []), now_s)
         for calls in waiting.values():

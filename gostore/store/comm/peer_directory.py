@@ -118,6 +118,7 @@ class Directory:
     def forget(self, name: str) -> Peer | None:
         peer = self.others.pop(name, None)
         if peer is not None:
+            peer.is_forgotten = True
             # If this peer is added again, our counters must not start below what its replay window has seen.
             self._counters = (max(self._counters[0], peer.datagrams), max(self._counters[1], peer.on_streams))
             self._dismissed(peer)

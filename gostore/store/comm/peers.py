@@ -84,6 +84,9 @@ class Peer:
     target: tuple[str, int] | None = None  # UDP destination, if the host is an IP address
     incarnation: int = 0
     has_stopped: bool = False  # whether this incarnation has announced its graceful stop
+    # Whether the directory has dropped this record. Nothing is then sent or delivered through it, because a new record
+    # of the same name continues its packet counters.
+    is_forgotten: bool = False
     founding: int = 0  # the founding id in its last hello; see Outbox.founding
     dialect: int | None = None
     link: int = 0

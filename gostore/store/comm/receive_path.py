@@ -246,7 +246,7 @@ class Receiver:
 
     def _release(self, peer: Peer, packet: Packet, frame: Frame, stream: bool) -> None:
         self._delayed -= 1
-        if self._closed or self._paused or packet.sender.incarnation != peer.incarnation:
+        if self._closed or self._paused or peer.is_forgotten or packet.sender.incarnation != peer.incarnation:
             self._outbox.drop(peer.name, "stale", frame.size_bytes)
         else:
             self._deliver(peer, packet, frame, stream)

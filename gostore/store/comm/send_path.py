@@ -273,6 +273,8 @@ class Outbox:
         target = peer.target or self._target(address)
         if self._transport is None or self._transport.is_closing() or self._datagrams is None:
             reason = "closed"
+        elif peer.is_forgotten:
+            reason = "stale"
         elif target is None:
             reason = "unresolved"
         elif self._datagrams.full:
@@ -320,6 +322,8 @@ class Outbox:
             self._stream(peer)
 
     def _stream(self, peer: Peer) -> Stream | None:
+        if peer.is_forgotten:
+            return None
         if peer.stream is not None:
             return peer.stream
         address = self._resolve(peer)
