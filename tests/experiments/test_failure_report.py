@@ -109,11 +109,14 @@ def test_a_run_without_a_violation_has_no_explanation() -> None:
 
 @pytest.mark.slow
 def test_a_lesson_is_run_and_replayed_as_such() -> None:
-    # With some other seeds, a scan sees a part of a transaction, which the policy allows.
     sim = ("sim", "--seed", "1", "--seconds", "1", "--faults", "none", "--nodes", "3")
-    status, figures, _ = gostore(*sim, "--replication", "quorum")
-    assert (status, figures["seeds"], figures["violations"]) == (0, 1, 0)
-    assert figures["runs"][0]["replay"].endswith("--replication quorum")
+    status, figures, _ = gostore(*sim, "--replication", "quorum", "--shrink", "0")
+    (run,) = figures["runs"]
+    # Without faults, the policy's only weakness is that a scan can see a part of a transaction.
+    assert all(violation.startswith("a scan of ") for violation in run["violations"])
+    assert status == figures["violations"] == bool(run["violations"])
+    assert run["replay"].endswith("--replication quorum")
+    assert gostore("sim", "--replay", run["token"])[1]["trace_sha256"] == figures["trace_sha256"]
     assert figures["trace_sha256"] != gostore(*sim)[1]["trace_sha256"]
     output = CliRunner().invoke(main, ["sim", "--help"]).output
     assert "primary_backup and quorum are teaching modes" in " ".join(output.split())

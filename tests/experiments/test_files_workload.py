@@ -44,5 +44,6 @@ def test_a_change_that_does_not_look_whether_others_were_faster_is_found() -> No
     with patch.object(Tree, "guard", guard):
         assert any(
             "lost the acknowledged lines" in wrong
-            for wrong in run_files(1, nodes=3, seconds=3.0, profile="none", disks=False).wrong
+            for seed in range(1, 9)  # About every second seed has the race.
+            for wrong in run_files(seed, nodes=3, seconds=3.0, profile="none", disks=False).wrong
         )

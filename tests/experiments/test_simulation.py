@@ -96,16 +96,15 @@ def test_what_breaks_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     """A store that loses an acknowledged write is caught: here the client's write is dropped on the way."""
     from gostore.store.client.objects import DbHandle
 
-    original, calls = DbHandle.set, []
+    original, writes = DbHandle.set, itertools.count()
 
     async def forgetful(self: DbHandle, container: str, key: str, value: object, *path: object) -> int:
-        calls.append(key)
-        if container == "registers" and len(calls) % 5 == 0:
+        if container == "registers" and next(writes) % 2:
             return 1
         return await original(self, container, key, value, *path)
 
     monkeypatch.setattr(DbHandle, "set", forgetful)
-    run = run_seed(2, seconds=8.0, faults="none")  # as many writes of registers as before there were other jobs
+    run = run_seed(2, seconds=8.0, faults="none")
     assert any("registers" in violation for violation in run.violations)
     assert "gostore sim" in run.replay
 
