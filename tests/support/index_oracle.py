@@ -72,7 +72,9 @@ class Holdings:
         expected |= dict.fromkeys(self.lacking(chunk), "missing")
         assert {name: cell for name, cell in cells.items() if name in self.up} == expected, (chunk, cells, expected)
         assert all(cell in self.silent(name) for name, cell in cells.items() if name not in self.up), (chunk, cells)
-        assert cells.keys() >= set(self.view.ring().owners(chunk.encode())), (chunk, cells)
+        # An owner that went down before it got its copy has no cell.
+        owners = self.view.ring().owners(chunk.encode())
+        assert cells.keys() >= {name for name in owners if chunk in self.disks[name]}, (chunk, cells)
 
     def check_shard(self, shard: int, cells: dict[str, str]) -> None:
         replicas = self.replicas(shard)

@@ -27,7 +27,7 @@ SHARDS = r"all shards|shards? \d+(?:(?:, | and )\d+)*"
 QUOTED = r'"\w+"(?:(?:, | and )"\w+")*'
 PREDICATE = rf"fail at every level|(?:fail|work|work only) at the levels? {QUOTED}(?:, but not at {QUOTED})?"
 SENTENCE = re.compile(
-    rf"(?:Through ({NAMES}), )?(?i:(reads and writes|reads|writes)) of ({SHARDS}) ({PREDICATE})"
+    rf"(?:Through (?:\d+ nodes, such as )?({NAMES}), )?(?i:(reads and writes|reads|writes)) of ({SHARDS}) ({PREDICATE})"
     rf"(?:; writes ({PREDICATE}))?\."
 )
 DEFAULT = re.compile(rf"By default, (reads and writes of|reads of|writes of|writes to) ({SHARDS}) (?:fail|wait)")

@@ -107,9 +107,12 @@ class Truth:
         return next(side for side in self.sides if node in side)
 
     def lags(self, shard, nodes):
-        """Return how many of the leader's entries each node has yet to apply, or else of those of the others."""
+        """Return how many of the leader's entries each node has yet to apply, or else of those of the others.
+
+        Under a leaderless policy, a cut-off replica may have the newest writes, and no column in a narrow picture.
+        """
         logs = self.logs[shard]
-        best = nodes if self.is_leaderless else self.leaders[shard].intersection(nodes) or nodes
+        best = logs if self.is_leaderless else self.leaders[shard].intersection(nodes) or nodes
         newest = Counter()
         for node in best:
             newest |= logs[node]
@@ -198,7 +201,12 @@ def check_words(words, now, before, claims):
 def check_key(reading, located):
     """Check the ring's card against the answer of ``cluster.locate``."""
     ranks = sorted(reading.take_matching(r"\d\w\w copy.*"), key=lambda text: text.y)
-    listed = [reading.take(lambda text, y=rank.y: abs(text.y - y) < 1 and names_in(text.words))[0] for rank in ranks]
+
+    def name_beside(rank):
+        """A name around the ring may stand at the same height, but farther away."""
+        return reading.take(lambda text: abs(text.y - rank.y) < 1 and 0 < rank.x - text.x <= 50)[0]
+
+    listed = [name_beside(rank) for rank in ranks]
     assert [rank.words[0] for rank in ranks] == [str(number) for number in range(1, len(ranks) + 1)]
     assert [name.words for name in listed] == list(located["owners"])
     assert re.findall(NAME, re.search(rf"goes to ({NAMES})", reading.story)[1]) == list(located["owners"])
