@@ -6,12 +6,12 @@ compared with the result of evaluating their source expression now.
 
 from __future__ import annotations
 
+import annotationlib
 import ast
 import builtins
 import contextlib
 import enum
 import functools
-import importlib
 import inspect
 import sys
 import types
@@ -36,6 +36,7 @@ Codes = Mapping[str, list[types.CodeType]]
 COMPUTED_SIZE_MAX: Final = 50_000
 """The longest ``repr``, in characters, of a computed value that is sent as a literal. Nodes recompute larger values."""
 
+_ANNOTATE: Final = "__annotate_func__"
 _HOLDERS: Final = (staticmethod, classmethod, property, functools.cached_property, functools.singledispatchmethod)
 """The descriptor types that wrap the functions of a class."""
 
@@ -91,7 +92,8 @@ def functions_of(thing: Any) -> list[types.FunctionType]:
     """
     if isinstance(thing, types.FunctionType):
         return [thing]
-    held = [*vars(thing).values()] if isinstance(thing, type) else [thing]
+    # Python generates a function that evaluates a class's annotations. The class never runs it, and pickles omit it.
+    held = [vars(thing)[name] for name in vars(thing) if name != _ANNOTATE] if isinstance(thing, type) else [thing]
     inside = [each for value in held if type(value) is not types.FunctionType for each in _held_in(value)]
     functions = [value for value in (*held, *inside) if isinstance(value, types.FunctionType)]
     return [inspect.unwrap(function) if hasattr(function, "__wrapped__") else function for function in functions]
@@ -408,11 +410,8 @@ def _defaults(function: types.FunctionType, node: Any, scope: Mapping[str, Any])
 
 
 def _annotated_in(cls: type) -> Collection[str]:
-    """Return the names that a class annotates. Python 3.14 and later compute annotations lazily."""
-    if "annotationlib" not in sys.stdlib_module_names:
-        return set(vars(cls).get("__annotations__", ()))
-    library: Any = importlib.import_module("annotationlib")
-    return set(library.get_annotations(cls, format=library.Format.FORWARDREF))
+    """Return the names that a class annotates, even if an annotation cannot be evaluated."""
+    return set(annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF))
 
 
 class _Attributes:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from gostore.common.errors import BadRequest
-from gostore.common.usercode.capture.pickled_function import pack_calls
+from gostore.common.usercode.capture.pickled_function import pack_calls, pickle_by_value
 from gostore.common.usercode.capture.value_identity import ValueIdentity
 
 
@@ -72,3 +72,10 @@ def test_members_of_an_enum_and_functions_by_type_arrive() -> None:
         return Planet.EARTH.mass, kind(3), kind("")
 
     assert sent(measure)() == (5, "number", "any")
+
+
+def test_the_copy_of_an_exception_with_annotations_can_be_caught() -> None:
+    class Stale(Exception):
+        term: int = 1
+
+    assert pickle.loads(pickle_by_value(Stale, "the class")) is Stale
