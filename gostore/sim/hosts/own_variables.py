@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import argparse
 import array
-import ast
 import asyncio
 import collections
 import copy
@@ -57,7 +56,8 @@ _CONSTANTS: Final = (
 )  # fmt: skip
 
 _MAKERS: Final[dict[type, Callable[[Any], object]]] = {
-    itertools.count: lambda counter: itertools.count(*ast.literal_eval(f"[{repr(counter)[len('count(') : -1]}]")),
+    itertools.count: copy.copy,
+    itertools.cycle: copy.copy,
     random.Random: copy.copy,
     type(threading.Lock()): lambda lock: threading.Lock(),
     type(threading.RLock()): lambda lock: threading.RLock(),

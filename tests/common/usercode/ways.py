@@ -93,6 +93,7 @@ CELLS: Final[dict[str, list[str]]] = {
             given: list = field(default_factory=list)
             first: int = 7
         """), mine("Votes().first + Votes.size + len(Votes().given)")],
+    "a counter and cycles": ["import enum, itertools\nclass TurnSide(enum.Enum):\n    LEFT = 1\ntickets = same_tickets = itertools.count(9)\nnext(tickets)\nside_turns = itertools.cycle(TurnSide.__members__.values())\none_turns = itertools.cycle([1, 1])", mine("(next(tickets) >= 10) + (tickets is same_tickets) + next(side_turns).value + next(one_turns) + 7")],
     "an enum": ["from enum import Enum, auto\nclass Role(Enum):\n    LEADER = 11\n    OTHER = auto()\nFIRST = Role.LEADER\nColor = Enum('Color', 'RED')", mine("FIRST.value + (Role.OTHER is not FIRST) + Color.RED.value")],
     "a named tuple": ["from typing import NamedTuple\nfrom collections import namedtuple\nclass Pair(NamedTuple):\n    a: int\n    b: int = 4\nOther = namedtuple('Other', 'x', defaults=[4])", mine("Pair(3).a + Pair(3).b + Other().x")],
     "helpers": ["import functools\n@functools.cache\ndef deep(): return 5\ndef helper(): return deep() * 2\nagain = helper\nplus = lambda x: x + 1", mine("plus(again())")],

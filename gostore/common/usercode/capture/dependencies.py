@@ -12,6 +12,7 @@ import ast
 import builtins
 import contextlib
 import copy
+import copyreg
 import dataclasses
 import enum
 import functools
@@ -527,8 +528,9 @@ class Collector:
         """Return an expression that rebuilds an object which contains user-defined values, following the pickle
         protocol.
         """
+        reducer = copyreg.dispatch_table.get(type(value))
         try:
-            reduced: tuple[Any, ...] | str = value.__reduce_ex__(2)
+            reduced: tuple[Any, ...] | str = reducer(value) if reducer else value.__reduce_ex__(2)
         except TypeError:
             raise NotSerializable from None
         if isinstance(reduced, str):  # pickled only by reference to its name
