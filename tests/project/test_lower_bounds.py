@@ -1,6 +1,7 @@
 """GoStore works with the oldest release of each dependency that ``pyproject.toml`` allows.
 
-The tests need a package index.
+A release counts only if it has a wheel for this Python, because older sources do not compile for it. The tests
+need a package index.
 """
 
 import subprocess
@@ -16,6 +17,9 @@ pytestmark = [
     pytest.mark.timeout(1800),
     pytest.mark.skipif(sys.platform == "win32", reason="the environments have the folders of POSIX"),
 ]
+
+WITHOUT_WHEELS = ("pysyncobj", "yattag")
+"""Pure Python packages that are published only as source."""
 
 ROUND_TRIP = """
 import dask.dataframe as dd
@@ -54,7 +58,8 @@ def wheel(tmp_path_factory):
 def install_lowest(place, wheel, *options):
     """Create an environment with the newest kernel, and then lower each dependency as far as the others allow."""
     install(place, KERNEL)
-    return install(place, [wheel, "--requirements", ROOT / "pyproject.toml", "--resolution=lowest-direct", *options])
+    lowest = ["--requirements", ROOT / "pyproject.toml", "--resolution=lowest-direct", "--only-binary=:all:"]
+    return install(place, [wheel, *lowest, *(f"--no-binary={name}" for name in WITHOUT_WHEELS), *options])
 
 
 def test_the_readme_runs_without_extras(wheel, tmp_path):

@@ -61,13 +61,23 @@ def check_reads(cluster, now, claims, contents, short_s):
         except gs.GoStoreError, TimeoutError:
             return False
 
+    def epoch():
+        nodes = cluster.running().values() if hasattr(cluster, "sim") else ()
+        return max((node.cls.view.epoch for node in nodes), default=0)
+
+    async def read_as_drawn(pair, timeout_s):
+        """A read that was not promised may succeed once the masters have replaced a node, after the picture."""
+        is_promised = pair in claims.can or timeout_s == PATIENT_S
+        return await try_read(*pair, timeout_s) and (is_promised or epoch() == drawn_epoch)
+
     async def succeeding(pairs, timeout_s):
-        results = await asyncio.gather(*(try_read(*pair, timeout_s) for pair in pairs))
+        results = await asyncio.gather(*(read_as_drawn(pair, timeout_s) for pair in pairs))
         return {pair for pair, has_read in zip(pairs, results, strict=True) if has_read}
 
     def find_readers():
         return {name: {node for other, node in done if other == name} for name in (*contents, *now.rows)}
 
+    drawn_epoch = epoch()
     everywhere = {(name, node) for name in (*now.files, *now.rows, *claims.counted) for node in now.members}
     pairs = sorted(everywhere | claims.can | claims.cannot)
     done = cluster.run(succeeding(pairs, short_s))

@@ -42,13 +42,22 @@ class Turn:
 def double(seed):
     return 2 * seed
 
+async def store(fs, files, budget):
+    await fs.write("/$1 or $2", b"")
+
+async def report(fs):
+    return {}
+
+async def salvage(fs, path):
+    return []
+
 async def overdraw(cluster):
     raise AssertionError("the bank holds $90 instead of $100")
 
 found = gs.explore(Bank, 2, ask={"n1": ["pay"]}, always=is_kept, limit_s=200)
 cluster = await gs.simulate(Bank, 2, seed=1)
 await cluster.ask("n1", "pay")
-store = await gs.simulate(2, seed=1, db={"shards": 1})
+simulated = await gs.simulate(2, seed=1, db={"shards": 1})
 lesson = find([Step(1.0, 5.5, "partition", {"group": ["n1"]})], replication="primary_backup", say=len)
 skew = History("transactions")
 ada, bea = skew.invoke("Ada", "txn"), skew.invoke("Bea", "txn")
@@ -64,7 +73,7 @@ DISPLAYS = {
     "ClusterView": "view = cluster.view()\ndisplay(view, real.view())\nview.step(1)",
     "Still": "view.still()",
     "FilmPlayer": "film = view.film()\ndisplay(film)\nfilm.caption('$1 or $2')",
-    "Recording": "store.events.play()",
+    "Recording": "simulated.events.play()",
     "GraphView": "graph = gs.GraphView(nx.path_graph(3))\ndisplay(graph)\ngraph.graph = nx.path_graph(4)",
     "HashRing": "gs.HashRing({'$1': 1, '$2': 2}, 2, 4)",
     "SpaceTime": "display(cluster.space_time(), real.space_time())",
@@ -91,6 +100,7 @@ DISPLAYS = {
     "Classroom": "room = gs.classroom()\ndisplay(room)\nroom.stop_sync()",
     "NotebookGrade Table": "gs.lab('07').grade(Turn, seeds=1)",
     "GradeWatcher": "gs.lab('07').watch(Turn)",
+    "ServiceRun": "gs.lab('23').show(store, 'critical_files_survive')",
     "NotebookAxes": "cluster.plot()",
     "NotebookFigure": "cluster.plot().figure",
     "StatusLine": "table = gs.sweep(double, seeds=2, jobs=1)",

@@ -135,6 +135,7 @@ def present_of(board):
     }
     for changes in (board._changes, *(source.changes for source in board._sources.values())):
         changes._before = None  # as at the beginning of an episode
+    board._reader.last_tokens = {}  # Only a board that has seen a ring can draw the nodes' last places.
     board.refresh()
     picture = board.picture
     return graphs, picture["story"], picture["status"], picture["can"], Reading(board, "row").words
