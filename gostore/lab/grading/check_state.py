@@ -24,8 +24,12 @@ from gostore.lab.checks import Check
 from gostore.lab.class_under_test import ProtocolSubject
 from gostore.protocol.class_loading import Program, prepared
 
-_CLASS_INTERNALS: Final = ("__dict__", "__weakref__", "__slotnames__", "_abc_impl")
-"""Attributes that Python keeps in a class for itself. It adds ``__slotnames__`` when it first pickles an instance."""
+_CLASS_INTERNALS: Final = (
+    "__dict__", "__weakref__", "__slotnames__", "_abc_impl", "__annotate_func__", "__annotations_cache__",
+)  # fmt: skip
+"""Attributes that Python keeps in a class for itself. It adds some when it first pickles an instance or reads the
+class's annotations.
+"""
 
 
 class CheckStateSnapshot:
