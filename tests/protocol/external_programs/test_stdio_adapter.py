@@ -34,7 +34,7 @@ class Node:
 def test_a_class_speaks_the_same_lines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "node.py").write_text(CLASS)
     monkeypatch.chdir(tmp_path)  # each node runs in a directory of its own
-    command = [sys.executable, "-m", "gostore.cli", "node", "--stdio", "store/node.py:Node"]
+    command = [sys.executable, "-m", "gostore.cli", "node", "--stdio", "node.py:Node"]
     result = gs.workload("broadcast", command, nodes=2, seconds=2, rate=5)
     assert result, result
     assert result.metrics["messages"] > 0
