@@ -52,7 +52,3 @@ This package knows nothing about clusters. The part that the store loads inside 
 *Protocol code*, of which each node has its own instrumented copy, is the user's modules, the entries of the library,
 and installed modules that define a protocol class.
 """
-
-from gostore.common.usercode import endless_iterators
-
-endless_iterators.register()

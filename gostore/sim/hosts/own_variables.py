@@ -38,10 +38,13 @@ from typing import Any, Final
 from gostore.check.reachable_code import UNSET, Variable, assigned_in
 from gostore.common.errors import ConfigError
 from gostore.common.system.original_functions import find_original
+from gostore.common.usercode import endless_iterators
 from gostore.common.usercode.free_names import codes_in, names_in
 from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import is_library, is_standard_library, is_third_party
 from gostore.sim.hosts.large_values import LargeValues
+
+endless_iterators.register()
 
 _DATA: Final = (
     dict, list, tuple, set, frozenset, bytearray, collections.deque, collections.ChainMap, collections.UserDict,

@@ -7,7 +7,9 @@ from fractions import Fraction
 
 import pytest
 
-import gostore.common.usercode  # noqa: F401 - it registers the reductions
+from gostore.common.usercode import endless_iterators
+
+endless_iterators.register()
 
 MAKERS = {
     "integers": lambda: itertools.count(1),

@@ -27,6 +27,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NewType, TypeVar
 
 from gostore.common.errors import PolicyError
+from gostore.common.usercode import endless_iterators
 from gostore.common.usercode.capture.clock_readings import find_clock_reading
 from gostore.common.usercode.capture.factory_values import results_in, substitute_expressions, with_global_variables
 from gostore.common.usercode.capture.shared_references import AliasTable, without_caches
@@ -57,6 +58,8 @@ from gostore.common.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.common.usercode.runtime.virtual_random import find_random_export, is_generator
 from gostore.common.usercode.stored_names import has_own_stored_name, stored_name, with_stored_modules
 from gostore.common.usercode.syntax_trees import all_nodes, unparse
+
+endless_iterators.register()
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""
