@@ -51,7 +51,9 @@ class Lecturer:
         return self.tools.wait_for(what, condition, 60)
 
     def text(self, query):
-        return " ".join(one.get_property("textContent") for one in self.page.find(f".gs-view {query}"))
+        """Read in one script, because the view may replace an element between two commands."""
+        script = "return [...document.querySelectorAll(arguments[0])].map((one) => one.textContent).join(' ')"
+        return self.page.script(script, f".gs-view {query}")
 
     def expect(self, query, words):
         self.wait(f"{words!r} in {query}", lambda: words in self.text(query))
