@@ -292,6 +292,7 @@ class Lab:
             try:
                 self.api(f"kernels/{kernel}", "DELETE")
             except urllib.error.HTTPError as error:
+                error.close()
                 return error.code == 404
             return True
 
