@@ -5,7 +5,7 @@ the correction, and the release that repeats the run. Add a row whenever a chang
 timers, random draws or saved values for the same inputs.
 
 The *revision* in a token is the number of the last row that concerned its classes, so rows are only ever appended.
-The next row has the release ``0.3.0.post4368+gc8a76fe6f``.
+The next row has the release ``0.3.0.post4572+g9514fd92b``.
 """
 
 from __future__ import annotations
