@@ -24,9 +24,6 @@ from typing import Any, Final
 _UNPARSE_FRAMES: Final = 6
 """An upper bound on the stack frames that ``ast.unparse`` uses for one level of a tree."""
 
-_PARSE_FRAMES: Final = 300
-"""Makes up for the caller's frames, because Python 3.11 counts them against the depth of the source that it parses."""
-
 _SHARED_MAX: Final = 200
 """The number of texts whose syntax trees are cached."""
 
@@ -38,9 +35,7 @@ TOO_DEEP: Final = "this statement is too long or too deeply nested for Python to
 def parse(text: str, file: str = "<unknown>", flags: int = 0) -> ast.Module:
     """Parse source code. Raises ``SyntaxError``, with a line number, also if the source is nested too deeply."""
     try:
-        tree: ast.Module = _retried(
-            lambda: compile(text, file, "exec", flags | ast.PyCF_ONLY_AST, dont_inherit=True), lambda: _PARSE_FRAMES
-        )
+        tree: ast.Module = compile(text, file, "exec", flags | ast.PyCF_ONLY_AST, dont_inherit=True)
     except RecursionError, MemoryError:  # the parser reports the overflow of its own stack as MemoryError
         raise SyntaxError(TOO_DEEP, (file, _longest_statement(text), 1, "")) from None
     return tree
@@ -147,7 +142,7 @@ def unparse(tree: ast.AST) -> str:
 def symbol_table(text: str) -> symtable.SymbolTable:
     """Return the symbol table of a module's source code. Raises ``SyntaxError``."""
     try:
-        return _retried(lambda: symtable.symtable(text, "<statement>", "exec"), lambda: _PARSE_FRAMES)
+        return symtable.symtable(text, "<statement>", "exec")
     except RecursionError, MemoryError:
         raise SyntaxError(TOO_DEEP) from None
 

@@ -198,7 +198,6 @@ class HostThread:
         process.thread = self
         self._greenlet.parent = getcurrent()
         self._locals.swap()
-        asyncio._set_running_loop(None)  # Python 3.11 caches a thread-local value here
         try:
             switch()
         finally:
@@ -211,6 +210,7 @@ class HostThread:
     def _main(self) -> None:
         process = self.process
         kernel = self.process.scheduler
+        asyncio._set_running_loop(None)
         sys.set_asyncgen_hooks(None, None)
         try:
             self._functions.pop()()

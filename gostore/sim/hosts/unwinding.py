@@ -67,6 +67,6 @@ def unwind(thread: greenlet) -> None:
 
 
 def _begin() -> None:
-    # This runs on the greenlet itself, because Python 3.11 keeps the flag for tracing on the stack.
+    # This runs on the greenlet itself, because `settrace` instruments only the frames of the running stack.
     sys.settrace(_on_call)
     raise ProcessEnded

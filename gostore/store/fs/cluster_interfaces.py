@@ -103,22 +103,16 @@ async def gather_bounded(jobs: Sequence[Callable[[], Awaitable[Any]]], limit: in
     """
     results: list[Any] = [None] * len(jobs)
     waiting = iter(enumerate(jobs))
-    errors: list[Exception] = []
-    workers: list[asyncio.Task[None]] = []
 
     async def work() -> None:
-        try:
-            for number, job in waiting:  # all workers share this iterator
-                results[number] = await job()
-        except Exception as error:
-            # The group must not see the error. In Python 3.11, it would leave the caller marked as cancelled, and the
-            # caller's next timeout could then end its task.
-            errors.append(error)
-            for worker in workers:
-                worker.cancel()
+        for number, job in waiting:  # all workers share this iterator
+            results[number] = await job()
 
-    async with asyncio.TaskGroup() as group:
-        workers += [group.create_task(work()) for _ in range(min(limit, len(jobs)))]
-    if errors:
-        raise errors[0]
-    return results
+    try:
+        async with asyncio.TaskGroup() as group:
+            for _ in range(min(limit, len(jobs))):
+                group.create_task(work())
+        return results
+    except ExceptionGroup as errors:
+        first = errors.exceptions[0]
+    raise first  # outside the handler, so that the group does not become its context

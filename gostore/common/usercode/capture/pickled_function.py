@@ -224,7 +224,6 @@ def _new_pickler(stream: io.BytesIO) -> Any:
             {
                 types.CodeType: lambda code: (marshal.loads, (marshal.dumps(code),)),
                 CACHED: _reduce_cached,
-                functools.cached_property: lambda value: (_property, (value.func, value.attrname)),
                 struct.Struct: lambda value: (struct.Struct, (value.format,)),
                 typing.TypeAliasType: lambda value: (
                     _alias,
@@ -344,10 +343,3 @@ def _reduce_cached(function: Any) -> str | tuple[Any, ...]:
 
 def _cached(function: Callable[..., Any], size: int | None, typed: bool) -> Any:
     return functools.lru_cache(size, typed)(function)
-
-
-def _property(function: Callable[..., Any], name: str | None) -> Any:
-    """Recreate a ``functools.cached_property``, which cannot be pickled in Python 3.11 because it holds a lock."""
-    descriptor: Any = functools.cached_property(function)
-    descriptor.attrname = name
-    return descriptor
