@@ -23,7 +23,6 @@ from gostore.protocol.breaches import SUFFICIENT_CHANNELS
 from gostore.protocol.groups import groups_of
 from gostore.protocol.roles import NODES_MAX, Role, node_names, roles_in
 from gostore.protocol.rounds import SYNCHRONOUS
-from gostore.protocol.substitutes import accept_substitutes
 from gostore.protocol.tolerances import BYZANTINE_DEFAULT, TOLERANCES, tolerated_count
 from gostore.protocol.topology_shapes import SHAPES, SPARSE_SHAPES, with_shape
 
@@ -356,7 +355,6 @@ def assumes[C: type](
         elif claimed := declared.get("only_for_progress"):  # The base has made no claim about the new values.
             declared["only_for_progress"] = tuple(one for one in claimed if given.get(one) is None)
         setattr(cls, ASSUMPTIONS, tuple(declared.items()))
-        accept_substitutes(cls)
         return cls
 
     return declare

@@ -34,6 +34,8 @@ class BareMe:
     def send(self, receiver, message):
         self.run.in_flight.append((self.name, receiver, message))
 
+    send_at_once = send
+
     def timer(self, name, seconds):
         self.timers[name] = self.run.time_s + seconds
 
