@@ -6,7 +6,6 @@ Each widget in it therefore gets an output of its own, a *stand-in*, which the p
 
 from __future__ import annotations
 
-import os
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Any, Final
@@ -14,7 +13,7 @@ from typing import Any, Final
 import ipywidgets
 
 from gostore.common.notebook_markup import is_cell_running, running_shell, volatile
-from gostore.viz.static_image import COLAB, show
+from gostore.viz.static_image import show
 
 CAPTURED_MAX: Final = 8
 """A cell stores the latest pictures that its ``Output`` widgets have got, since a loop may replace many."""
@@ -60,9 +59,9 @@ def _on_children(change: Any) -> None:
 
 def note_capture(bundle_of: Callable[[], dict[str, Any]]) -> None:
     """If an ``Output`` has captured a widget's display, add a stand-in when the cell has ended, and the capture too."""
-    if not is_cell_running() or COLAB in os.environ:  # Colab has a frame for each output, and could not hide it.
+    if not is_cell_running():
         return
-    widgets = list(getattr(ipywidgets.widgets.widget, "_instances", {}).values())
+    widgets = list(ipywidgets.widgets.widget._instances.values())
     if bundle_of not in _captured and any(isinstance(one, ipywidgets.Output) and one.msg_id for one in widgets):
         _captured.append(bundle_of)
         events = running_shell().events

@@ -23,9 +23,8 @@ from gostore.common.notebook_markup import running_shell, volatile, without_form
 from gostore.common.system.browser import IN_TAB
 from gostore.viz.saving import png_of
 
-COLAB: Final = "COLAB_RELEASE_TAG"
-WIDGETS_ONLY: Final = ("VSCODE_", COLAB)
-"""Prefixes of the environment variables that identify front ends which load a widget's model only when the widget
+WIDGETS_ONLY: Final = "VSCODE_"
+"""The prefix of the environment variables that identify VS Code, which loads a widget's model only when the widget
 itself is displayed.
 
 VS Code sets different variables on the desktop, over SSH, in WSL and in containers, hence the prefix. A JupyterLab that

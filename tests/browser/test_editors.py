@@ -24,9 +24,7 @@ VS_CODE = """<html style="--vscode-editor-background: #1f1f1f; --vscode-editor-f
 <body data-vscode-theme-kind="vscode-dark">"""
 TALL_FRAME = '<iframe src="outputs.html" allow="fullscreen \'none\'" style="width: 1000px; height: 12000px"></iframe>'
 MARIMO = '<body data-theme="dark" style="width: 700px">'
-COLAB = "<body>"
 VOILA = '<body data-jp-theme-light="true"><div id="rendered_cells"></div>'
-FRAMED = (VS_CODE, COLAB)
 BUTTONS = "return [...view.querySelectorAll('button')].filter((e) => e.checkVisibility()).map((e) => e.textContent)"
 HEIGHT = "return view.offsetHeight"
 SCROLLED_PX = "const sketch = view.querySelector('.gs-sketch'); return sketch.scrollHeight - sketch.clientHeight"
@@ -56,8 +54,8 @@ def show(tools, window, states, tmp_path):
         host = HOST % json.dumps({"state": states[kind], "isEnclosed": editor == MARIMO}).replace("<", "\\u003c")
         (tmp_path / "outputs.html").write_text(f'<!doctype html><meta charset="utf-8">{editor}{host}', encoding="utf-8")
         (tmp_path / "editor.html").write_text(TALL_FRAME)
-        window.get((tmp_path / ("editor.html" if editor in FRAMED else "outputs.html")).as_uri())
-        if editor in FRAMED:
+        window.get((tmp_path / ("editor.html" if editor == VS_CODE else "outputs.html")).as_uri())
+        if editor == VS_CODE:
             window.switch_to.frame(0)
         tools.wait_for("the view", lambda: window.execute_script("return window.view?.offsetHeight"))
         return window
@@ -78,8 +76,8 @@ def test_without_a_dock_the_view_stays_in_its_cell_and_leaves_room_for_the_next(
 
 @pytest.mark.parametrize(
     ("editor", "folded"),
-    [(VS_CODE, 0), (MARIMO, 1), (COLAB, 0), (VOILA, 0)],
-    ids=["VS Code", "marimo", "Colab", "Voila"],
+    [(VS_CODE, 0), (MARIMO, 1), (VOILA, 0)],
+    ids=["VS Code", "marimo", "Voila"],
 )
 def test_a_board_stays_whole_in_its_cell_and_folds_the_panes_that_lack_room(tools, show, editor, folded):
     page = show(editor, "board")

@@ -60,7 +60,7 @@ def test_what_the_experiment_raises_is_its_result(shown: list[dict[str, str]]) -
 
 
 def test_no_picture_takes_the_place_of_a_question(shown: list[dict[str, str]], monkeypatch: pytest.MonkeyPatch) -> None:
-    """VS Code and Colab load a widget with its output, which an update would replace."""
+    """VS Code loads a widget with its output, which an update would replace."""
     monkeypatch.setenv("VSCODE_PID", "1")
     asked = gs.predict("Well?", ["a", "b"])
     asked._ipython_display_()

@@ -18,7 +18,7 @@ _REQUIREMENT: Final = (
 _FOR_USERS: Final = (None, "notebook", "bench", "peers")
 """The ordinary dependencies, and the extras that features need. The other extras are for developers."""
 
-_NOTEBOOK_SOFTWARE: Final = ("ipykernel", "ipywidgets", "jupyterlab")
+_NOTEBOOK_SOFTWARE: Final = ("ipykernel", "jupyterlab")
 """The user's Jupyter has its own versions of these, which the installation of another package must not replace."""
 
 
@@ -30,22 +30,12 @@ def how_to_install(extra: str = "", module: str | None = None) -> str:
     """
     package = (module or "").partition(".")[0]
     group = [one for one in _requirements() if one["extra"] == extra and one["package"] not in _NOTEBOOK_SOFTWARE]
-    # Lower bounds would replace packages that Colab pins. Without bounds, pip keeps what is installed.
-    parts = ("package", "options") if _is_colab() else ("package", "options", "versions")
-    targets = ["".join(one[part] or "" for part in parts) for one in _requirements_for(package)[:1] or group]
+    wanted = _requirements_for(package)[:1] or group
+    targets = ["".join(one[part] or "" for part in ("package", "options", "versions")) for one in wanted]
     if not targets:
         return f"run: pip install {package}" if package else "run in the clone of GoStore's repository: pip install ."
-    if _is_colab():
-        return f"run in a cell: %pip install {' '.join(targets)}"
     command = "run: pip" if running_shell() is None else "run in a cell: %pip"
     return f"{command} install " + " ".join(f'"{target}"' for target in targets)
-
-
-def _is_colab() -> bool:
-    """Return whether Colab's own package is installed, which pins the versions of many others."""
-    from importlib.metadata import distributions  # at the top, it would triple the time of ``import gostore``
-
-    return any(True for _ in distributions(name="google-colab"))
 
 
 def _requirements_for(package: str) -> list[re.Match[str]]:

@@ -257,7 +257,7 @@ def test_a_player_cuts_the_power_in_the_middle_of_a_save() -> None:
 def test_a_picture_takes_the_place_of_a_game_only_where_the_game_returns_by_itself(
     player: Player, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """VS Code and Colab load a widget with its output, which an update would replace."""
+    """VS Code loads a widget with its output, which an update would replace."""
     kept: list[bool] = []
     monkeypatch.setattr("gostore.viz.static_image.show", lambda data, place, *, update=False: kept.append(update))
     monkeypatch.setenv("VSCODE_PID", "1")

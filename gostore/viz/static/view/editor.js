@@ -10,7 +10,7 @@ function themeOfEditor() {
   return theme === "dark" || (theme !== "light" && matchMedia("(prefers-color-scheme: dark)").matches) ? "dark" : "light";
 }
 
-// VS Code and Colab draw outputs in a frame that is as tall as its content, and marimo in a shadow root with the styles.
+// VS Code draws outputs in a frame that is as tall as its content, and marimo in a shadow root with the styles.
 function editorOf(root) {
   const isPage = Boolean(document.querySelector("html.gs-film, .jp-NotebookPanel, .jp-SideBar"));
   const isFramed = window !== window.top && !isPage;
