@@ -1,12 +1,14 @@
-"""A client-side cache of shard leaders. Sending a request directly to the leader saves a hop between nodes.
+"""A client-side cache of the shards' leaders and replicas. Sending a request directly to one saves a hop between nodes.
 
-The cache is only a hint. Every node accepts every call and forwards it to the leader, so a stale entry costs one more
-message. Entries are fetched in the background; until they arrive, calls go to any node.
+The cache is only a hint. Every node accepts every call and forwards it, so a stale entry costs one more message.
+Entries are fetched in the background; until they arrive, calls go to any node. The nodes name the replicas, so a client
+needs neither the ring nor a user's placement class.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -54,6 +56,19 @@ class LeaderCache:
         self._connection = connection
         self._routes: dict[str, _Route] = {}
         self._fetches: dict[str, asyncio.Event] = {}  # by container; set when the wait for its fetch ends
+        self._replicas: Sequence[Sequence[str]] = ()  # by shard, the same for all containers
+        self._replicas_asked_s = -math.inf
+        self.is_leaderless = False
+        """Whether every replica serves every call, as far as the nodes have told."""
+
+    def replicas(self, shard: int | None) -> Sequence[str]:
+        """Return a shard's cached replicas in the order of the ring, or none while they or the shard are unknown."""
+        now_s = self._connection.window.loop.time()
+        if now_s - self._replicas_asked_s >= FRESH_S:
+            self._replicas_asked_s = now_s
+            with suppress(RuntimeError):  # The connection is closing.
+                self._connection.env.tasks.start(self._ask_replicas(), name="db-replicas")
+        return self._replicas[shard] if self._replicas and shard is not None else ()
 
     def leader(self, container: Any, key: Any, shard: int | None = None) -> str | None:
         """Return the cached leader of the key's shard, or None. Invalid names give None; a node will reject them.
@@ -81,6 +96,14 @@ class LeaderCache:
         except UnicodeEncodeError:
             return None
 
+    def is_one_shard(self, container: Any, prefix: Any) -> bool:
+        """Return whether all keys with this prefix are known to lie in one shard."""
+        self._connection.leader(container, prefix)  # This renews the route.
+        if self.shard(container, prefix) is None:
+            return False
+        _, separator, leaders = self._routes[container]
+        return len(leaders) == 1 or (separator is not None and separator in prefix)
+
     async def likely_layout(self, container: str) -> Layout:
         """Return a container's cached layout, or one shard if no node tells it soon. This needs no majority."""
         route = self._routes.get(container)
@@ -105,11 +128,12 @@ class LeaderCache:
             await self._fetches[container].wait()
 
     async def load(self, containers: Sequence[str]) -> None:
-        """Fetch the routes of these containers anew, as far as the cache has room for them."""
-        now_s = asyncio.get_running_loop().time()
+        """Fetch the replicas and these containers' routes anew, as far as the cache has room for them."""
+        now_s = self._replicas_asked_s = asyncio.get_running_loop().time()
         for container in containers[: CONTAINERS_MAX - len(self._routes)]:
             self._routes.setdefault(container, _Route(now_s, None, ()))
-        await asyncio.gather(*(self._ask(container) for container in containers if container in self._routes))
+        routes = (self._ask(container) for container in containers if container in self._routes)
+        await asyncio.gather(self._ask_replicas(), *routes)
 
     def doubt(self, container: str) -> None:
         """Refresh a container's route in the background, unless it is new."""
@@ -147,3 +171,9 @@ class LeaderCache:
         separator, leaders = reply.value
         if (route := self._routes.get(container)) is not None:
             self._routes[container] = route._replace(separator=separator, leaders=tuple(leaders))
+
+    async def _ask_replicas(self) -> None:
+        CURRENT.set(())
+        with suppress(GoStoreError):  # No node replies, or one of the last release, which names no replicas.
+            reply = await self._connection.call("db", "shard_owners", timeout_s=FRESH_S)
+            self.is_leaderless, self._replicas = reply.value

@@ -678,7 +678,7 @@ class DbHandle(ObjectReader, MemberHints):
         numbering = Numbering(connection.requests)
         request = Request("db", "run", (steps,), via=via, numbering=numbering, lane=place)
         if place and via is None:
-            request.first = connection.leader(*place)
+            request.first = connection.first_node(*place)
         if place and (shard := connection.routes.shard(*place)) is not None:
             request.lane = (place[0], shard)
         return list((await connection.send(request)).value)

@@ -11,10 +11,12 @@ import sys
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from gostore.common.consistency_levels import ONE
 from gostore.common.errors import BadRequest, Conflict, GoStoreError, TooLarge
 from gostore.common.sync_wrappers import Runner
 from gostore.store.api.keyvalue import (
     SCAN_LIMIT_MAX,
+    STALE,
     CommitResult,
     Page,
     Path,
@@ -114,8 +116,13 @@ class RemoteKeyValue:
         consistency: str,
     ) -> Page:
         """Return the next page of a scan outside a transaction; see :mod:`gostore.store.client.range_scans`."""
-        request = self._ask("scan_range", container, prefix, start, end, limit, list(snapshot.items()), consistency)
-        return Page.from_wire(*await _read(request))
+        connection = self._connection()
+        first = None
+        if self.via is None and connection.routes.is_one_shard(container, prefix):
+            first = connection.first_node(container, prefix, needs_leader=consistency not in (STALE, ONE))
+        args = (container, prefix, start, end, limit, list(snapshot.items()), consistency)
+        reply = await _read(connection.call("db", "scan_range", *args, via=self.via, first=first))
+        return Page.from_wire(*reply.value)
 
     @observed("kv.commit", is_read=False)
     async def commit(
