@@ -5,11 +5,11 @@ import re
 import nbconvert
 import nbformat
 import pytest
-from docutils.core import publish_string
 from nbconvert.filters import markdown2html
 from traitlets.config import Config
 
 from docs.pictures.notebooks import execute
+from tests.support.extras import import_or_skip
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -38,7 +38,7 @@ def without_styles(markdown):
 
 def rst_to_html(text):
     settings = {"output_encoding": "unicode", "line_length_limit": len(text)}  # Sphinx also raises this limit.
-    return publish_string(text, writer="html5", settings_overrides=settings)
+    return import_or_skip("docutils.core", "docs").publish_string(text, writer="html5", settings_overrides=settings)
 
 
 FORMATS = {

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -58,17 +59,53 @@ def test_a_marker_makes_single_cases_slow(tmp_path, marker, quick):
     assert passed_in(run_pytest(tmp_path, THREE_CASES.format(marker))) == [f"test_a[{n}]" for n in quick]
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="CI runs on Linux")
-@pytest.mark.parametrize("failing", [[], ["test", "types"]])
-def test_ci_runs_every_stage_and_names_each_that_fails(tmp_path, failing):
+@pytest.fixture
+def ci(tmp_path):
+    """Return a function that runs ``.ci/run`` in a small repository, with a make that only logs its targets.
+
+    The function returns the exit status, the outcomes in the table, and the stages that have run.
+    """
+    if sys.platform != "linux":
+        pytest.skip("CI runs on Linux")
+    clone, log = tmp_path / "clone", tmp_path / "log"
+    shutil.copytree(ROOT / ".ci", clone / ".ci")
+    (clone / ".gitignore").write_text("build/\n")
+    commit = "git -c user.name=Test -c user.email=test@example.org commit --quiet --message first"
+    subprocess.run(f"git init --quiet && git add . && {commit}", shell=True, cwd=clone, check=True)
     programs = dict.fromkeys(["apt-get", "sudo", "etcd"], "true")
-    programs["make"] = f'case " {" ".join(failing)} " in *" $1 "*) exit 2; esac'
+    programs["make"] = (
+        f'echo "$1" >>{log}; [ "$1" != "$INTERRUPTED" ] || kill -INT $PPID; case " $FAILING " in *" $1 "*) exit 2; esac'
+    )
     for name, script in programs.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n", encoding="utf-8")
         (tmp_path / name).chmod(0o755)
-    environment = os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    run = subprocess.run([ROOT / ".ci/run"], env=environment, capture_output=True, text=True, check=False)
-    outcomes = dict(re.findall(r"^make (\S+): (\w+)", run.stdout, re.M))
-    assert list(outcomes) == ["test", "lint", "types", "front-end", "test-rest"]
+
+    def ci(*arguments, **plan):
+        log.write_text("")
+        environment = os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}"} | plan
+        command = [clone / ".ci/run", *arguments]
+        run = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        return run.returncode, dict(re.findall(r"^make (\S+) +(\w+)", run.stdout, re.M)), log.read_text().split()[1:]
+
+    return ci
+
+
+@pytest.mark.parametrize("failing", [[], ["test", "types"]])
+def test_ci_runs_every_stage_and_names_each_that_fails(ci, failing):
+    status, outcomes, ran = ci(FAILING=" ".join(failing))
+    assert list(outcomes) == ran == ["test", "lint", "types", "front-end", "test-rest"]
     assert [stage for stage in outcomes if outcomes[stage] != "passed"] == failing
-    assert run.returncode == bool(failing)
+    assert status == bool(failing)
+
+
+def test_a_release_resumes_with_the_stages_that_have_not_passed_with_this_source(ci, tmp_path):
+    stages = ["test", "test-rest", "slow", "sweeps"]
+    release = ["--resume", "build/release.txt", *stages]
+    all_passed = dict.fromkeys(stages, "passed")
+    assert ci(*release, FAILING="test", INTERRUPTED="slow") == (130, {}, ["test", "test-rest", "slow"])
+    assert ci(*release) == (0, all_passed, ["test", "slow", "sweeps"])
+    assert ci(*release) == (0, all_passed, [])
+    for changed in ("new_module.py", ".gitignore"):
+        with (tmp_path / "clone" / changed).open("a") as file:
+            file.write("# a change\n")
+        assert ci(*release) == (0, all_passed, stages)

@@ -1,4 +1,4 @@
-"""``make slow`` resumes where it stopped, and records durations and failures."""
+"""``make slow`` resumes where it stopped, and records costs and failures."""
 
 import os
 import subprocess
@@ -10,7 +10,7 @@ import pytest
 from tests.support import resumable_run
 
 TESTS = """
-import os, pathlib, pytest
+import os, pathlib, pytest, subprocess, sys
 
 @pytest.fixture
 def plan(request):
@@ -26,6 +26,8 @@ def test_case(name, plan):
         pytest.skip()
     if plan == "die":
         os._exit(9)
+    if plan == "compute in a child":
+        subprocess.run([sys.executable, "-c", "import time\\nwhile time.process_time() < 0.3: pass"])
 """
 ALL = {"first", "second", "third"}
 
@@ -59,6 +61,12 @@ def test_a_killed_run_resumes_with_the_failed_and_the_unfinished_tests(run, tmp_
         file.write('{"test": "test_three.py::test_case[third]", "outc')
     assert run() == (0, {"second", "third"})
     assert run() == (0, set())
+
+
+def test_the_cpu_time_of_a_child_process_counts_for_its_test(run, tmp_path):
+    assert run("-n1", SECOND="compute in a child") == (0, ALL)
+    _, second, third = resumable_run.read_results(tmp_path / "build" / "results.jsonl").values()
+    assert second["cpu_s"] > 0.25 > third["cpu_s"]
 
 
 @pytest.mark.slow

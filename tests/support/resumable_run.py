@@ -1,19 +1,22 @@
-"""A pytest plugin that records each test's outcome and duration, and leaves out the tests that have already passed.
+"""A pytest plugin that records each test's outcome and cost, and leaves out the tests that have already passed.
 
-``make slow`` loads it. ``python -m tests.support.resumable_run FILE`` prints the failures and the most expensive tests.
+``make slow`` and ``make test-rest`` load it, and ``make costs`` prints their failures and their most expensive tests.
 
 The file has one line of JSON for each finished test, and a test's last line counts. Only pytest's main process writes
 it, after each test, so a run that is killed loses only the tests that were running. A result counts only for the source
 with which it was obtained, unless ``--keep-results`` is given.
 """
 
+import contextlib
 import hashlib
 import json
 import sys
+import time
 from collections import Counter
 from importlib import metadata
 from pathlib import Path
 
+import psutil
 import pytest
 
 SOURCE = ("gostore/**/*", "tests/**/*", "docs/**/*", "labs/**/*", "notebooks/**/*", ".ci/*", "*.md", "*.toml", "*.py")
@@ -21,6 +24,8 @@ SOURCE = ("gostore/**/*", "tests/**/*", "docs/**/*", "labs/**/*", "notebooks/**/
 
 CACHES = {"__pycache__", ".ipynb_checkpoints"}
 FUNCTIONS_SHOWN = 30
+CHILDREN_AFTER_S = 0.1
+"""Listing the descendant processes costs milliseconds, so it is done only after a test that has taken this long."""
 
 
 def pytest_addoption(parser):
@@ -29,6 +34,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    config.pluginmanager.register(CpuMeter())
     if hasattr(config, "workerinput"):
         config.pluginmanager.register(Selection(config.workerinput["passed"], config.workeroutput))
     else:
@@ -56,6 +62,38 @@ def read_results(path):
             continue
         results[result["test"]] = result
     return results
+
+
+def cpu_of_descendants_s():
+    """Return the CPU time of the running descendants, and of the ended ones that some process has waited for."""
+    me = psutil.Process()
+    total_s = me.cpu_times().children_user + me.cpu_times().children_system
+    for process in me.children(recursive=True):
+        with contextlib.suppress(psutil.NoSuchProcess, psutil.AccessDenied):
+            times = process.cpu_times()
+            total_s += times.user + times.system + times.children_user + times.children_system
+    return total_s
+
+
+class CpuMeter:
+    """Adds a test's CPU time to its last report, in the process that runs it. A shared fixture counts for one test."""
+
+    def __init__(self):
+        self.descendants_s = cpu_of_descendants_s()
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self):
+        self.began_s, self.own_s = time.monotonic(), time.process_time()
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self, call):
+        report = yield
+        if call.when == "teardown":
+            report.cpu_s = time.process_time() - self.own_s
+            if time.monotonic() - self.began_s > CHILDREN_AFTER_S:
+                before_s, self.descendants_s = self.descendants_s, cpu_of_descendants_s()
+                report.cpu_s += max(self.descendants_s - before_s, 0)  # An orphan takes its time with it.
+        return report
 
 
 class Selection:
@@ -111,6 +149,7 @@ class Recorder:
         elif report.skipped and not hasattr(report, "wasxfail") and result["outcome"] == "passed":
             result["outcome"] = "skipped"
         if report.when not in ("setup", "call"):  # the teardown, or the crash of a worker
+            result["cpu_s"] = round(getattr(report, "cpu_s", 0), 3)
             self._append(json.dumps(self.running.pop(report.nodeid)))
 
     def pytest_sessionfinish(self, session):
@@ -126,22 +165,26 @@ class Recorder:
 
 def print_report(path):
     results = read_results(path).values()
-    if not results:
-        raise SystemExit(f"{path} has no results: run `make slow` first")
-    seconds, cases = Counter(), Counter()
+    cpu_s, seconds, cases = Counter(), Counter(), Counter()
     for result in results:
         function = result["test"].partition("[")[0]
+        cpu_s[function] += result["cpu_s"]
         seconds[function] += result["seconds"]
         cases[function] += 1
-    for function, total_s in seconds.most_common(FUNCTIONS_SHOWN):
-        print(f"{total_s:7.0f} s {cases[function]:4} cases  {function}")
+    print(f"== {path}\n CPU s  real s  cases  function")
+    for function, total_s in cpu_s.most_common(FUNCTIONS_SHOWN):
+        print(f"{total_s:6.0f} {seconds[function]:7.0f} {cases[function]:6}  {function}")
     for result in results:
         if result["outcome"] == "failed":
             print("FAILED", result["test"])
     outcomes = ", ".join(f"{count} {name}" for name, count in Counter(one["outcome"] for one in results).items())
     sources = len({result["source"] for result in results})
-    print(f"{outcomes}; {seconds.total() / 60:.1f} minutes of all workers together; versions of the source: {sources}")
+    print(f"{outcomes}; {cpu_s.total() / 60:.1f} CPU minutes; versions of the source: {sources}")
 
 
 if __name__ == "__main__":
-    print_report(Path(sys.argv[1]))
+    recorded = [path for path in map(Path, sys.argv[1:]) if path.exists()]
+    if not recorded:
+        sys.exit("There are no results yet: run `make slow` or `make test-rest` first.")
+    for path in recorded:
+        print_report(path)
