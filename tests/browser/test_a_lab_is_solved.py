@@ -34,7 +34,6 @@ gs.lab.bars([("Ann", "write", 1, 4, 6), ("Bob", "read", 1, 8, 10)])
 """
 
 
-@pytest.mark.slow
 def test_a_lab_is_solved_from_its_stub_to_full_marks(tools: ModuleType, lab: Any, chromium: Any) -> None:
     lab.copy(LAB)
     codes = [

@@ -7,7 +7,7 @@ import pytest
 
 from tests.browser.controls import save_screenshot, set_window
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 FIRST_NOTEBOOK = Path(__file__).parents[2] / "notebooks" / "01_first_cluster.ipynb"
 PATHS = [f"/{folder}/{number}.txt" for folder in ("notes", "photos", "songs") for number in range(5)]
@@ -100,6 +100,7 @@ def test_the_board_follows_an_outage_and_the_return_of_each_node(lecturer):
     user.expect(".gs-story", "all healthy")
 
 
+@pytest.mark.slow
 def test_a_button_acts_once_on_what_is_shown_also_during_a_cell(lecturer, lab):
     blocking = "while not pathlib.Path('go').exists():\n    time.sleep(0.05)"
     report = "print(len(cluster.nodes), [name for name in cluster.nodes if not cluster.process_state(name).alive])"
@@ -121,6 +122,7 @@ def test_a_button_acts_once_on_what_is_shown_also_during_a_cell(lecturer, lab):
     assert user.page.output(3) == "6 ['n5']"
 
 
+@pytest.mark.slow
 def test_the_past_is_one_moment_or_is_said_to_be_missing(lecturer):
     seen = "await cluster.sleep(5)\nawait cluster.faults.kill('n1')\nawait cluster.sleep(10)"
     unseen = "import gostore.viz.live.live_graph as graphs\ngraphs.LONG_CELL_S = 600\n" + "\n" * 60
@@ -148,6 +150,7 @@ def test_the_past_is_one_moment_or_is_said_to_be_missing(lecturer):
     save_screenshot(user.driver, "board_unrecorded")
 
 
+@pytest.mark.slow
 def test_every_file_is_reached_in_a_partition_which_a_join_leaves_visible(lecturer):
     split = "await cluster.faults.partition(['n1', 'n2'], ['n3', 'n4', 'n5'])\nawait cluster.sleep(8)"
     user = lecturer(START % 5, BOARD, split, "await cluster.sleep(8)")
@@ -175,6 +178,7 @@ def test_every_file_is_reached_in_a_partition_which_a_join_leaves_visible(lectur
     user.expect(".gs-sketch", "partition")
 
 
+@pytest.mark.slow
 def test_a_zone_stands_below_its_nodes_name_on_both_sides_of_a_partition(lecturer):
     split = "await cluster.faults.partition(['n4', 'n5'])\nawait cluster.sleep(1)\ncluster.view()"
     drawn = "import networkx as nx\nnx.display(cluster.graph('replicas'));"
@@ -190,6 +194,7 @@ def test_a_zone_stands_below_its_nodes_name_on_both_sides_of_a_partition(lecture
     )
 
 
+@pytest.mark.slow
 def test_after_a_reload_the_board_says_that_the_notebook_no_longer_saves_it(lecturer):
     user = lecturer(START % 3, BOARD, "board")
     assert not user.page.find(".gs-unsaved")[0].is_displayed()
@@ -221,6 +226,7 @@ def export(tools, page, folder):
     assert "base64" not in page.script("return document.body.innerText")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_trusted", [False, True], ids=["untrusted", "trusted"])
 def test_the_first_notebook_has_each_picture_once_when_reopened_and_when_exported(
     tools, lab, chromium, tmp_path, is_trusted
@@ -246,6 +252,7 @@ def test_the_first_notebook_has_each_picture_once_when_reopened_and_when_exporte
     lab.end_kernel(lab.kernel_of(name))
 
 
+@pytest.mark.slow
 def test_an_export_has_the_picture_of_each_kind_of_output(tools, lecturer, tmp_path):
     outputs = [
         "store.view()", "store.view(['ring', 'gossip'])", "store.view().still()", "cluster.view().film()",
@@ -259,6 +266,7 @@ def test_an_export_has_the_picture_of_each_kind_of_output(tools, lecturer, tmp_p
     assert len(user.page.script(SHOWN_IMAGES)) == len(outputs) + 1, "the practice has two questions"
 
 
+@pytest.mark.slow
 def test_the_board_shows_each_files_number_and_the_chunks_that_cannot_be_read(lecturer):
     start = """import random
 import gostore as gs

@@ -22,7 +22,6 @@ def test_the_right_answers_to_a_stored_exam_get_all_points():
     assert (student["roster_id"], student["points"], student["points_max"]) == ("ada", 47, 47)
 
 
-@pytest.mark.slow_except("exam_v2")
 @pytest.mark.parametrize("folder", [EXAM / "7bdb763", EXAM.with_name("exam_v2")], ids=lambda folder: folder.name)
 def test_stored_answers_get_at_least_their_stored_marks(folder):
     marks = {one["roster_id"]: one["questions"] for one in mark(folder, folder / "answers")["students"]}
@@ -30,7 +29,6 @@ def test_stored_answers_get_at_least_their_stored_marks(folder):
         assert all(now >= then for now, then in zip(marks[student], former, strict=True)), student
 
 
-@pytest.mark.slow
 def test_an_exam_of_version_1_offers_its_former_marks():
     folder = EXAM / "7bdb763"
     assert "--all-or-nothing" in run("exam", "mark", folder, folder / "answers").stderr
@@ -58,7 +56,6 @@ def test_edition_2_has_the_sheet_and_the_keys_that_release_0ea3ea4d_drew_from_th
     assert [sheet.code, zlib.crc32(keys.encode())] == EDITION_2["sheet"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", EXAM_FORMS, ids=lambda form: form.name)
 def test_each_form_of_edition_2_keeps_its_questions_and_keys(form):
     """A correction of an entry must not change the questions that run it, or lost keys could not be recovered."""

@@ -88,7 +88,6 @@ class MixedCluster:
         assert await self.observer.fs.lost() == []
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.skipif(not releases.has_commit(releases.ROOT, releases.LAST_RELEASE), reason=releases.NO_HISTORY)
 def test_nodes_are_upgraded_and_downgraded_in_turn_while_clients_of_both_releases_work(tmp_path):

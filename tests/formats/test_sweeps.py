@@ -21,7 +21,6 @@ def test_the_rows_of_an_earlier_release_are_read(name: str, release: str) -> Non
     assert len(table[["nodes", "loss", "protocol", "seed"]].drop_duplicates()) == 16
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["rows.jsonl", "rows_with_inputs.jsonl"])
 def test_the_rows_of_an_earlier_release_are_computed_again_and_kept(name: str, tmp_path: Path) -> None:
     file = Path(shutil.copy(HERE / name, tmp_path))

@@ -1,4 +1,4 @@
-"""Every lab is sound: its solutions get full marks, and the start does not.
+"""Every lab is sound: its mistakes cost points, and the start gets none. ``test_full_marks.py`` grades its reference.
 
 ``gostore lab prove NAME`` checks on many seeds that each planted bug of a lab is caught by the intended check;
 ``make proofs`` runs it for all labs. Here, only the tests of the quickest labs are not marked as slow.
@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from gostore.cli import main
-from gostore.lab import Grade, Lab, find_labs, grade, load_lab, proof, prove, read_submission
+from gostore.lab import Grade, Lab, find_labs, grade, load_lab, proof, prove
 from gostore.lab.handout import check_starter_notebook, skeleton
 from gostore.lab.labs import load_module
 from gostore.lab.proof import report
@@ -29,13 +29,6 @@ def labs() -> list[Any]:
         pytest.param(lab, id=lab.name, marks=[] if lab.name.startswith(QUICK) else pytest.mark.slow)
         for lab in find_labs(LABS)
     ]
-
-
-@pytest.mark.parametrize("lab", labs())
-@pytest.mark.slow_for("02_exactly_once", "14_byzantine_broadcast")
-def test_a_solution_gets_full_marks_in_a_process_of_its_own(lab: Lab) -> None:
-    result = grade(lab, read_submission(lab.reference), seeds=1)
-    assert result.points == lab.points_max, result
 
 
 @pytest.mark.slow

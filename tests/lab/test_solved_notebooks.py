@@ -16,7 +16,7 @@ LABS = Path(__file__).parents[2] / "labs"
 CELL_TIMEOUT_S = 200
 
 FULL_GRADING = re.compile(r"^gs\.lab\([^()]*\)\.(?:grade|watch)\(\w+\)$", re.MULTILINE)
-"""These lines take most of a notebook's time and are skipped, because ``test_labs.py`` grades each reference."""
+"""These lines take most of a notebook's time and are skipped, as ``test_full_marks.py`` grades each reference."""
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
