@@ -148,7 +148,7 @@ def test_a_box_comes_alive_although_ipywidgets_has_given_up_on_it(tools, chromiu
 @pytest.mark.processes
 def test_run_all_shows_the_kill_of_the_readme_and_saves_it(tools, lab, open_slowly, pytestconfig):
     readme = (pytestconfig.rootpath / "README.md").read_text(encoding="utf-8")
-    launch, kill, *_ = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
+    _, launch, kill, *_ = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
     block = "import os, time\nwhile not os.path.exists('seen'):\n    time.sleep(0.1)"
     page = open_slowly([launch, kill, block])
     page.script("jupyterapp.commands.execute('notebook:run-all-cells');")

@@ -24,8 +24,9 @@ COUNTS = {
 
 @pytest.mark.parametrize("pattern", COUNTS)
 def test_a_stated_count_is_true(pattern):
-    pages = [ROOT / "README.md", *manual_pages()]
-    stated = {(page.name, int(count)) for page in pages for count in re.findall(pattern, page.read_text("utf-8"))}
+    pages = [ROOT / "README.md", ROOT / "docs" / "index.md", *manual_pages()]
+    texts = {page: page.read_text("utf-8").replace("**", "") for page in pages}
+    stated = {(page.name, int(count)) for page, text in texts.items() for count in re.findall(pattern, text)}
     assert stated
     assert stated == {(name, COUNTS[pattern]) for name, _ in stated}
 
