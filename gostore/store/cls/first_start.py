@@ -15,6 +15,7 @@ It queries any node that addresses it by name, and joins the cluster of that nod
 
 Silence does not prove that there is no cluster, as all its members may be down. So only a node that was told to *found*
 a cluster gives up, after ``cls.arrival_s``. Any other node without contacts listens until it is found or stopped.
+A node with contacts founds only once each of them has answered, because a silent one may know another founder.
 A launcher that creates a new cluster sets ``cls.arrival_s`` to 0.
 
 *Several nodes may have been told to found.* Each of them listens while it asks, and they elect one founder, through
@@ -86,12 +87,12 @@ async def discover_cluster(
         return FirstStartResult(0, config.join)
     async with _open(env, config, f"{INQUIRY}{env.rng.getrandbits(64):016x}") as asker:
         if contacts and not is_marked():
-            return await _ask_contacts(env, config, contacts, asker, None)
+            return await _ask_contacts(env, config, contacts, asker, None, stop)
         async with _open(env, config, env.name) as listener:
             election = FounderElection(env, listener.address, lambda: is_launched or is_marked(), config.cls.arrival_s)
             listener.register(election)
             if contacts:  # All nodes may share one list of contacts, so the founder may have some too.
-                found = await _ask_contacts(env, config, contacts, asker, election)
+                found = await _ask_contacts(env, config, contacts, asker, election, stop)
             else:
                 found = await _listen(env, config, asker, listener, election, stop)
     return found._replace(above=max(found.above, 1))  # The listener has used this node's name with incarnation 1.
@@ -114,7 +115,7 @@ class _ContactQueries:
         self._config = config
         self._asker = asker
         self._election = election
-        self.has_heard = False
+        self.answered: set[Address] = set()
 
     async def ask_each(self, contacts: Sequence[Address]) -> FirstStartResult | None:
         """Ask each node once, and return how to join the first one that has a cluster."""
@@ -123,32 +124,45 @@ class _ContactQueries:
         for contact in dict.fromkeys([*contacts, *rivals]):
             try:
                 status = await _status(self._asker, contact)
-            except UnknownService:
-                self.has_heard = True  # The contact is itself still starting with an empty directory.
-                if election is not None:
-                    await election.exchange_with(self._asker, contact, ANSWER_S)
+            except UnknownService:  # The contact is itself still starting with an empty directory.
+                status = None
             except GoStoreError as error:
                 self._env.log.debug("%s does not answer yet: %s", contact, error)
-            else:
-                self.has_heard = True
-                if status["epoch"]:
-                    above = await _incarnation_floor(self._env, self._config, self._asker, status)
-                    unlisted = () if contact in contacts else (_host_port(contact),)
-                    return FirstStartResult(above, (*unlisted, *self._config.join))
+                continue
+            if status is not None and status["epoch"]:
+                above = await _incarnation_floor(self._env, self._config, self._asker, status)
+                unlisted = () if contact in contacts else (_host_port(contact),)
+                return FirstStartResult(above, (*unlisted, *self._config.join))
+            if election is not None:
+                if contact not in self.answered:  # Other candidates may be reaching it just now.
+                    election.postpone()
+                await election.exchange_with(self._asker, contact, ANSWER_S)
+            self.answered.add(contact)
         return None
 
 
 async def _ask_contacts(
-    env: Env, config: NodeConfig, contacts: list[Address], asker: Endpoint, election: FounderElection | None
-) -> FirstStartResult:
+    env: Env, config: NodeConfig, contacts: list[Address], asker: Endpoint, election: FounderElection | None,
+    stop: asyncio.Event,
+) -> FirstStartResult:  # fmt: skip
     loop = asyncio.get_running_loop()
     deadline_s = loop.time() + config.cls.arrival_s
     queries = _ContactQueries(env, config, asker, election)
+    has_warned = False
     while (found := await queries.ask_each(contacts)) is None:
-        is_due = loop.time() >= deadline_s if election is None else election.is_due()
-        if is_due:
-            join = config.join if election is None else _contacts_after(election, config)
-            return FirstStartResult(0 if queries.has_heard else _by_clock(env), join)
+        if has_warned and stop.is_set():
+            raise StoppedWhileWaiting
+        if loop.time() >= deadline_s if election is None else election.is_due():
+            silent = [_host_port(contact) for contact in contacts if contact not in queries.answered]
+            if election is None or not (silent and election.is_winning()):
+                join = config.join if election is None else _contacts_after(election, config)
+                return FirstStartResult(0 if queries.answered else _by_clock(env), join)
+            if not has_warned:
+                has_warned = True
+                env.log.warning(
+                    "%s founds no cluster before %s has answered, which may belong to another one. Start the nodes "
+                    "there, or start %s without join", env.name, ", ".join(silent), env.name,
+                )  # fmt: skip
         await asyncio.sleep(PAUSE_S)
     return found
 

@@ -7,7 +7,7 @@ know, and each asks these directly from then on. Only a node that still is the b
 Each node listens before it asks. Of two nodes of which one lists the other, at least one therefore learns of the other
 before it decides, unless they cannot reach each other. Each new candidate postpones the deadline, because that one may
 be founding just now. A loser keeps listening until the winner's cluster exists, since it may be the only contact of a
-node that starts later.
+node that starts later. For the same reason, a node that is still joining passes on the candidates that ask it.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class FounderElection:
         self._known: dict[Address, Candidate] = {}
         self._arrival_s = arrival_s
         self._news_s = asyncio.get_running_loop().time()
-        """When the election began, or this node last learned of another candidate."""
+        """When the election began, or was last postponed."""
         self.may_found = may_found
 
     @remote
@@ -63,6 +63,15 @@ class FounderElection:
         with suppress(GoStoreError):  # It has finished or ended its start, which the next round finds out.
             reply = await asker.call(contact, "founder", "exchange", self._merge(), timeout_s=timeout_s)
             self._merge(reply.value)
+            if (winner := self._winner()) is not None and winner.is_undecided and winner.address == contact:
+                self.postpone()  # The winner may be waiting for a contact of its own.
+
+    def postpone(self) -> None:
+        """Begin the wait for the deadline anew."""
+        self._news_s = asyncio.get_running_loop().time()
+
+    def is_winning(self) -> bool:
+        return self._winner() is None
 
     def rivals(self) -> list[Address]:
         """Return the addresses of the other candidates."""
@@ -91,7 +100,7 @@ class FounderElection:
             self._known[self._me.address] = self._me
         for candidate in starmap(Candidate, theirs):
             if candidate.address not in self._known and self.may_found():
-                self._news_s = asyncio.get_running_loop().time()
+                self.postpone()
                 self._env.log.warning(
                     "gostore init has prepared both %s and %s: only one of them founds a cluster, and the other joins",
                     candidate.name, self._me.name,

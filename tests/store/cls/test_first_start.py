@@ -51,13 +51,21 @@ def test_any_other_node_outlasts_its_deadline_and_says_how_to_found_or_join(arri
     assert "--join" in caplog.text
 
 
-@pytest.mark.parametrize("is_marked", [False, True])
-def test_with_a_shared_list_of_silent_contacts_only_the_marked_node_founds(is_marked) -> None:
+def test_with_silent_contacts_a_node_begins_to_join_and_a_marked_node_waits(caplog) -> None:
+    stop = asyncio.Event()
+
+    def is_marked():
+        if "founds no cluster" in caplog.text:
+            stop.set()
+        return True
+
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         join = (f"127.0.0.1:{silent.getsockname()[1]}",)
-        found = asyncio.run(discover(is_marked=lambda: is_marked, join=join))
-    assert found.contacts == (() if is_marked else join)
+        assert asyncio.run(discover(join=join)).contacts == join
+        with pytest.raises(StoppedWhileWaiting):
+            asyncio.run(discover(is_marked=is_marked, join=join, stop=stop))
+    assert f"before {join[0]} has answered" in caplog.text
 
 
 def start_node(data_dir, name="n1", **variables):

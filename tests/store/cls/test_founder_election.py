@@ -23,7 +23,7 @@ LISTS = {
 }
 
 
-def start_prepared(seed, contacts_of, running=NAMES):
+def start_prepared(seed, contacts_of):
     """Start prepared nodes within 0.2 s, and return the names through which each then joins."""
     rng = random.Random(seed)
     hub = rng.choice(NAMES)
@@ -42,7 +42,7 @@ def start_prepared(seed, contacts_of, running=NAMES):
             )
             return [names[contact] for contact in found.contacts]
 
-        tasks = {name: machines[name].spawn(start(name), name="start") for name in running}
+        tasks = {name: machines[name].spawn(start(name), name="start") for name in NAMES}
         world.run_for(10)
         return {name: task.result() for name, task in tasks.items()}
 
@@ -55,33 +55,45 @@ def test_one_of_several_prepared_nodes_founds_and_the_others_join_it(lists, seed
     assert {contacts[name][0] for name in NAMES if name != founder} == {founder}
 
 
-@pytest.mark.parametrize("starts_s", [(0, 1, 2.5), (0, 1.9, 2.1), (0, 2.5, 1)])
-def test_nodes_that_list_only_one_contact_found_one_cluster_however_late_they_start(starts_s, monkeypatch):
-    def discover_as_prepared(*args, **keywords):
-        return discover_cluster(*args, **keywords | {"is_marked": lambda: True})
+def start_nodes(monkeypatch, plan, unprepared=""):
+    """Start each node of ``{name: (time, contacts)}``, and return the members that each knows in the end."""
 
-    async def start(name, start_s):
+    def discover_as_planned(env, *args, **keywords):
+        return discover_cluster(env, *args, **keywords | {"is_marked": lambda: env.name != unprepared})
+
+    async def start(name, start_s, contacts):
         await asyncio.sleep(start_s)
         config = NodeConfig(
             name=name, data_dir="unused", secret=SECRET, host=machines[name].address, tcp_port=PORT,
-            join=(f"{machines['n3'].address}:{PORT}",), db=DbConfig(shards=1),
+            join=tuple(f"{machines[other].address}:{PORT}" for other in contacts.split()), db=DbConfig(shards=1),
         )  # fmt: skip
         node = node_module.Node(config, machines[name].env, is_launched=False)
         await node.start()
         return node
 
-    monkeypatch.setattr(node_module, "discover_cluster", discover_as_prepared)
+    monkeypatch.setattr(node_module, "discover_cluster", discover_as_planned)
     with World(1) as world:
-        machines = {name: world.add_node(name) for name in ("n3", "n2", "n1")}
-        tasks = [
-            machines[one].spawn(start(one, at_s), name="start") for one, at_s in zip(machines, starts_s, strict=True)
-        ]
-        world.run_for(10)
-        assert [sorted(task.result().cls.view.members) for task in tasks] == [["n1", "n2", "n3"]] * 3
+        machines = {name: world.add_node(name) for name in plan}
+        tasks = [machines[name].spawn(start(name, *plan[name]), name="start") for name in plan]
+        world.run_for(max(start_s for start_s, _ in plan.values()) + 12)
+        return [sorted(task.result().cls.view.members) for task in tasks]
 
 
-def test_a_prepared_node_founds_while_its_contacts_are_down():
-    assert start_prepared(1, LISTS["one list for all"], running=["n3"]) == {"n3": []}
+@pytest.mark.parametrize("starts_s", [(0, 1, 2.5), (0, 1.9, 2.1), (0, 2.5, 1), (8, 0, 0)])
+def test_nodes_that_list_only_one_contact_found_one_cluster_however_late_they_start(starts_s, monkeypatch):
+    plan = {name: (start_s, "n3") for name, start_s in zip(("n3", "n2", "n1"), starts_s, strict=True)}
+    assert start_nodes(monkeypatch, plan) == [["n1", "n2", "n3"]] * 3
+
+
+@pytest.mark.parametrize("its_contacts", ["n1", "n2", pytest.param("n1 n2 n3", marks=pytest.mark.slow)])
+def test_prepared_nodes_wait_for_their_only_contact_and_meet_through_it(its_contacts, monkeypatch):
+    plan = {"n1": (0, "n3"), "n2": (0, "n3"), "n3": (8, its_contacts)}
+    assert start_nodes(monkeypatch, plan, unprepared="n3") == [["n1", "n2", "n3"]] * 3
+
+
+def test_a_loser_names_the_winner_for_as_long_as_that_waits(monkeypatch):
+    plan = {"n1": (0, "n4"), "n2": (0, "n1"), "n3": (10, "n2"), "n4": (16, "n1")}
+    assert start_nodes(monkeypatch, plan, unprepared="n4") == [NAMES] * 4
 
 
 @pytest.mark.slow
