@@ -136,14 +136,16 @@ class Request:
     def record(self, error: GoStoreError) -> None:
         """Record the error of an attempt."""
         self.stall = error.details.get(retry_hints.LOG_STALL, self.stall)
+        # The deadline usually ends the last attempt at a long read. That attempt has changed nothing either.
+        has_no_effect = error.definite or (self.declaration.kind is Kind.READ and self.declaration.is_long)
         # A node that was not reached says less than one that has refused.
-        if not (self.refusal and error.definite and isinstance(error, Timeout | Unreachable)):
+        if not (self.refusal and has_no_effect and isinstance(error, Timeout | Unreachable)):
             self.last_error = error
         if retry_hints.ENDED in error.details:  # No attempt has taken effect, or ever will. The next one gets a new id.
             self.settle()
             self.may_have_run = False
             return
-        self.may_have_run = self.may_have_run or not error.definite
+        self.may_have_run = self.may_have_run or not has_no_effect
         if self.node and (isinstance(error, Unavailable) or error.details.get(retry_hints.NO_LEADER)):
             self.refusal = error.message
             self.lacks_chunk = retry_hints.CHUNK_AWAY in error.details

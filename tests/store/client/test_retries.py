@@ -9,6 +9,7 @@ from gostore.common.errors import GoStoreError, PreconditionFailed, Timeout, Una
 from gostore.common.link_fault import LinkFault
 from gostore.store.api.transaction_blocks import Block
 from gostore.store.client.coordination import locks
+from gostore.store.client.retries import Request
 from gostore.store.client.transfer.batch_write import SmallFile
 from gostore.store.comm.calls import Leave
 
@@ -361,3 +362,12 @@ def test_a_conditional_write_stays_indefinite_if_its_lease_ends_before_the_repea
         cluster.db.set_sync("t", "a/free", 2, if_version=version, lease=lease)
     assert not cluster.db.exists_sync("t", "a/free"), "the write has taken effect, and ended with its lease"
     assert not caught.value.definite
+
+
+@pytest.mark.parametrize("ending", ["sent", "unsent"])
+def test_a_long_read_that_nodes_have_refused_stays_definite_when_the_deadline_ends_its_last_attempt(ending):
+    request = Request("fs", "check", (False,), node="n1")
+    request.record(gs.Unavailable("shard 2 has no reachable leader"))
+    request.record(gs.Timeout("no answer in time", definite=ending == "unsent"))
+    error = request.final_error([], 6)
+    assert (type(error), error.definite, request.may_have_run) == (gs.Unavailable, True, False)
