@@ -35,6 +35,7 @@ def main() -> NoReturn:
             return parent_death.STATUS_ORPHANED
         order = json.loads(line)
         parent_death.request_death_signal(order["parent"])
+        parent_death.kill_with_this_process(os.getpid())  # the processes that a service or an app starts
         threading.Thread(target=_obey, args=(orders,), name="lifeline", daemon=True).start()
         sockets = adopt_sockets(order["sockets"])
         apply_options(order)

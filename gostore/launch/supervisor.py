@@ -25,6 +25,7 @@ Termination. No process may outlive the owner, however the owner exits. If the o
 supervisor's standard input (which a fork of the owner may delay forever), the supervisor kills its children, paused
 ones included, waits for them, and exits. Each way to start a node describes how the children die if the supervisor
 itself is killed. The supervisor is detached, so no interrupt from a terminal or notebook reaches it or the nodes.
+Each node leads a process group, which ends with it, and so do the processes that a service or an app has started.
 
 Below a dask worker, the worker is the owner, and the cluster belongs to a process on another machine. The supervisor
 then also ends when its connection to the keeper does (:mod:`gostore.launch.workers.keeper`).
@@ -49,6 +50,7 @@ from gostore.common.system.files.local_paths import remove_tree
 from gostore.common.system.parent_death import is_orphan
 from gostore.common.system.platforms import WINDOWS
 from gostore.common.system.process.children import private_streams
+from gostore.common.system.process.signals import end_groups
 from gostore.common.system.socket_options import allow_rebinding
 from gostore.launch.supervisor_start import explain_start_error, open_log
 
@@ -96,6 +98,7 @@ class Supervisor(ABC):
                 self._handle_next()
         finally:
             self._kill_all()
+            end_groups(self._pids.values())
 
     @abstractmethod
     def _listen(self) -> None:
@@ -213,7 +216,9 @@ class Supervisor(ABC):
             self._send({"event": "ready", "node": node, **report.get("ready", {})})
 
     def _exited(self, node: str, status: int) -> None:
-        self._send({"event": "exit", "node": node, "pid": self._pids.pop(node), "status": status})
+        pid = self._pids.pop(node)
+        end_groups([pid])
+        self._send({"event": "exit", "node": node, "pid": pid, "status": status})
 
 
 def _bind_one(node: str, name: str, host: str, port: int, otherwise: int) -> socket.socket:

@@ -122,6 +122,7 @@ class Zygote(Supervisor):
 
     def _run_child(self, config: dict[str, Any], sockets: dict[str, socket.socket], log: int, ready_fd: int) -> int:
         """Set up a freshly forked child (signals, output, descriptors), run the node in it, and return its status."""
+        os.setpgid(0, 0)
         signal.set_wakeup_fd(-1)
         for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             signal.signal(number, signal.SIG_DFL)

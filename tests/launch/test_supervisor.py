@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 
 from gostore.common.errors import BadRequest, ConfigError, Unavailable
@@ -214,6 +215,21 @@ def test_children_end_with_the_zygote_also_when_stopped(tmp_path: Path) -> None:
 
     pids = asyncio.run(main())
     wait_gone(pids, timeout_s=0.5)  # they were waited for: nothing may be left
+
+
+def test_the_processes_that_a_node_has_started_end_with_it(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with zygote(tmp_path) as watched:
+            for node in ("n1", "n2"):
+                await watched.start(node, "helped")
+            first, second = [(await watched.event("ready", node))["helper"] for node in ("n1", "n2")]
+            await watched.control.request("signal", node="n1", signal=signal.SIGKILL)
+            await watched.event("exit")
+            wait_gone([first])
+            assert psutil.Process(second).status() != psutil.STATUS_ZOMBIE
+        wait_gone([second])
+
+    asyncio.run(scenario())
 
 
 def test_children_end_when_the_zygote_is_killed(tmp_path: Path) -> None:

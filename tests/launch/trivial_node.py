@@ -6,6 +6,7 @@ import json
 import os
 import signal
 import socket
+import subprocess
 import sys
 
 from gostore.common.errors import ConfigError
@@ -28,6 +29,9 @@ def main(config: NodeConfig, sockets: dict[str, socket.socket], ready_fd: int) -
         "ports": {name: bound.getsockname()[1] for name, bound in sockets.items()},
         "sigterm": signal.getsignal(signal.SIGTERM) == signal.SIG_DFL,
     }
+    if config.cluster == "helped":  # The helper inherits that SIGTERM is ignored.
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        report["helper"] = subprocess.Popen([sys.executable, "-Sc", "import signal; signal.pause()"]).pid
     os.write(ready_fd, json.dumps({"ready": report}).encode() + b"\n")
     while True:
         signal.pause()

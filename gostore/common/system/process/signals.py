@@ -10,7 +10,8 @@ import contextlib
 import os
 import signal
 import sys
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from gostore.common.system.process.usage import descendants
@@ -20,6 +21,8 @@ SIGKILL: Final[int] = getattr(signal, "SIGKILL", 9)
 SIGCONT: Final[int] = getattr(signal, "SIGCONT", 18)
 SIGSTOP: Final[int] = getattr(signal, "SIGSTOP", 19)
 SIGVTALRM: Final[int] = getattr(signal, "SIGVTALRM", 26)
+
+GROUP_GRACE_S: Final = 0.25
 
 _NAMES: Final = {SIGKILL: "SIGKILL", SIGCONT: "SIGCONT", SIGSTOP: "SIGSTOP", SIGVTALRM: "SIGVTALRM"}
 
@@ -108,6 +111,27 @@ else:
     def request_stop() -> None:
         """Send SIGTERM to this process. Any thread may call this."""
         os.kill(os.getpid(), SIGTERM)
+
+
+def end_groups(groups: Iterable[int]) -> None:
+    """End what remains of these process groups: with SIGTERM, and after :data:`GROUP_GRACE_S` with SIGKILL.
+
+    In between, the resource tracker of ``multiprocessing``, which ignores SIGTERM, deletes the others' shared memory.
+    On Windows, a job object does this instead (:func:`gostore.common.system.parent_death.kill_with_this_process`).
+    """
+
+    def reaches(group: int, number: int) -> bool:
+        with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS denies it for a zombie.
+            if sys.platform != "win32":
+                os.killpg(group, number)
+                return True
+        return False
+
+    deadline_s = time.monotonic() + GROUP_GRACE_S
+    for group in [group for group in groups if reaches(group, SIGTERM)]:
+        while reaches(group, 0) and time.monotonic() < deadline_s:
+            time.sleep(GROUP_GRACE_S / 50)
+        reaches(group, SIGKILL)
 
 
 def kill_tree(pid: int) -> None:
