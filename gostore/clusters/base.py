@@ -12,6 +12,10 @@ cluster and stop it.
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import asyncio
 import contextlib
 import inspect

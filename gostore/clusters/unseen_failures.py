@@ -7,6 +7,10 @@ injected, because a test with faults catches the errors of killed nodes as a mat
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import os
 import sys
 import warnings

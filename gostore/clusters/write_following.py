@@ -7,6 +7,10 @@ is written in a separate container, as the shard depends only on the key.
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import asyncio
 import contextlib
 import enum

@@ -177,4 +177,4 @@ def lab(name: str | int, folder: str | None = None) -> OpenLab:
     return OpenLab(find_lab(folder, str(name)))
 
 
-callable_package(__name__, lab)
+callable_package(__name__)

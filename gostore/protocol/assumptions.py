@@ -6,6 +6,10 @@ assumptions that the run breaks. A class stores them as a tuple of pairs, which 
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import functools
 import math
 from collections.abc import Callable, Mapping, Sequence

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 

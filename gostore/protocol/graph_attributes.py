@@ -6,6 +6,10 @@ An attribute reaches its node as a message would. One that cannot be sent stays 
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import contextlib
 import copy
 from collections.abc import Mapping

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import re
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping, Sequence

@@ -6,6 +6,10 @@ node that is added later, therefore needs only the names of the roles.
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import functools
 import inspect
 import re

@@ -7,6 +7,10 @@ token and recording in the place of a list of nodes.
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import dataclasses
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property

@@ -12,6 +12,10 @@ wall clock was set back.
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import asyncio
 from collections import Counter, deque
 from collections.abc import Callable, Container, Coroutine, Hashable, Iterable, Iterator

@@ -8,6 +8,10 @@ exactly a region: such a table is meant to list every node.
 
 from __future__ import annotations
 
+from gostore.common.system.lazy import OWN_MODULES
+
+__lazy_modules__ = OWN_MODULES
+
 import re
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, Final, NamedTuple

@@ -68,24 +68,25 @@ def _initials(name: str) -> str:
     return "".join(filter(str.isupper, name))
 
 
-def callable_package(package: str, function: Callable[..., Any]) -> None:
-    """Make a package callable as ``function``, with that function's signature and help.
+def callable_package(package: str) -> None:
+    """Make a package callable as its function of the same name, with that function's signature and help.
 
     This is needed because importing anything from ``gostore.launch`` sets ``gostore.launch`` to the package, which
     would hide a function of the same name.
     """
+    name = package.rpartition(".")[2]
 
     class CallablePackage(types.ModuleType):
         # A property, because help would show the signature of a wrapper method instead of the function's.
-        __call__: Any = property(lambda self: function)
+        __call__: Any = property(lambda self: getattr(self, name))
         # A property too, so that help() describes the function, and the text is only built when it is read.
-        __doc__: Any = property(lambda self: help_text(function, f"gs.{function.__name__}"))
+        __doc__: Any = property(lambda self: help_text(self.__call__, f"gs.{name}"))
 
         @property
         def __signature__(self) -> Any:
             import inspect
 
-            return inspect.signature(function)
+            return inspect.signature(self.__call__)
 
         def __reduce__(self) -> tuple[Any, ...]:
             """Pickle the package by name, as cloudpickle does for a plain module that a function uses."""
@@ -95,6 +96,18 @@ def callable_package(package: str, function: Callable[..., Any]) -> None:
             """Return the help that IPython shows for ``gs.launch?``."""
             import inspect
 
-            return inspect.getdoc(function)
+            return inspect.getdoc(self.__call__)
 
     sys.modules[package].__class__ = CallablePackage
+
+
+class _OwnModules:
+    def __contains__(self, name: object) -> bool:
+        return str(name).startswith("gostore.")
+
+
+OWN_MODULES = _OwnModules()
+"""The value of ``__lazy_modules__`` (PEP 810) with which a module imports the rest of GoStore only on first use.
+
+It suits a module that offers many features of which a program uses few. Python 3.14 ignores it.
+"""
