@@ -1,4 +1,4 @@
-"""The manual's table of algorithms, which ``docs/generate.py`` writes from the data of the tests."""
+"""The manual's table of algorithms and the gallery's tables of scenarios, from the data of the tests."""
 
 import gostore as gs
 from gostore.check.predicates import name_of
@@ -22,16 +22,12 @@ def table_rows():
             yield f"`{entry.name}`", entry.guarantee, assumed(entry), entry.cost, mistakes
 
 
-def scenario_rows():
-    """Yield the table that says, for each scenario of each entry, what a search checks and what it cannot find."""
-    yield "scenario", "bounds", "properties", "what the check cannot find"
-    for family in FAMILIES:
-        yield f"**{family.TITLE}**", "", "", ""
-        for entry in family.ENTRIES:
-            for method in ("example", *entry.scenarios):
-                spec = searched(entry, method)
-                gaps = "; ".join(blind_spots(entry, spec)) or "only what needs larger bounds"
-                yield f"`{entry.name}.{method}()`", checked(entry, method), "; ".join(properties(spec)), gaps
+def scenario_rows(entry):
+    """Yield, for each scenario of an entry, its bounds, what a search checks, and what it cannot find."""
+    for method in ("example", *entry.scenarios):
+        spec = searched(entry, method)
+        gaps = "; ".join(blind_spots(entry, spec)) or "only what needs larger bounds"
+        yield f"`{method}()`", checked(entry, method), "; ".join(properties(spec)), gaps
 
 
 def searched(entry, method):
@@ -102,7 +98,7 @@ def assumed(entry):
     return ", ".join(words)
 
 
-def checked(entry, method="example"):
+def checked(entry, method):
     spec = searched(entry, method)
     bounds = [plural(len(spec.names), "node")]
     if requests := sum(map(len, (spec.ask or {}).values())):

@@ -53,6 +53,7 @@ def test_the_card_of_an_entry_is_its_demonstration(tmp_path, monkeypatch):
     page = pages.page_of(card, made)
     assert "gs.demo(gs.algorithms.CausalBroadcast)" in page
     assert page.partition("## How it works")[2].count("<li>") == len(gs.rules(gs.algorithms.CausalBroadcast).texts)
+    assert "\n| `example()` | exhaustive: 3 nodes" in page
     assert '<a href="films/causal_broadcast.html#OnlyFifo" target="film"' in page
 
 

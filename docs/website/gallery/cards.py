@@ -6,7 +6,7 @@ import ast
 import inspect
 import re
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +16,7 @@ from docs.website.gallery.store_subjects import STORE_SUBJECTS
 from docs.website.gallery.subject import Subject
 from tests.algorithms.entries import FAMILIES
 from tests.algorithms.entry import Entry
-from tests.algorithms.manual import checked
+from tests.algorithms.manual import scenario_rows
 
 SCRIPTS: Final = ROOT / "docs" / "gallery"
 """The scripts about the store."""
@@ -102,6 +102,6 @@ def _subject_of(entry: Entry, family: str) -> Subject:
         measure=entry.measure,
         modules=tuple(dict.fromkeys(map(inspect.getmodule, own_classes))),
         class_name=entry.name,
-        model_check=checked(entry),
+        scenario_rows=partial(scenario_rows, entry),
         rules=gs.rules(entry.cls),
     )

@@ -103,10 +103,15 @@ _MISTAKE: Final = (
 _MODEL_CHECK: Final = """
 ## Model check
 
-`gs.explore(gs.algorithms.{class_name}.example())` searches a small instance for violations. The search that the tests
-run is **{kind}**: {bounds}.
+`gs.explore(gs.algorithms.{class_name}.example())` searches a small instance for violations. The tests run these
+scenarios:
 
-[The library of algorithms](/protocols/algorithms.md) explains these checks, and how to build on the class.
+| scenario | bounds | properties | what the check cannot find |
+|---|---|---|---|
+{rows}
+
+[The catalogue](/reference/library.md#what-the-examples-check) explains these terms, and
+[the library of algorithms](/protocols/algorithms.md) how to build on the class.
 """
 
 
@@ -196,10 +201,10 @@ def _description_of(subject: Subject) -> str:
 
 
 def _model_check_of(subject: Subject) -> str:
-    if not subject.model_check:
+    if subject.scenario_rows is None:
         return ""
-    kind, _, bounds = subject.model_check.partition(": ")
-    return _MODEL_CHECK.format(class_name=subject.class_name, kind=kind, bounds=bounds)
+    rows = "\n".join(f"| {' | '.join(row)} |" for row in subject.scenario_rows())
+    return _MODEL_CHECK.format(class_name=subject.class_name, rows=rows)
 
 
 def _source_code_of(subject: Subject) -> str:

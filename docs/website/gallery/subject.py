@@ -26,5 +26,6 @@ class Subject:
     modules: tuple[ModuleType, ...]
     """The module that implements it, and then those of its base classes."""
     class_name: str = ""
-    model_check: str = ""
+    scenario_rows: Callable[[], Iterable[tuple[str, ...]]] | None = None
+    """Returns the table of its scenarios for the model checker."""
     rules: Rules | None = None
