@@ -17,6 +17,7 @@ import gostore as gs
 from gostore.common.errors import BadRequest, ConfigError, NotSupported, PolicyError
 from gostore.store.config import NodeConfig
 from tests.support.apps import TTL_S, Holder, Registrant, registered, wait_for
+from tests.support.seeds import in_tiers
 
 SMALL = {"db": {"shards": 2}}
 REAL = pytest.param(gs.launch, id="real", marks=[pytest.mark.processes, pytest.mark.slow])
@@ -412,7 +413,7 @@ async def fail_apps(cluster, rng):
     assert not cluster.events.of_kind("suspect")
 
 
-@pytest.mark.parametrize("seed", [0, 99, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 99))])
+@pytest.mark.parametrize("seed", in_tiers([0, 99], 10, 100))
 def test_the_store_and_its_other_clients_do_not_notice_the_failures_of_apps(seed):
     with gs.simulate(3, seed=seed, apps={"worker": gs.role(Registrant, len(APP_FAULTS))}, **SMALL) as cluster:
         cluster.run(fail_apps(cluster, Random(seed)))

@@ -60,6 +60,6 @@ def test_a_repeated_write_whose_directory_was_made_again_is_found() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", seeds.of_this_commit())
+@pytest.mark.parametrize("seed", seeds.first_then_sweep(seeds.COUNT))
 def test_a_request_has_one_effect_on_new_seeds(seed: int) -> None:
     assert wrong_after(seed, **drawn(seed)) == [], drawn(seed)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Container
 
 import pytest
 
@@ -24,6 +25,12 @@ def first_then_sweep(count: int) -> list[object]:
     """Return a test's parameters: the first seed of this commit, and for the sweeps the others, ``count`` in all."""
     first, *others = of_this_commit(count)
     return [first, *(pytest.param(seed, marks=pytest.mark.sweep) for seed in others)]
+
+
+def in_tiers(quick: Container[int], slow_below: int, end: int) -> list[object]:
+    """Return the parameters: the ``quick`` seeds, slow ones below ``slow_below``, and the others for the sweeps."""
+    marks = {seed: pytest.mark.slow if seed < slow_below else pytest.mark.sweep for seed in range(end)}
+    return [seed if seed in quick else pytest.param(seed, marks=mark) for seed, mark in marks.items()]
 
 
 def then_sweep(fixed: range, end: int) -> list[object]:

@@ -20,6 +20,7 @@ from gostore.viz.graphs.layouts import drawing_of
 from gostore.viz.graphs.sketch import Sketch
 from gostore.viz.live import live_graph
 from tests.support.gossip_oracle import TIME, LoopTimes, check_durations, check_gossip, take_timeline
+from tests.support.seeds import in_tiers
 from tests.support.sketch_reader import Reading
 
 PANE_SIZES = ((288, 322), (296, 322), (444, 322))
@@ -142,7 +143,7 @@ def test_a_lost_zone_is_one_cause(watch):
     assert {"down", *victims} <= set(one.check().words)
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 24))])
+@pytest.mark.parametrize("seed", in_tiers([0], 6, 24))
 def test_all_durations_are_the_simulations_under_skews_and_overlapping_faults(watch, seed):
     rng = random.Random(seed)
     one = watch((4, 5, 7, 9)[seed % 4], seed)

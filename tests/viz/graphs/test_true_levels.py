@@ -14,6 +14,7 @@ from gostore.clusters.index import level_paths, queries
 from gostore.store.api.ring_tokens import shard_of
 from tests.support.index_oracle import chunks_on_disks
 from tests.support.level_oracle import LevelClaims, check_calls, needed_returns, rows_of
+from tests.support.seeds import in_tiers
 from tests.support.sketch_oracle import NAME
 from tests.support.sketch_reader import Reading
 
@@ -173,7 +174,7 @@ def play(stack, seed, policy):
     assert scene.counts["denied calls"] + scene.counts["crosses"]
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (0, *range(2, 100)))])
+@pytest.mark.parametrize("seed", in_tiers([1], 10, 100))
 def test_each_claim_about_a_level_and_each_cross_is_true(stack, seed):
     """With ``-rP``, this prints how many claims were checked."""
     play(stack, seed, ("raft", "quorum")[seed % 2])

@@ -20,6 +20,7 @@ from gostore.viz.graphs.rumour_report import RumourReport
 from gostore.viz.graphs.sketch import Sketch
 from tests.support.gossip_oracle import LoopTimes, check_durations, check_gossip
 from tests.support.ring_oracle import check_ring
+from tests.support.seeds import in_tiers
 from tests.support.sketch_oracle import CHUNK_BYTES, Script, Truth, check_key
 from tests.support.sketch_reader import Reading
 from tests.support.table_oracle import Claims, check_reads, check_replicas
@@ -295,16 +296,12 @@ def stack(monkeypatch):
         yield stack
 
 
-def quick_then_slow(quick, total):
-    return [seed if seed in quick else pytest.param(seed, marks=pytest.mark.slow) for seed in range(total)]
-
-
-@pytest.mark.parametrize("seed", quick_then_slow([0], 50))
+@pytest.mark.parametrize("seed", in_tiers([0], 10, 50))
 def test_a_simulated_scene_is_drawn_truly(stack, seed):
     Scene(stack, gs.simulate, seed, (4, 5, 6, 8, 12)[seed % 5]).play()
 
 
-@pytest.mark.parametrize("seed", quick_then_slow([1, 3], 200))
+@pytest.mark.parametrize("seed", in_tiers([1, 3], 16, 200))
 def test_a_cluster_at_work_with_overlapping_faults_is_drawn_truly(stack, seed):
     """With ``-rP``, this prints how many claims were checked, and how often a picture said "perhaps"."""
     scene = WorkingScene(stack, gs.simulate, seed, (5, 5, 6, 7, 5, 4, 9)[seed % 7])
@@ -313,7 +310,7 @@ def test_a_cluster_at_work_with_overlapping_faults_is_drawn_truly(stack, seed):
     assert scene.counts["promised reads"] + scene.counts["denied reads"]
 
 
-@pytest.mark.parametrize("seed", quick_then_slow([0], 50))
+@pytest.mark.parametrize("seed", in_tiers([0], 10, 50))
 def test_a_cluster_with_mixed_numbers_of_copies_is_drawn_truly(stack, seed):
     """Each chunk's claim is compared with a read of its range through every node."""
     scene = MixedScene(stack, gs.simulate, seed, (5, 5, 6, 7, 5, 4, 9)[seed % 7])

@@ -9,6 +9,7 @@ import pytest
 
 import gostore as gs
 from gostore.viz.film.playback import rewind_data, shots_of
+from tests.support.seeds import in_tiers
 from tests.support.sketch_reader import Reading
 
 STEPS = 30
@@ -141,7 +142,7 @@ def present_of(board):
     return graphs, picture["story"], picture["status"], picture["can"], Reading(board, "row").words
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 200))])
+@pytest.mark.parametrize("seed", in_tiers([0], 10, 200))
 def test_no_pane_fails_and_the_settled_board_equals_a_new_one(seed):
     settings = {"db": {"shards": 1}, "ring": {"tokens_per_node": (1, 10)[seed % 2]}}
     with gs.simulate(3 + seed % 4 // 2, seed=seed, **settings) as cluster:
