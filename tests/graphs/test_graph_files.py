@@ -3,6 +3,7 @@
 import bz2
 import gzip
 import io
+import itertools
 import json
 import lzma
 import random
@@ -131,7 +132,7 @@ def test_an_ambiguous_file_names_the_option_that_decides(tmp_path, text, option,
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_a_table_with_default_names_is_never_misread_silently(tmp_path, capsys, seed):
+def test_a_table_with_default_names_is_never_misread(tmp_path, seed):
     rng = random.Random(seed)
     labels = rng.sample(range(seed % 3, 9), 5)
     edges = [(labels[a], labels[b], rng.choice([1, 4] if seed % 2 else [0.5, 2.0])) for a, b, _ in NUMBERS]
@@ -139,14 +140,11 @@ def test_a_table_with_default_names_is_never_misread_silently(tmp_path, capsys, 
         text = table.to_csv(index=False, sep=rng.choice(",;\t "))
         expected = set(weights(edges))
         try:
-            is_right = set(map(frozenset, read(tmp_path, text).edges)) == expected
-            message = capsys.readouterr().err
+            outcome = set(map(frozenset, read(tmp_path, text).edges))
         except BadRequest as error:
-            is_right = False
-            message = error.message
-        assert is_right or "--header" in message
+            outcome = error.message
+        assert outcome == expected or "--header" in outcome
         assert set(map(frozenset, read(tmp_path, text, has_header=True).edges)) == expected
-        capsys.readouterr()
 
 
 @pytest.mark.parametrize(
@@ -156,11 +154,66 @@ def test_a_table_with_default_names_is_never_misread_silently(tmp_path, capsys, 
         ("1,2,3\n2,3,4\n3,4,5\n4,5,6\n", "--ends 1,2", {"ends": ["1", "2"]}),
     ],
 )
-def test_a_common_reading_that_may_be_wrong_warns_until_it_is_confirmed(tmp_path, capsys, text, option, options):
-    graph = read(tmp_path, text)
-    assert option in capsys.readouterr().err
-    assert read(tmp_path, text, **options).edges == graph.edges
-    assert "Warning" not in capsys.readouterr().err
+def test_a_common_reading_that_may_be_wrong_needs_its_option(tmp_path, text, option, options):
+    with pytest.raises(BadRequest, match=option):
+        read(tmp_path, text)
+    assert len(read(tmp_path, text, **options).edges) == text.count("\n")
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_a_table_with_an_index_and_no_header_is_read_rightly_or_refused(tmp_path, seed):
+    rng = random.Random(seed)
+    edges = rng.sample(list(itertools.combinations(range(6), 2)), rng.randint(3, 6))
+    with pytest.raises(BadRequest, match=r"--ends|--header"):
+        read(tmp_path, text := pd.DataFrame(edges, dtype=rng.choice([int, float])).to_csv(header=False))
+    graph = read(tmp_path, text, has_header=False, ends=["2", "3"])
+    assert set(map(frozenset, graph.edges)) == set(map(frozenset, edges))
+
+
+def table_of(separator, *rows):
+    ends = zip("abc", "bcd", rows, strict=False)
+    return "\n".join(
+        separator.join(row) for row in [("source", "target", "weight", "x"), *((a, b, *c) for a, b, c in ends)]
+    )
+
+
+@pytest.mark.parametrize(
+    ("separator", "rows", "expected"),
+    [
+        (";", [("612", "3,5"), ("1.410", "4")], [612, 1410]),
+        (";", [("612", "3.5"), ("1.410", "4")], [612, 1.41]),
+        (";", [("1,234",), ("5",)], [1.234, 5]),
+        (";", [("1.000.000.000",), ("1.410",)], [1e9, 1410]),
+        (",", [("2",), ("1.125",)], [2, 1.125]),
+        (" ", [("2.000",), ("1.410",)], [2, 1.41]),
+        (",", [('"1,410"', "0.5"), ("830", "1")], [1410, 830]),
+        (";", [("1 200",), ("830",), ("1\u202f200,5",)], [1200, 830, 1200.5]),
+        (";", [("1'200.5",), ("\u22123",), ("1e-3",)], [1200.5, -3, 0.001]),
+        (";", [("1,5", "192.168.100.200"), ("2", "10.0.0.1")], [1.5, 2]),
+        (",", [("1.5", "01.02.2024"), ("2", "13.02.2024")], [1.5, 2]),
+        (",", [("1.5", "fibre"), ("2", "radio"), ("3", "5")], [1.5, 2, 3]),
+    ],
+)
+def test_all_numbers_of_a_file_have_one_convention(tmp_path, separator, rows, expected):
+    assert [weight for *_, weight in read(tmp_path, table_of(separator, *rows)).edges(data="weight")] == expected
+
+
+@pytest.mark.parametrize(
+    ("separator", "rows"),
+    [
+        (";", [("612",), ("1.410",)]),
+        ("\t", [("612",), ("1.415",)]),
+        (",", [("612",), ("1.410",)]),
+        (";", [("1.5", "1"), ("2", "2,5")]),
+        (",", [("n/a",), ("12 km",), ("830 km",)]),
+        (",", [("1", "7"), ("2", "#REF!")]),
+        (",", [("1", ""), ("2", "$5"), ("3", "$12")]),
+        (",", [("1",), ("slow",), ("fast",)]),
+    ],
+)
+def test_a_doubtful_number_is_refused_with_its_line(tmp_path, separator, rows):
+    with pytest.raises(BadRequest, match="line 3"):
+        read(tmp_path, table_of(separator, *rows))
 
 
 @pytest.mark.parametrize(
@@ -174,6 +227,7 @@ def test_a_common_reading_that_may_be_wrong_warns_until_it_is_confirmed(tmp_path
         ("a.txt", "0: 1 2\n1: 2\n", "adjacency list"),
         ("a.csv", "0,1\nsource,target\n2,3\n", "above the header"),
         ("a.csv", "source,target\n0,1\nTotal,1\n", "sum"),
+        ("a.csv", "source,cost,weight\nUlm,3,612\nKiel,4,745\n", "--ends"),
         ("a.txt", "New York Rome {}\n", "quotes"),
         ("a.csv", 'a,b\n"b,c\nc,d\n', "quotation"),
         ("a.csv", 'a,b,"1,234"\nb,c,5\n', "thousands"),
@@ -281,18 +335,18 @@ def test_labels_and_formats_change_no_verdict_and_no_time(tmp_path, relabelling,
     "header",
     ["node1,node2,from,to", "caller,callee,start,end", "id,neighbor,port1,port2", "country,peer,source,target"],
 )
-def test_later_columns_do_not_silently_win_over_two_that_may_be_the_nodes(tmp_path, capsys, header):
+def test_later_columns_do_not_silently_win_over_two_that_may_be_the_nodes(tmp_path, header):
     text = f"{header}\nA,B,0,5\nB,C,10,15\nC,D,20,25\nD,A,30,35\n"
-    read(tmp_path, text)
-    assert "pass --ends 1,2 to read these" in capsys.readouterr().err
+    with pytest.raises(BadRequest, match="pass --ends 1,2"):
+        read(tmp_path, text)
     assert list(read(tmp_path, text, ends=["1", "2"])) == list("ABCD")
-    assert "Warning" not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
     "text",
     [
         "0 1\n1 2\n",
+        "0,1,5\n1,2,7\n",
         "# a path\n0\t1\n1\t2\n",
         "id,source,target\n0,0,1\n1,1,2\n",
         "id,kind,source,target\n0,fibre,0,1\n1,radio,1,2\n",
@@ -301,9 +355,8 @@ def test_later_columns_do_not_silently_win_over_two_that_may_be_the_nodes(tmp_pa
         "label,kind,source,target\n,a,0,1\nb,b,1,2\n",
     ],
 )
-def test_a_file_with_one_plausible_reading_causes_no_warning(tmp_path, capsys, text):
+def test_a_file_with_one_plausible_reading_is_read(tmp_path, text):
     assert read(tmp_path, text, "edges.txt").edges == nx.path_graph(3).edges
-    assert "Warning" not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("text", ["[0, 1]\n[1, 2]\n", "[[0, 1],\n[1, 2]]\n", "{0 1}\n{1 2}\n"])
@@ -312,13 +365,10 @@ def test_brackets_do_not_become_part_of_a_name(tmp_path, text):
         read(tmp_path, text, has_header=False)
 
 
-def test_a_missing_weight_leaves_the_others_numbers_and_other_text_warns(tmp_path, capsys):
+def test_a_missing_weight_leaves_the_others_numbers(tmp_path):
     text = "source,target,weight\na,b,1.5\nb,c,{}\nc,d,2\n"
     for missing in ("n/a", "-", "<NA>"):
         assert [weight for *_, weight in read(tmp_path, text.format(missing)).edges(data="weight")] == [1.5, None, 2]
-    assert "Warning" not in capsys.readouterr().err
-    read(tmp_path, text.format("slow"))
-    assert "line 3 has 'slow'" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("namespace", ["http://www.gexf.net/1.3", "http://gexf.net/1.3", "http://gexf.net/1.2", ""])
@@ -356,12 +406,10 @@ def test_lists_comments_and_horizontal_lines_change_no_edge(tmp_path, name, text
     assert (list(graph), list(graph.edges)) == ([1, 2, 3], [(1, 2), (1, 3)])
 
 
-def test_a_file_of_lgl_is_refused_or_warned_of(tmp_path, capsys):
-    text = "# 1\n2 7\n# 2\n3 9\n"
+@pytest.mark.parametrize("name", ["a.lgl", "a.txt"])
+def test_a_file_of_lgl_is_refused(tmp_path, name):
     with pytest.raises(BadRequest, match="LGL"):
-        read(tmp_path, text, "a.lgl")
-    read(tmp_path, text, "a.txt")
-    assert "LGL" in capsys.readouterr().err
+        read(tmp_path, "# 1\n2 7\n# 2\n3 9\n", name)
 
 
 @pytest.mark.parametrize("suffix", WRITERS)

@@ -1,9 +1,7 @@
 """Decides which rows of an edge list are titles or a header, and which two columns hold the ends of the edges.
 
 Each rule decides only on evidence. A row or column that can be read in two ways is refused, with the option that
-decides. Three readings are too common to refuse, and cause a warning instead: a first edge from 0 to 1, which looks
-like pandas's default header; weighted edges from each node in turn, which look like rows with an index; and columns
-that are called like the ends of an edge, but follow two others that could be the nodes.
+decides.
 """
 
 from __future__ import annotations
@@ -38,17 +36,13 @@ _HEADER_OPTIONS: Final = "pass --header to skip it, or --no-header to read it as
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The rows that hold edges, the names of their columns, the two columns of the ends, and the skipped rows.
-
-    ``doubts`` describes other readings that the content allows, each with the option that selects it.
-    """
+    """The rows that hold edges, the names of their columns, the two columns of the ends, and the skipped rows."""
 
     rows: list[Row]
     names: list[str]
     ends: tuple[int, int]
     index_columns: list[int]
     skipped: list[Row]
-    doubts: list[str]
 
 
 def find_layout(table: Table, has_header: bool | None, ends: Sequence[str], *, is_csv: bool) -> Layout:
@@ -78,26 +72,15 @@ def find_layout(table: Table, has_header: bool | None, ends: Sequence[str], *, i
     else:
         columns = _ends_without_header(body, width, table.separator)
         indexes = list(range(columns[0]))
-    doubts = []
-    # pandas writes no comments, and is hardly ever asked for spaces. Plain edge lists often begin with 0 1.
-    may_be_from_pandas = table.comment is None and (table.separator != SPACE or is_csv)
-    if has_header is None and start == titles and may_be_from_pandas and _has_default_names(body[0]):
-        doubts.append(
-            f"{body[0]} was read as an edge, but pandas also names columns so; "
-            "pass --header to skip it, or --no-header to confirm it"
-        )
-    if not ends and not names and columns == (0, 1) and _may_begin_with_index(body, width):
-        doubts.append(
-            "the first column was read as nodes, but may number the rows; "
-            "pass --ends 2,3 to skip it, or --ends 1,2 to confirm it"
-        )
+    # pandas is hardly ever asked for spaces, and plain edge lists often begin with 0 1.
+    is_first_line = table.first_line.replace('"', "").split(table.separator) == body[0].cells
+    may_be_from_pandas = is_first_line and (table.separator != SPACE or is_csv) and len(body) > 1
+    if has_header is None and may_be_from_pandas and _has_default_names(body[0]):
+        raise ValueError(f"{body[0]} may be pandas's default header or an edge; {_HEADER_OPTIONS}")
     if not ends and names and (earlier := _earlier_ends(names, body, columns, indexes)):
-        doubts.append(
-            f"the columns {names[columns[0]]} and {names[columns[1]]} were read as nodes, but "
-            f"{names[earlier[0]]} and {names[earlier[1]]} may be the nodes; pass --ends {earlier[0] + 1},"
-            f"{earlier[1] + 1} to read these, or --ends {columns[0] + 1},{columns[1] + 1} to confirm it"
-        )
-    return Layout(body, names, columns, indexes, rows[:start], doubts)
+        one, other = (f"{names[a]} and {names[b]} (pass --ends {a + 1},{b + 1})" for a, b in (earlier, columns))
+        raise ValueError(f"the nodes may be in the columns {one}, or in {other}")
+    return Layout(body, names, columns, indexes, rows[:start])
 
 
 def _refuse_doubtful_rows(titles: list[Row], body: list[Row]) -> None:
@@ -126,6 +109,11 @@ def is_numeric(cells: Sequence[str]) -> bool:
     """Return whether a column has numbers, and otherwise only missing values."""
     present = [cell for cell in cells if cell not in MISSING]
     return bool(present) and all(map(NUMBER.fullmatch, present))
+
+
+def is_measure(name: str) -> bool:
+    """Return whether a column is called like a measurement, such as ``Length (km)``."""
+    return any(map(_MEASURES.fullmatch, re.findall(r"[a-z]+", name.lower())))
 
 
 def _key(name: str) -> str:
@@ -283,12 +271,17 @@ def _is_index(name: str, cells: Sequence[str], width: int) -> bool:
     return width > 2 and _key(name) in _INDEXES and len(set(cells)) == len(cells)
 
 
-def _may_begin_with_index(body: list[Row], width: int) -> bool:
-    """Return whether the first column counts the rows, and the third has integers, of which some are nodes."""
-    if width < 3 or len(body) < 2 or not _counts_rows(_column(body, 0)):
+def _may_begin_with_index(body: list[Row]) -> bool:
+    """Return whether the first column counts the rows, and the next two may be the ends of edges."""
+    first, second, third = (_column(body, column) for column in range(3))
+    if len(body) < 2 or not _counts_rows(first):
         return False
-    third = _column(body, 2)
-    return all(cell.isdecimal() for cell in third) and not set(third).isdisjoint(_column(body, 1))
+    # The second column of a path or a ring counts too. Read as the end of an edge, no weight would meet another edge.
+    is_weighted_path = _is_path(body) and len({*second, *third}) == 2 * len(body)
+    are_alike = None not in map(integer_in, third) and _are_floats(second) == _are_floats(third)
+    has_loops = any(one == other for one, other in zip(first, second, strict=True))
+    fits_worse = has_loops or (set(first).isdisjoint(second) and not set(second).isdisjoint(third))
+    return fits_worse or (are_alike and not is_weighted_path)
 
 
 def _refuse_matrix(names: list[str], body: list[Row]) -> None:
@@ -318,7 +311,8 @@ def _ends_by_header(names: list[str], body: list[Row], indexes: list[int]) -> tu
     first, second, *others = unmeasured if len(unmeasured) > 1 else range(len(names))
     values = {column: set(_column(body, column)) for column in (first, second, *others)}
     is_doubtful = _counts_rows(_column(body, first)) or values[first].isdisjoint(values[second])
-    if is_doubtful and any(values[other] & (values[first] | values[second]) for other in others):
+    has_other_nodes = any(values[other] & (values[first] | values[second]) for other in others)
+    if (is_doubtful and has_other_nodes) or is_measure(names[second]):
         raise ValueError(f"its columns are {', '.join(names):.200}; name those of the two nodes with --ends A,B")
     return first, second
 
@@ -345,9 +339,8 @@ def _earlier_ends(
 
 def _may_hold_nodes(name: str, cells: Sequence[str]) -> bool:
     """Return whether a column is filled, and holds no measurements, to judge by its name and its fractions."""
-    is_measure = any(map(_MEASURES.fullmatch, re.findall(r"[a-z]+", name.lower())))
     has_fractions = is_numeric(cells) and any(re.fullmatch(r"[+-]?\d*[.,]\d*[1-9]0*", cell) for cell in cells)
-    return all(cells) and not is_measure and not has_fractions
+    return all(cells) and not is_measure(name) and not has_fractions
 
 
 def _ends_without_header(body: list[Row], width: int, separator: str) -> tuple[int, int]:
@@ -365,10 +358,7 @@ def _ends_without_header(body: list[Row], width: int, separator: str) -> tuple[i
         raise ValueError("its rows differ in length; if this is an adjacency list, call it FILE.adjlist")
     if _counts_rows(first) and not any(map(NUMBER.fullmatch, second + third)) and len(body) > 1:
         return 1, 2
-    has_loops = any(one == other for one, other in zip(first, second, strict=True))
-    fits_worse = has_loops or (len(body) > 1 and set(first).isdisjoint(second) and not set(second).isdisjoint(third))
-    may_have_index = _counts_rows(first) and fits_worse
     names_nodes_later = not is_numeric(third) and not set(third).isdisjoint(first + second)
-    if may_have_index or names_nodes_later:
+    if _may_begin_with_index(body) or names_nodes_later:
         raise ValueError("its third column may hold nodes; name the columns of the two nodes with --ends 1,2 or 2,3")
     return 0, 1

@@ -43,6 +43,7 @@ class Table:
     """The rows of a file. ``comment`` is the last comment before them, which may name the columns."""
 
     separator: str
+    first_line: str
     rows: list[Row] = field(default_factory=list)
     comment: Row | None = None
 
@@ -61,7 +62,7 @@ def split_table(text: str) -> Table:
         raise ValueError("it has no edges")
     prepared = {number: _without_attributes(number, line) for number, line in data}
     separator = declared[1] if declared else _find_separator([line for line, _ in prepared.values()])
-    table = Table(separator, _rows_of(prepared, separator))
+    table = Table(separator, lines[0], _rows_of(prepared, separator))
     if comments := [line for line in lines[: data[0][0] - 1] if comment.match(line)]:
         table.comment = Row(data[0][0] - 1, _cells_of(comments[-1].lstrip("#%/ "), separator))
     # A table need not begin in a spreadsheet's first column.
