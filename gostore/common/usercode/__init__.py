@@ -38,6 +38,8 @@ clocks (:mod:`gostore.common.usercode.runtime.virtual_time`), its random generat
 (:mod:`gostore.common.usercode.protocol_code`, :mod:`gostore.common.usercode.runtime.module_isolation`), and errors for
 files, sockets and threads.
 
+*Sets.* :mod:`gostore.common.usercode.runtime.set_iteration` gives them the same order in every process.
+
 *Limits.* :mod:`gostore.common.usercode.runtime.step_limit` counts loop iterations, calls and caught exceptions, so an
 infinite loop in a callback is stopped at the same step on every machine.
 :mod:`gostore.common.usercode.runtime.bounded_iterators` does the same for iterators that a single C function consumes.

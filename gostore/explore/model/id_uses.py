@@ -38,6 +38,7 @@ from gostore.common.usercode.runtime.operand_hooks import (
     UNPACKED,
     UUID_FIELDS,
 )
+from gostore.common.usercode.runtime.set_iteration import ordering_sets
 from gostore.explore.model.id_calls import CallKind, kind_of_call
 from gostore.explore.model.id_orders import IdOrders
 from gostore.explore.model.known_ids import ANY_ID, DIGITS, DIGITS_MIN, NEAR_BITS, SMALL_MAX, KnownIds
@@ -274,7 +275,8 @@ class IdUses:
                 self.on_misuse()
             return function
         kind = kind_of_call(function)
-        return function if kind is CallKind.HARMLESS else partial(_CALLERS[kind], self, function)
+        checked = function if kind is CallKind.HARMLESS else partial(_CALLERS[kind], self, function)
+        return ordering_sets(function, checked)
 
     def _attribute(self, owner: Any, name: str, *default: Any) -> Any:
         """Replace ``getattr``. Reading a field of a UUID uses a part of its value."""

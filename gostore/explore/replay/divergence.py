@@ -1,6 +1,6 @@
 """Diagnoses why an unmodified protocol class diverges when its recorded run is replayed.
 
-The iteration order of a set of strings differs between processes, because Python randomizes its hash seed. The
+The hash of a string differs between processes, and with it the order in which a library iterates over a set. The
 recording contains the nodes' seed, so this cause can be tested: a subprocess with the same seed replays the run, and
 either reproduces the recording or does not.
 """
@@ -45,8 +45,8 @@ def explain_divergence(recording: Recording, programs: Mapping[str, Runnable], f
     seed = facts.get("hash_seed", "")
     if facts["hash"] != hash("gostore") and seed and _same_with(recording, seed):
         return (
-            "The class has not changed, but it depends on the order in a set of strings, which differs in every "
-            f"process: use sorted(...). Python repeats this run if it is started with PYTHONHASHSEED={seed}."
+            "The class has not changed, but it depends on hash() or on the order in a set of strings, which differ in "
+            f"every process. Python repeats this run if it is started with PYTHONHASHSEED={seed}."
         )
     return "The class is unchanged, so it must be nondeterministic: it reads an input that was not recorded."
 

@@ -28,6 +28,7 @@ from zlib import crc32
 
 from gostore.common.env_interfaces import Rng
 from gostore.common.policy_slots import PolicySource
+from gostore.common.usercode.runtime.set_iteration import SetOrder
 from gostore.common.usercode.runtime.virtual_time import Clock
 from gostore.protocol.class_loading import Runnable
 from gostore.protocol.driver import Driver
@@ -129,7 +130,7 @@ class RecordingProtocol:
         clocks = Clock.of(clock)
         self._facts = {
             "hash": hash("gostore"), "hash_seed": os.environ.get("PYTHONHASHSEED", ""),
-            "python": sys.version.split()[0],
+            "python": sys.version.split()[0], "fixed_sets": SetOrder.is_fixed,
             "virtual": clocks.steady_s is not None, "begun_s": clocks.begun_s, TYPED: True,
         }  # fmt: skip
         if clocks.epoch_s:
@@ -284,7 +285,9 @@ def _sum_of_name(name: str) -> int:
 
 
 def send_as_recorded(core: Core, facts: Mapping[str, Any]) -> None:
-    """Make a node that has not started serialize its values as the release did that recorded these ``facts``."""
+    """Make a node that has not started serialize values and order sets as the release of these ``facts`` did."""
+    if isinstance(core, Core):
+        core.steps.set_order.is_fixed = bool(facts.get("fixed_sets"))
     if not facts.get(TYPED) and isinstance(classes := getattr(core, "classes", None), NodeClasses):
         classes.send_as_plain()
 

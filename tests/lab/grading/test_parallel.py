@@ -119,7 +119,7 @@ def test_the_first_failure_is_told_and_not_the_one_that_was_found_first(twice: L
 
 @pytest.mark.slow
 def test_the_remark_on_sets_comes_from_a_scenario_that_ran_elsewhere(twice: Lab) -> None:
-    unordered = RIGHT.replace('"asked"', 'list(set("abcdefghijklmnop"))')
+    unordered = RIGHT.replace('"asked"', 'hash("a")')
     assert SETS in shared(twice, unordered)[0].remarks
 
 

@@ -316,13 +316,13 @@ def test_a_class_that_cannot_be_copied_keeps_its_first_part(noting_on_disk: Path
 
 
 class Unsorted:
-    """Sends by the order in a set."""
+    """Replies with the order in a set."""
 
     def __init__(self, me):
         self.me = me
 
     def on_request(self, request):
-        return list({f"text {number}" for number in range(20)})
+        return str({f"text {number}" for number in range(20)})
 
 
 @pytest.mark.slow

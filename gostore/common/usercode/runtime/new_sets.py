@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextvars import ContextVar
 from typing import Any, Final
 
@@ -39,20 +39,26 @@ class NewSets:
 NEW_SETS: Final = NewSets()
 
 
-def set_expressions(tree: ast.AST) -> Iterator[ast.expr]:
-    """Yield the expressions in the functions of ``tree`` that create a set, or an object that will."""
+def nodes_in_functions(tree: ast.AST) -> Collection[ast.AST]:
+    """Return the nodes of ``tree`` that lie within a function, parents before their children."""
     inside: dict[ast.AST, None] = {}
-    views = set[str]()
-    tested = set[ast.AST]()
-    for node in all_nodes(tree):  # parents come before their children
+    for node in all_nodes(tree):
         if node in inside or isinstance(node, _FUNCTIONS):
             inside |= dict.fromkeys(ast.iter_child_nodes(node))
+    return inside
+
+
+def set_expressions(tree: ast.AST) -> Iterator[ast.expr]:
+    """Yield the expressions in the functions of ``tree`` that create a set, or an object that will."""
+    views = set[str]()
+    tested = set[ast.AST]()
+    for node in all_nodes(tree):
         match node:
             case ast.Assign([ast.Name(name)], value) if _is_view(value, ()):
                 views.add(name)
             case ast.Compare(comparators=operands):  # Python folds `x in {1, 2}` into a constant
                 tested.update(operands)
-    for node in inside:
+    for node in nodes_in_functions(tree):
         if isinstance(node, ast.expr) and node not in tested and _creates_set(node, views):
             yield node
 

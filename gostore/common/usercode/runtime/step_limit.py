@@ -20,6 +20,7 @@ from gostore.common.usercode.runtime.bounded_iterators import ENDLESS, EndlessLo
 from gostore.common.usercode.runtime.class_links import combining_type
 from gostore.common.usercode.runtime.line_probes import probe_builtins
 from gostore.common.usercode.runtime.new_sets import NEW_SET, NEW_SETS, set_expressions
+from gostore.common.usercode.runtime.set_iteration import IN_ORDER, ORDERING, SetOrder, set_order_hooks
 from gostore.common.usercode.syntax_trees import THEN, Then, all_nodes, wrap_in_calls
 
 STEPS_MAX: Final = 2_000_000
@@ -53,9 +54,10 @@ class StepBudget:
         self._parts: list[Iterator[Any]] = []
         self.left = self._more()
         """Has one item for each step that the running callback has left, and is rewound for the next one."""
+        self.set_order = SetOrder()
         self.names: Final[dict[str, Any]] = {
             "__step__": itertools.chain.from_iterable(self._parts).__next__, "__caught__": self._caught,
-            "__type__": combining_type,
+            "__type__": combining_type, IN_ORDER: self.set_order.in_order, ORDERING: self.set_order.ordering,
             "__range__": bounded_range, "iter": bounded_iter, NEW_SET: NEW_SETS.created, THEN: Then,
             **probe_builtins(),
         }  # fmt: skip
@@ -156,6 +158,7 @@ def call_with_own_limit[T](function: Callable[..., T], *args: object) -> T:
 UNCOUNTED: Final[dict[str, Any]] = {
     "__step__": itertools.repeat(1).__next__, "__caught__": lambda: None, "__range__": bounded_range,
     "__type__": combining_type, NEW_SET: NEW_SETS.created, THEN: Then,
+    IN_ORDER: SetOrder().in_order, ORDERING: SetOrder().ordering,
 }  # fmt: skip
 """Versions of the step-counting builtins that impose no step limit."""
 
@@ -163,7 +166,7 @@ UNCOUNTED: Final[dict[str, Any]] = {
 def insert_step_counting(tree: ast.Module) -> ast.Module:
     """Insert calls that count loop iterations and function calls into the syntax tree, and return the tree."""
     loop_sources: set[ast.AST] = set()  # the loop itself counts the turns of its `range`
-    new_sets: dict[ast.AST, str] = dict.fromkeys(set_expressions(tree), NEW_SET)
+    set_hooks = dict[ast.AST, str].fromkeys(set_expressions(tree), NEW_SET) | set_order_hooks(tree)
     for node in all_nodes(tree):  # parents come before their children
         match node:
             case ast.While() | ast.FunctionDef() | ast.AsyncFunctionDef():
@@ -184,7 +187,7 @@ def insert_step_counting(tree: ast.Module) -> ast.Module:
                 node.func = _call(node.func, "__range__", node.func)
             case ast.Call(func=ast.Name(id="type"), args=[_, _, _]):
                 node.func = _call(node.func, "__type__", node.func)
-    return wrap_in_calls(tree, new_sets)
+    return wrap_in_calls(tree, set_hooks)
 
 
 def _count_first(body: list[ast.stmt], name: str = "__step__") -> None:

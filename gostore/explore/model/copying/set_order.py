@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, ClassVar, Final
 
 from gostore.common.usercode.runtime.new_sets import STAND_IN
+from gostore.common.usercode.runtime.set_iteration import ordering_sets
 from gostore.explore.model.approximations import Approximation, Cause
 from gostore.explore.model.copying.substitution import Substitution
 from gostore.explore.model.random_branches import Batches
@@ -233,7 +234,7 @@ def _ignoring_order(function: Callable[..., Any]) -> Callable[..., Any]:
         is_one_iterable_without_key = len(args) == 1 and options.get("key") is None
         if is_one_iterable_without_key:
             return function(unwatched(args[0]), **options)
-        return function(*args, **options)
+        return ordering_sets(function, function)(*args, **options)
 
     return call
 
