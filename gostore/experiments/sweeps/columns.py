@@ -92,6 +92,14 @@ def name_of(value: Any) -> str:
     return text
 
 
+def with_named_default(labels: list[Any]) -> list[Any]:
+    """Return the labels of a setting. Among classes, None becomes "default", because ``groupby`` drops None."""
+    given = [str(label) for label in labels if label is not None]
+    if given and all(_ROLE_LABEL.fullmatch(label) or _CLASS_LABEL.fullmatch(label) for label in given):
+        return ["default" if label is None else label for label in labels]
+    return labels
+
+
 def is_finite_number(value: Any) -> bool:
     """Return whether a canonical value can be a position on a numeric axis."""
     return type(value) in (int, float) and abs(value) <= sys.float_info.max

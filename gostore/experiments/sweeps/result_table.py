@@ -14,7 +14,7 @@ from gostore.common.system.extras import how_to_install
 from gostore.common.system.files.local_paths import expand_home
 from gostore.common.system.notices import give_notice
 from gostore.experiments.resumable import Row
-from gostore.experiments.sweeps.columns import NODE_FAILURES, RESERVED, RUN_WARNINGS
+from gostore.experiments.sweeps.columns import NODE_FAILURES, RESERVED, RUN_WARNINGS, with_named_default
 from gostore.experiments.sweeps.results_file import key_of, read_results, release_of
 from gostore.experiments.sweeps.worker import NOTICE
 
@@ -87,6 +87,7 @@ def table_of(rows: Sequence[Row], settings: Sequence[str], *, allow_failures: bo
         for row, error in zip(rows, errors, strict=True)
     ]
     columns: dict[str, list[Any]] = {name: [each.get(name) for each in cells] for name in (*settings, "seed", *results)}
+    columns |= {name: with_named_default(columns[name]) for name in settings}
     columns["error"] = errors
     if allow_failures:
         columns[NODE_FAILURES] = [row.get("failures", "") for row in rows]

@@ -422,7 +422,8 @@ class Network:
         """Return the message in a packet, for a user's latency function that asks for it."""
         if self.message_of is None:
             raise BadRequest(
-                "the latency function takes 'message', which is known only with protocol=...; remove that parameter"
+                "this latency function takes 'message', which is known only for a protocol, or if the store's "
+                "whole argument latency= is a function that names this parameter"
             )
         return self.message_of(data)
 

@@ -3,7 +3,7 @@
 It is called ``cls`` on the wire, in settings and in events. :mod:`gostore.store.cls.service` connects its
 parts: the SWIM failure detector (:mod:`gostore.store.cls.swim`), the rules for membership changes, which a
 Raft group commits (:mod:`gostore.store.cls.decision_rules`), and their dissemination
-(:mod:`gostore.store.cls.gossip`).
+(:mod:`gostore.store.cls.gossip`). With a user's detector, :mod:`gostore.store.cls.heartbeats` replaces SWIM.
 """
 
 from gostore.store.cls.join import JoinTimeouts

@@ -448,7 +448,9 @@ class Groups:
                 before = message
             batch = self._batches.get(to)
             if batch is not None:
-                if batch.size + size <= self.tunables.batch_size_bytes_max:
+                # If the latency depends on the type of a message, two types cannot travel together.
+                is_apart = self.env.message_delays is not None and batch.items[0][1][0] != message.TAG
+                if batch.size + size <= self.tunables.batch_size_bytes_max and not is_apart:
                     batch.items.append(item)
                     batch.size += size
                     continue

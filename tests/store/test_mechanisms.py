@@ -1,0 +1,296 @@
+"""Users' classes in the slots ``detector``, ``gossip`` and ``repair``, and the parameters of all slots."""
+
+import asyncio
+import math
+import random
+import warnings
+
+import pytest
+
+import gostore as gs
+from gostore.common.errors import PolicyError
+from tests.support.mechanisms import Circle, FixedTimeout, Flood, Rotated, Throttled
+
+SMALL = {"db": {"shards": 1}}
+
+
+def first_s(cluster, kind, **fields):
+    return min(event.time_s for event in cluster.events.of_kind(kind) if fields.items() <= event.data.items())
+
+
+@pytest.mark.parametrize("timeout_s", [0.5, 3.0])
+def test_a_detector_decides_when_a_crash_is_suspected(timeout_s):
+    with gs.simulate(4, seed=1, policies={"detector": gs.role(FixedTimeout, timeout_s=timeout_s)}, **SMALL) as cluster:
+        cluster.db.create_container_sync("t")
+        cluster.sleep_sync(1)
+        leader = cluster.locate_sync("k", container="t")["leader"]
+        began_s = cluster.time_s
+        cluster.faults.kill_sync(leader)
+        cluster.wait_settled_sync()
+        assert {event.data["member"] for event in cluster.events.of_kind("suspect")} == {leader}
+        # The last heartbeat came up to one period of 0.2 s before the crash, and the class is asked every 0.05 s.
+        assert timeout_s - 0.2 <= first_s(cluster, "suspect") - began_s <= timeout_s + 0.06
+        assert first_s(cluster, "member", member=leader, state="offline") > first_s(cluster, "suspect")
+        cluster.db.set_sync("t", "k", 1)
+        cluster.faults.restart_sync(leader)
+        cluster.wait_settled_sync()
+        assert cluster.db.get_sync("t", "k", via=leader) == 1
+
+
+def test_an_eager_detector_suspects_live_nodes_but_takes_none_offline():
+    with gs.simulate(3, seed=1, policies={"detector": gs.role(FixedTimeout, timeout_s=0.1)}, **SMALL) as cluster:
+        cluster.sleep_sync(2)
+        assert cluster.events.of_kind("suspect")
+        assert not [event for event in cluster.events.of_kind("member") if event.data["state"] == "offline"]
+
+
+class RegularGaps(FixedTimeout):
+    def on_heartbeat(self, peer, gap_s):
+        assert 0 < gap_s < 1, gap_s
+
+
+def test_a_node_does_not_blame_its_peers_for_its_own_pause():
+    with gs.simulate(3, seed=1, policies={"detector": gs.role(FixedTimeout, timeout_s=0.6)}, **SMALL) as cluster:
+        cluster.faults.pause_sync("n3")
+        cluster.sleep_sync(0.7)
+        cluster.faults.resume_sync("n3")
+        cluster.sleep_sync(1)
+        assert {event.data["member"] for event in cluster.events.of_kind("suspect")} == {"n3"}
+
+
+def test_the_outage_of_a_restarted_peer_is_no_gap_between_heartbeats():
+    with gs.simulate(3, seed=1, policies={"detector": gs.role(RegularGaps, timeout_s=0.5)}, **SMALL) as cluster:
+        cluster.faults.kill_sync("n3")
+        cluster.sleep_sync(3)
+        cluster.faults.restart_sync("n3")
+        cluster.sleep_sync(1)
+        assert not cluster.events.of_kind("policy_failed")
+
+
+def rumour_of_a_crash(gossip):
+    """Return the messages that tell of the crash of one of 9 nodes, and the hops to each survivor."""
+    with gs.simulate(9, seed=1, latency=0.005, policies={"gossip": gossip}, cls={"masters_max": 1}, **SMALL) as cluster:
+        cluster.sleep_sync(1)
+        before = cluster.totals_sync()["messages"]["cls.event"]["sent"]
+        cluster.faults.kill_sync("n9")
+        cluster.sleep_sync(4)
+        paths = [event.data["path"] for event in cluster.events.of_kind("member") if event.data["state"] == "offline"]
+        return cluster.totals_sync()["messages"]["cls.event"]["sent"] - before, sorted(len(path) - 1 for path in paths)
+
+
+def test_a_gossip_class_decides_the_path_of_a_rumour():
+    assert rumour_of_a_crash(Circle) == (8, list(range(8)))
+
+
+def test_all_targets_of_a_round_get_the_rumour():
+    assert rumour_of_a_crash(Flood)[1] == [0, *[1] * 7]
+
+
+def copies_after_two_crashes(repair):
+    """Return, for each node, the time of each copy that it has made, and whether its chunk had only one copy left."""
+    settings = {"ring": {"replicas": 5}, "fs": {"chunk_size_bytes": 4096}, **SMALL}
+    with gs.simulate(6, seed=1, policies={"repair": repair}, **settings) as cluster:
+        data = random.Random(1).randbytes(40 * 4096)
+        cluster.fs.write_sync("/f", data, replicas=3)
+        cluster.wait_settled_sync()
+        rare = {one["chunk"] for one in cluster.locate_file_sync("/f")["chunks"] if {"n2", "n5"} <= set(one["held"])}
+        cluster.faults.kill_sync(["n2", "n5"])
+        cluster.wait_settled_sync()
+        assert cluster.fs.read_sync("/f") == data
+        offline_s = max(first_s(cluster, "member", member=name, state="offline") for name in ("n2", "n5"))
+        copies = {}
+        for event in cluster.events.of_kind("chunk_copied"):
+            if event.time_s > offline_s + 0.1:
+                copies.setdefault(event.data["source"], []).append((event.time_s, event.data["chunk"] in rare))
+        return list(copies.values())
+
+
+@pytest.mark.parametrize("rarest_first", [True, False])
+def test_a_repair_class_decides_the_order_and_the_rate_of_copies(rarest_first):
+    copies = copies_after_two_crashes(gs.role(Throttled, bytes_per_s=4 * 4096, rarest_first=rarest_first))
+    assert any(len({is_rare for _, is_rare in own}) == 2 for own in copies)
+    for own in copies:
+        times, order = zip(*own, strict=True)
+        assert list(order) == sorted(order, reverse=rarest_first)
+        assert times[-1] - times[0] == pytest.approx(0.25 * (len(own) - 1), abs=0.05)
+
+
+class Raises:
+    def suspects(self, peer, silent_s):
+        return silent_s > 1 and 1 / 0
+
+
+class Loops:
+    def suspects(self, peer, silent_s):
+        while silent_s > 1:
+            pass
+        return False
+
+
+class ForgetsToReturn:
+    def suspects(self, peer, silent_s):
+        return False if silent_s < 1 else None
+
+
+class TellsTheDead:
+    def __init__(self, me):
+        self.everyone = set()
+
+    def targets(self, peers):
+        self.everyone.update(peers)
+        return self.everyone
+
+
+class PausesForNan:
+    def pause_s(self, copy):
+        return math.nan
+
+
+@pytest.mark.parametrize(
+    ("slot", "cls", "text"),
+    [
+        ("detector", Raises, rf"(?s)Raises, line {Raises.__firstlineno__ + 2}: ZeroDivisionError.*and 1 / 0"),
+        ("detector", Loops, r"Loops, line \d+"),
+        ("detector", ForgetsToReturn, "suspects returned None; expected True or False"),
+        ("gossip", TellsTheDead, "expected a list of some of the names"),
+        ("repair", PausesForNan, "pause_s returned nan; expected a number of seconds"),
+    ],
+)
+def test_an_error_in_a_class_stops_its_node_and_reaches_the_user(slot, cls, text):
+    with warnings.catch_warnings(action="ignore"), gs.simulate(4, seed=1, policies={slot: cls}, **SMALL) as cluster:
+        for number in range(4):
+            cluster.fs.write_sync(f"/{number}", bytes([number]) * 100_000)
+        cluster.faults.kill_sync("n4")
+        with pytest.raises(gs.GoStoreError, match=text):
+            cluster.wait_settled_sync(10)
+        failure = cluster.events.of_kind("policy_failed")[0]
+        assert (failure.data["slot"], cluster.state_of(failure.node)) == (slot, "crashed")
+
+
+class Misspelled(FixedTimeout):
+    def on_heart_beat(self, peer, gap_s): ...
+
+
+class Asynchronous:
+    async def suspects(self, peer, silent_s): ...
+
+
+class TooFewArguments:
+    def suspects(self, peer): ...
+
+
+@pytest.mark.parametrize(
+    ("policies", "text"),
+    [
+        ({"detector": gs.role(Misspelled, timeout_s=1)}, "did you mean on_heartbeat"),
+        ({"detector": Asynchronous}, "cannot be `async def`"),
+        ({"detector": TooFewArguments}, r"called as suspects\(self, peer, silent_s\)"),
+        ({"detector": FixedTimeout}, r"gs.role\(FixedTimeout, name=value\)"),
+        ({"detector": gs.role(FixedTimeout, timeout=1)}, "does not take the role's parameters.*timeout"),
+        ({"detector": gs.role(FixedTimeout, 3, timeout_s=1)}, "a policy runs on all nodes"),
+        ({"detector": Circle}, r"define suspects\(self, peer, silent_s\)"),
+        ({"repair": Circle}, r"define priority\(self, copy\) or pause_s"),
+        ({"gossip": gs.role(Circle, fanout=2)}, "has no __init__"),
+        ({"gossip": Circle()}, "is not a class"),
+        ({"detecter": None}, "the slots are detector"),
+    ],
+)
+def test_an_unfit_class_is_refused_before_a_node_starts(policies, text):
+    with pytest.raises(PolicyError, match=text):
+        gs.simulate(3, policies=policies)
+
+
+def test_none_is_the_default():
+    def trace(policies):
+        with gs.simulate(2, policies=policies, **SMALL) as cluster:
+            return cluster.sim.trace.sha256
+
+    assert trace(dict.fromkeys(["detector", "gossip", "repair", "placement", "replication"])) == trace({})
+
+
+def test_a_placement_takes_parameters_at_the_start_and_when_it_is_installed():
+    with gs.simulate(4, placement=gs.role(Rotated, first=2), **SMALL) as cluster:
+        assert cluster.locate_sync("k")["owners"] == ["n3", "n4", "n1"]
+        cluster.install_sync("placement", gs.role(Rotated, first=1))
+        assert cluster.locate_sync("k")["owners"] == ["n2", "n3", "n4"]
+        cluster.install_sync("placement", gs.role(gs.HashRing, seed=5))
+        ring = gs.HashRing(dict.fromkeys(cluster.nodes, 1.0), 3, gs.store.config.RingConfig.tokens_per_node, seed=5)
+        assert all(cluster.locate_sync(key)["owners"] == list(ring.owners(key.encode())) for key in "abcdef")
+
+
+class ByRank:
+    def __init__(self, nodes, replicas, tokens_per_node, members):
+        start = len(members) % max(1, len(nodes))
+        self.chosen = tuple((2 * sorted(nodes))[start : start + min(replicas, len(nodes))])
+
+    def owners(self, key):
+        return self.chosen
+
+
+def test_a_placement_that_asks_for_the_members_gets_the_offline_ones_too():
+    with gs.simulate(4, placement=ByRank, **SMALL) as cluster:
+        cluster.faults.kill_sync("n4")
+        cluster.wait_settled_sync()
+        assert cluster.locate_sync("k")["owners"] == ["n2", "n3", "n1"]
+        cluster.remove_node_sync("n4")
+        assert cluster.locate_sync("k")["owners"] == ["n1", "n2", "n3"]
+
+
+class SlowReads(gs.RaftReplication):
+    is_linearizable = True
+
+    def __init__(self, group, wait_s):
+        super().__init__(group)
+        self.wait_s = wait_s
+
+    async def read_barrier(self, deadline_s):
+        await asyncio.sleep(self.wait_s)
+        await super().read_barrier(deadline_s)
+
+
+@gs.service("greeter")
+class Greeter:
+    def __init__(self, node, greetings):
+        self.greetings = greetings
+        greetings.append(node.name)
+
+    @gs.remote
+    async def greet(self):
+        return self.greetings
+
+
+def test_a_replication_class_and_a_service_take_parameters():
+    policies = {"replication": gs.role(SlowReads, wait_s=0.3)}
+    with gs.simulate(2, policies=policies, services=[gs.role(Greeter, greetings=["hi"])], **SMALL) as cluster:
+        assert cluster.call_sync("n2", "greeter", "greet") == ["hi", "n2"]
+        cluster.db.create_container_sync("t")
+        cluster.db.set_sync("t", "k", 1)
+        began_s = cluster.time_s
+        cluster.db.get_sync("t", "k")
+        assert cluster.time_s - began_s > 0.3
+
+
+def detection_s(seed, detector):
+    with gs.simulate(3, seed=seed, policies={"detector": detector}, **SMALL) as cluster:
+        began_s = cluster.time_s
+        cluster.faults.kill_sync("n3")
+        cluster.wait_settled_sync()
+        return first_s(cluster, "member", state="offline") - began_s
+
+
+def test_a_sweep_over_detectors_keeps_the_default_as_a_group():
+    detectors = [gs.role(FixedTimeout, timeout_s=0.5), None, gs.role(FixedTimeout, timeout_s=5)]
+    means = gs.sweep(detection_s, detector=detectors, seeds=1, jobs=1).groupby("detector").value.mean()
+    assert list(means.sort_values().index) == [f"<{detectors[0]}>", "default", f"<{detectors[2]}>"]
+
+
+def test_a_fixed_election_timeout_is_not_lengthened_by_a_slow_network():
+    def timeout_s(**raft):
+        with gs.simulate(3, latency=0.01, raft={"election_timeout_s": 0.06, **raft}, **SMALL) as cluster:
+            cluster.sleep_sync(2)
+            cluster.snapshot_sync()
+            return cluster.running()["n1"].groups.tunables.election_timeout_s
+
+    assert timeout_s(adaptive=False) == 0.06
+    with pytest.warns(gs.MeasurementWarning, match="raft={'adaptive': False}"):
+        assert timeout_s() > 0.06
