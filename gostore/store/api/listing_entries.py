@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from gostore.common.hlc import stamp_wall_ms
-from gostore.store.api.mime_types import DEFAULT_TYPE, LINK_TYPE, guess_type
+from gostore.store.api.mime_types import ASCII, DEFAULT_TYPE, DIRECTORY_TYPE, LINK_TYPE, guess_type
+from gostore.store.api.results.files import DirectoryEntry, FileAttributes
 
 CONTAINER: Final = "fs"
 """Name of the db container that holds directories and file headers, under the keys ``DIRECTORY_ID/NAME``."""
@@ -41,3 +42,15 @@ def entry_of(name: str, value: Any) -> list[Any]:
         extras.append("type")
     file_id = value.get("first", value["write"])
     return [*about, value["size"], stamp_wall_ms(value["mtime"]), value["checksum"], extras, file_id]
+
+
+def child_of(name: str, value: Any) -> DirectoryEntry:
+    """Convert a stored header to what a node's listing of its directory shows, with the errors of :func:`entry_of`."""
+    child = {"name": name, "directory": value["kind"] == "dir", "type": DIRECTORY_TYPE, "size": 0, "version": 1}
+    child |= {key: value[key] for key in (*child, *FileAttributes.__annotations__) if key in value}
+    child["mtime_ms"] = stamp_wall_ms(value["mtime"])
+    if child.get("charset") == ASCII:
+        del child["charset"]
+    if value.get("checksum"):
+        child["checksum"] = value["checksum"].hex()
+    return cast(DirectoryEntry, child)

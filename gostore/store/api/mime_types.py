@@ -12,6 +12,10 @@ LINK_TYPE: Final = "inode/symlink"
 """The MIME type under which a symbolic link is stored. The file's content is the link's target."""
 
 DEFAULT_TYPE: Final = "application/octet-stream"
+DIRECTORY_TYPE: Final = "inode/directory"
+
+ASCII: Final = "us-ascii"
+"""The charset recorded for pure ASCII text. It is stored because later appends need it, but hidden from clients."""
 
 SUFFIXES: Final = {
     "application/gzip": ".gz .svgz .taz .tgz .tz",

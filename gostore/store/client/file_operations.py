@@ -62,8 +62,8 @@ from gostore.store.client.transfer.upload_sources import Content, open_source
 from gostore.store.client.tree import copy as trees
 from gostore.store.client.tree import many_files, sync
 from gostore.store.client.tree.batch_mkdir import request_mkdir_once
-from gostore.store.client.tree.listing import list_tree
 from gostore.store.client.tree.steps import copy_entry, delete_tree, update_entry
+from gostore.store.client.tree.validated_listing import list_directory, measure_on_disks, measure_tree
 
 IN_FLIGHT: Final = 16
 """The default number of files that a bulk operation transfers concurrently."""
@@ -354,7 +354,7 @@ class FileOperations(ObservedHandle):
             if_match: An ``etag`` from a header. The call raises ``PreconditionFailed`` unless the file still has it.
 
         Returns:
-            The number of deleted entries. If a node fails during a recursive deletion, the number may be too low.
+            The number of deleted entries.
 
         Raises:
             NotEmpty: The directory is not empty, and ``recursive`` is false.
@@ -518,19 +518,13 @@ class FileOperations(ObservedHandle):
     @read_only
     @shown_as_table("name", "directory", "size", "type", "version")
     async def list(self, path: str = "/", *, via: str | None = None) -> list[DirectoryEntry]:
-        """Return the entries of a directory, sorted by name. Each is the short form of a header.
+        """Return the entries that a directory had at one instant, sorted by name. Each is the short form of a header.
 
         Args:
             path: The absolute path in the cluster.
             via: The name of the node that the client asks. By default the client chooses one.
         """
-        entries: list[DirectoryEntry] = []
-        start: str | None = ""  # Where the next page begins, or None after the last page.
-        while start is not None:
-            page = await self._ask("list", stored_path(path), start, via=via, near=f"{stored_path(path)}/")
-            entries += page["children"]
-            start = page["next_start"]
-        return entries
+        return await list_directory(self, stored_path(path), via)
 
     list_sync = sync_twin(list)
 
@@ -538,18 +532,18 @@ class FileOperations(ObservedHandle):
     async def size(self, path: str = "/", *, physical: bool = False) -> int:
         """Return the size in bytes of a file, or of all files below a directory, not counting replicas or versions.
 
+        The result is that of one instant. If the tree changes all the time, finding one briefly pauses all writers.
+
         Args:
             path: The absolute path in the cluster.
             physical: If true, the result is the space on all disks once repair is done. It counts every copy and every
                 retained version, but a chunk that several files share only once.
         """
-        if physical:
-            return int(await self._ask("disk_usage", stored_path(path)))
+        path = stored_path(path)
         header = await self.header(path)
-        if not header["directory"]:
-            return header["size"]
-        entries_by_directory = (await list_tree(self, path)).folders
-        return sum(entry.size for entries in entries_by_directory.values() for entry in entries)
+        if header["directory"]:
+            return await (measure_on_disks if physical else measure_tree)(self, path)
+        return int(await self._ask("disk_usage", path)) if physical else header["size"]
 
     size_sync = sync_twin(size)
 

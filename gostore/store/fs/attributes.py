@@ -14,8 +14,8 @@ from gostore.common.errors import BadRequest, Corrupt, PreconditionFailed
 from gostore.common.user_arguments import is_integer
 from gostore.store.api import mtime
 from gostore.store.api.chunk_keys import REPLICAS_MAX
+from gostore.store.api.mime_types import ASCII
 from gostore.store.api.results.files import FileAttributes
-from gostore.store.fs.mime import ASCII
 
 MODE_MAX: Final = 0o777
 KEEP_MAX: Final = 100

@@ -40,11 +40,9 @@ from gostore.common.errors import BadRequest, Corrupt
 from gostore.common.hlc import stamp_wall_ms
 from gostore.store.api.chunk_keys import KEY, with_replicas
 from gostore.store.api.keyvalue import Projection
-from gostore.store.api.mime_types import DEFAULT_TYPE
+from gostore.store.api.mime_types import DEFAULT_TYPE, DIRECTORY_TYPE
 from gostore.store.api.results.files import DirectoryEntry, FileHeader
 from gostore.store.fs.attributes import ALWAYS, NONE_SET, Attributes, Condition
-
-DIRECTORY_TYPE: Final = "inode/directory"
 
 WITHOUT_DATA: Final = Projection("data")
 """Makes a scan of headers omit the contents of small files."""

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import codecs
-from typing import Final
 
-ASCII: Final = "us-ascii"
-"""The charset recorded for pure ASCII text. It is stored because later appends need it, but hidden from clients."""
+from gostore.store.api.mime_types import ASCII
 
 
 class CharsetDetector:

@@ -27,6 +27,7 @@ from gostore.common.errors import (
     NotFound,
     Unavailable,
 )
+from gostore.store.api.chunk_keys import REPLICAS_MAX
 from gostore.store.api.results.files import (
     CollectionReport,
     FileAttributes,
@@ -366,10 +367,11 @@ class FsService(FileSystem):
         """Return one page of a directory listing.
 
         ``children`` gives the name, directory, type, size, version and mtime_ms of each entry, sorted by name.
-        ``next_start`` is the ``start`` of the next page, or None on the last page.
+        ``next_start`` is the ``start`` of the next page, or None on the last page. See also :meth:`unchanged`.
         """
         page = await self.tree.children(path, start, limit)
-        return {"children": [child.to_child() for child in page.children], "next_start": page.next_start}
+        children = [child.to_child() for child in page.children]
+        return {"children": children, "next_start": page.next_start, "indices": page.indices}
 
     @remote
     async def list_together(self, call: Call, places: Any) -> dict[str, Any]:
@@ -406,7 +408,7 @@ class FsService(FileSystem):
         """
         change = EntryChange(self.tree, path, request, repeated)
         if await change.has_committed("the deletion"):
-            removed = RemovalProgress(entries=1, is_partial=recursive)  # The numbers of a step are lost.
+            removed = RemovalProgress(await change.count_removed() if recursive else 1, is_partial=recursive)
         else:
             condition = parse(options)[1]
             removed = await self.remove(path, recursive=recursive, condition=condition, request=change.request)
@@ -438,7 +440,7 @@ class FsService(FileSystem):
     ) -> bool | dict[str, Any]:  # fmt: skip
         """Atomically copy files of one directory, given as ``[[name, target path], ...]``, to one directory.
 
-        The reply is that of :meth:`store_together`.
+        The reply is that of :meth:`store_together`, with ``file_ids`` (see :class:`ClientRequest`).
         """
         is_pair = [type(pair) is list and [*map(type, pair)] == [str, str] for pair in pairs]
         if not 1 <= len(pairs) <= FILES_READ_MAX or not all(is_pair):
@@ -446,7 +448,7 @@ class FsService(FileSystem):
         client_request = ClientRequest.from_wire(request, repeated)
         if not await copy_together(self.writer_context, folder, pairs, overwrite, client_request):
             return False
-        return True if client_request.better is None else {"log": client_request.better}
+        return {"log": client_request.better, "file_ids": [] if repeated else client_request.file_ids}
 
     @_remote_with_hints
     async def duplicate(
@@ -463,9 +465,10 @@ class FsService(FileSystem):
         copy.
 
         With a ``request``, this copies a directory without its entries. The reply then has the key ``remaining``.
+        With ``recursive``, it has ``file_ids`` (see :class:`ClientRequest`).
         """
         copy = partial(self.copy, path, target, recursive=recursive, overwrite=overwrite)
-        header = await EntryChange(self.tree, target, request, repeated).run("the copy", copy)
+        header = await EntryChange(self.tree, target, request, repeated).run("the copy", copy, names_files=recursive)
         return {**header, "remaining": True} if request is not None and header["directory"] else header
 
     @_remote_with_hints
@@ -491,7 +494,8 @@ class FsService(FileSystem):
         """Like :meth:`update`, with a number of copies. It may take long, so no other request waits for it."""
         # Each step gets the usual timeout. With this call's deadline, it would wait an hour for a failed shard.
         current_call.set(None)
-        return await self.update(call, path, type, options, request, repeated)
+        describe = partial(self.describe, path, type, *parse(options))
+        return await EntryChange(self.tree, path, request, repeated).run("the update", describe, names_files=True)
 
     @remote
     async def replicate_progress(self, call: Call, path: str) -> float:
@@ -507,6 +511,12 @@ class FsService(FileSystem):
     async def disk_usage(self, call: Call, path: str) -> int:
         """Return the physical size of a file or directory tree; see :meth:`physical_size`."""
         return await self.physical_size(path)
+
+    @remote
+    async def copies_wanted(self, call: Call) -> builtins.list[int]:
+        """Return the copies that content should have without a number of its own, and with each number from 1 on."""
+        view = self._cls.view
+        return [view.copies_wanted, *map(view.copies_possible, range(1, REPLICAS_MAX + 1))]
 
     @_remote_with_hints
     async def versions(self, call: Call, path: str) -> builtins.list[FileHeader]:

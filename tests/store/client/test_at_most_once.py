@@ -39,8 +39,8 @@ MUTATIONS = {
     "create": lambda it: it.db.create_container("new"),
     "drop": lambda it: it.db.drop_container("t"),
 }
-UNPINNED = ("add", "delete tree")
-"""A version depends on the log, and a recursive deletion does not count the entries of a lost reply."""
+UNPINNED = ("add",)
+"""A version depends on the log."""
 
 
 def on_a_store(scenario, seed=1, **options):

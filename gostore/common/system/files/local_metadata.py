@@ -1,7 +1,6 @@
-"""Permissions, change times, symbolic links and the kinds of local files, translated to their POSIX meaning.
+"""Permissions, symbolic links and the kinds of local files, translated to their POSIX meaning.
 
-Windows has a read-only attribute instead of permission bits, reports the creation time as ``st_ctime``, and lets only
-privileged users create symbolic links.
+Windows has a read-only attribute instead of permission bits, and lets only privileged users create symbolic links.
 """
 
 from __future__ import annotations
@@ -38,11 +37,6 @@ def has_permissions(status: os.stat_result, bits: int | None) -> bool:
     if not WINDOWS or bits is None:
         return permission_bits(status) == bits
     return stat.S_ISDIR(status.st_mode) or not (status.st_mode ^ bits) & stat.S_IWRITE
-
-
-def latest_change_s(status: os.stat_result) -> float:
-    """Return a time after which a file certainly has not changed, whatever its modification time claims."""
-    return float("inf") if WINDOWS else status.st_ctime
 
 
 def is_link(status: os.stat_result) -> bool:

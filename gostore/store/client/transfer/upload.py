@@ -179,16 +179,22 @@ class FileWriter:
             await self.require_replicas(options.get("replicas"))
             described.append([stored_path(file.path), file.type, options, len(file.data)])
         data = b"".join(file.data for file in files)
-        return await self._send_batch(stored_path(files[0].path), "store_together", (described,), data)
+        return await self._send_batch(stored_path(files[0].path), "store_together", (described,), data) is not False
 
     @observed("fs.copy_together", is_read=False)
-    async def copy_together(self, pairs: Sequence[tuple[str, str]], *, overwrite: bool) -> bool:
-        """Copy files from one directory to one directory, given by their paths and targets, like a batch of writes."""
+    async def copy_together(self, pairs: Sequence[tuple[str, str]], *, overwrite: bool) -> list[str] | None:
+        """Copy files from one directory to one directory, given by their paths and targets, like a batch of writes.
+
+        Returns the ID of each source, which is empty if the node cannot tell, or None if nothing was copied.
+        """
         named = [[stored_path(path).rpartition("/")[2], stored_path(target)] for path, target in pairs]
         folder = stored_path(pairs[0][0]).rpartition("/")[0] or "/"
-        return await self._send_batch(named[0][1], "duplicate_together", (folder, named, overwrite))
+        reply = await self._send_batch(named[0][1], "duplicate_together", (folder, named, overwrite))
+        if reply is False:
+            return None
+        return (reply is not True and reply.get("file_ids")) or [""] * len(pairs)
 
-    async def _send_batch(self, path: str, function: str, args: tuple[Any, ...], data: bytes = b"") -> bool:
+    async def _send_batch(self, path: str, function: str, args: tuple[Any, ...], data: bytes = b"") -> Any:
         """Send a request that writes ``path`` and other files of its directory. Return False if none was written."""
         connection = self._connection()
         request = Request("fs", function, args, data, lane=lane_of([path]))
@@ -202,7 +208,7 @@ class FileWriter:
             raise
         if isinstance(reply.value, dict):
             self._learn(path, reply.value)
-        return reply.value is not False
+        return reply.value
 
     async def _store(self, connection: Connection, write: _FileWrite, data: bytes, via: str | None) -> FileHeader:
         send = partial(connection.call, "fs", "store", *write, data=data, via=via)

@@ -82,8 +82,7 @@ class Answer(NamedTuple):
 
     folders: list[tuple[str, list[ListedEntry] | None]]
     left: list[Place]
-    indices: dict[str, int] | None
-    """None if the node is of the last release."""
+    indices: dict[str, int]
 
 
 class Listing(NamedTuple):
@@ -126,8 +125,7 @@ async def list_tree(fs: FileOperations, path: str) -> Listing:
                 del running[task]
                 folders, left, read_at = task.result()
                 pages += len(folders)
-                has_all_indices &= read_at is not None
-                for directory_id, index in (read_at or {}).items():
+                for directory_id, index in read_at.items():
                     indices.setdefault(directory_id, index)  # The first page of a directory is the oldest.
                 for folder, entries in folders:
                     if entries is not None:
@@ -178,7 +176,7 @@ async def _list(fs: FileOperations, places: list[Place], leader: str | None) -> 
         (folder, None if entries is None else [ListedEntry(*entry[:FIELDS]) for entry in entries])
         for folder, entries in answer["folders"]
     ]
-    return Answer(folders, answer["left"], answer.get("indices"))
+    return Answer(folders, answer["left"], answer["indices"])
 
 
 def places_below(path: str, entries: Iterable[ListedEntry]) -> list[Place]:

@@ -99,6 +99,17 @@ class TreePasses:
             self._reached[path] = entry.file_id
 
 
+async def check_reached_file(fs: FileOperations, path: str, entry: ListedEntry, file_id: str) -> None:
+    """Raise ``NotFound`` unless a step has worked on the listed file. ``file_id`` is that of the step's file.
+
+    It is empty after a lost reply, or from a node of the last release. The listed file must then still be at its path.
+    """
+    if not file_id:
+        check_is_listed_file(await fs._ask("read", path, 0, 0), entry)
+    elif file_id != entry.file_id:
+        raise NotFound(f"{path} was replaced by another file")
+
+
 def check_is_listed_file(header: FileHeader, entry: ListedEntry) -> None:
     """Raise ``NotFound`` unless the file that was read is the listed one, in the same or a later version."""
     is_same_version = (header["mtime_ms"], header["size"]) == (entry.mtime_ms, entry.size) and (

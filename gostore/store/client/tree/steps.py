@@ -30,7 +30,7 @@ from gostore.store.client.transfer.upload import write_options
 from gostore.store.client.tree.batch_mkdir import mkdir_in_batches
 from gostore.store.client.tree.listing import Folders, ListedEntry
 from gostore.store.client.tree.partial_failure import MultiStepCall
-from gostore.store.client.tree.passes import TreePasses
+from gostore.store.client.tree.passes import GONE, TreePasses, check_reached_file
 
 if TYPE_CHECKING:
     from gostore.store.client.file_operations import FileOperations
@@ -106,7 +106,7 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
     entries: dict[tuple[str, str], ListedEntry] = {}
     written: set[str] = set()  # A later pass may replace the copies of an earlier one.
 
-    async def step(paths: tuple[str, str]) -> FileHeader:
+    async def step(paths: tuple[str, str]) -> tuple[FileHeader, str]:
         args = (*paths, recursive, overwrite or paths[1] in written)
         try:
             header = await fs._writer.change(paths[1], "duplicate", *args, tree_s=TREE_TIMEOUT_S)
@@ -115,19 +115,21 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
                 raise
             call.effects += 1
             header = await fs._ask("header", paths[1])
-        header.pop("remaining", None)
-        return cast(FileHeader, header)
+        written.add(paths[1])
+        return _split_reply(header)
 
     async def copy_group(pairs: list[tuple[str, str]]) -> None:
-        is_copied = len(pairs) > 1 and await fs._writer.copy_together(pairs, overwrite=overwrite)
-        for pair in pairs:
+        file_ids = await fs._writer.copy_together(pairs, overwrite=overwrite) if len(pairs) > 1 else None
+        written.update(copy for _, copy in pairs if file_ids)
+        for number, pair in enumerate(pairs):
             with passes.reaching(pair[0], entries[pair]):
-                if not is_copied:
-                    await step(pair)
-                written.add(pair[1])
+                file_id = file_ids[number] if file_ids else (await step(pair))[1]
+                # Without an ID, the listed content proves the copy, even if its source has gone since.
+                if file_id or not await _has_content(fs, pair[1], entries[pair]):
+                    await check_reached_file(fs, pair[0], entries[pair], file_id)
 
     async def copy_directory(pair: tuple[str, str]) -> None:
-        with suppress(NotFound):  # If it was moved, its files cause another pass.
+        with suppress(*GONE):  # If it was moved, its files cause another pass.
             await step(pair)
 
     async def copy_listed(listed: Folders, top: str) -> None:
@@ -146,7 +148,7 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
         await run_all(batch_small_files(files, lambda pair: folder_of(pair[0])), copy_group, COPIES_IN_FLIGHT)
 
     with call:
-        top = await call.step(step((path, target)))
+        top, _ = await call.step(step((path, target)))
         if not top["directory"]:
             return top
         async with aclosing(passes.listings()) as listings:
@@ -154,6 +156,10 @@ async def copy_entry(fs: FileOperations, path: str, target: str, recursive: bool
                 await copy_listed(listed, top["path"])
     skipped.raise_failures(top)
     return top
+
+
+async def _has_content(fs: FileOperations, path: str, entry: ListedEntry) -> bool:
+    return bool(entry.checksum) and (await fs._ask("header", path)).get("checksum") == entry.checksum.hex()
 
 
 async def update_entry(
@@ -165,7 +171,7 @@ async def update_entry(
     await fs._writer.require_replicas(options["replicas"])
     header: FileHeader = await fs._ask("header", path)
     if not header["directory"]:
-        return await _change_replicas(fs, path, header["size"], type_, options, progress)
+        return (await _change_replicas(fs, path, header["size"], type_, options, progress))[0]
     others = dict(options)
     number = {"replicas": others.pop("replicas")}
     call = MultiStepCall(f"the update of {path}", effects=0)
@@ -176,7 +182,8 @@ async def update_entry(
     async def change(file: tuple[str, ListedEntry]) -> None:
         where, entry = file
         with passes.reaching(where, entry):
-            await call.step(_change_replicas(fs, where, entry.size, "", number, progress))
+            _, file_id = await call.step(_change_replicas(fs, where, entry.size, "", number, progress))
+            await check_reached_file(fs, where, entry, file_id)
 
     with call:
         if type_ or others:
@@ -192,7 +199,7 @@ async def update_entry(
 
 async def _change_replicas(
     fs: FileOperations, path: str, size: int, type_: str, options: dict[str, Any], progress: Callable[[int], object]
-) -> FileHeader:
+) -> tuple[FileHeader, str]:
     """Change a file's number of copies in one long request, and meanwhile ask its node how far it is."""
     request = fs._writer.new_change(path, "replicate", (path, type_, options), None, TREE_TIMEOUT_S)
     sending = asyncio.ensure_future(fs._writer.send_change(path, request))
@@ -206,8 +213,15 @@ async def _change_replicas(
             if (part := int(share * size) - reported) > 0:
                 reported += part
                 progress(part)
-        header: FileHeader = sending.result()
+        reply = sending.result()
     finally:
         await cancel_and_wait([sending])
     progress(size - reported)
-    return header
+    return _split_reply(reply)
+
+
+def _split_reply(reply: dict[str, Any]) -> tuple[FileHeader, str]:
+    """Return the header in the reply to a step, and the ID of the file on which it has worked, if that is known."""
+    reply.pop("remaining", None)
+    (file_id,) = reply.pop("file_ids", None) or [""]
+    return cast(FileHeader, reply), file_id

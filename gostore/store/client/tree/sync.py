@@ -1,8 +1,8 @@
 """One-way synchronization between a local directory and a directory in the cluster, copying only what differs.
 
-A file counts as unchanged if its size and modification time match and the source has not been touched since the copy
-was written. The second test is needed because programs that unpack or copy files give new content an old modification
-time. Otherwise the local file is read, and its checksum is compared with the one that the cluster stores.
+A file counts as unchanged if its size, permissions and checksum match. No timestamp can spare the reading of the local
+file: archives give different contents the same time, and a move, even of a directory above the file, brings another
+content to its path without a write.
 
 Nothing is deleted because its counterpart could not be read: a directory without read permission, or on a failing disk,
 is not treated as empty. A download deletes last, and only if it has read every file of a validated listing, because
@@ -17,12 +17,14 @@ import os
 from collections.abc import Iterable, Mapping
 from contextlib import aclosing, nullcontext, suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING
 
 from gostore.common.errors import BadRequest, NotFound, Unavailable
-from gostore.common.system.files.local_metadata import has_permissions, latest_change_s, read_link
+from gostore.common.system.files.local_metadata import has_permissions, read_link
 from gostore.common.system.files.local_paths import extended_path
 from gostore.store.api.results.files import FileAttributes, SyncReport
+from gostore.store.client.caller_thread import run_source
 from gostore.store.client.transfer.batch_read import Known, read_each
 from gostore.store.client.transfer.batch_write import SMALL_SIZE_BYTES
 from gostore.store.client.transfer.bounded_tasks import check_in_flight
@@ -94,24 +96,7 @@ def _checksum(local: Entry) -> bytes:
         return hashlib.file_digest(opened, "sha256").digest()
 
 
-CLOCKS_APART_S: Final = 60
-"""The tolerated clock skew between this machine and the cluster, in seconds.
-
-A file whose source changed less than this before the copy was written is compared by checksum.
-"""
-
-
-def _may_have_changed(local: Entry, entry: ListedEntry, *, upload: bool) -> bool:
-    """Return whether the source may have changed since the copy was written, despite an equal modification time.
-
-    This compares the local ``ctime``, which programs cannot set, with the time of the write in the cluster.
-    """
-    written_s = entry.mtime_ms / 1000
-    newer_by_s = latest_change_s(local.status) - written_s if upload else written_s - local.status.st_ctime
-    return newer_by_s > -CLOCKS_APART_S
-
-
-def _same(local: Entry, entry: ListedEntry, *, upload: bool) -> bool:
+def _same(local: Entry, entry: ListedEntry) -> bool:
     """Return whether a local file, link or directory equals its counterpart in the cluster, and needs no copy."""
     status = local.status
     if local.kind == "dir":
@@ -121,8 +106,6 @@ def _same(local: Entry, entry: ListedEntry, *, upload: bool) -> bool:
             return hashlib.sha256(read_link(local.local)).digest() == entry.checksum
         if status.st_size != entry.size or not (entry.mode is None or has_permissions(status, entry.mode)):
             return False
-        if status.st_mtime_ns == entry.modified_ns and not _may_have_changed(local, entry, upload=upload):
-            return True
         return _checksum(local) == entry.checksum
     except OSError:  # The attempt to copy it will report the error.
         return False
@@ -149,7 +132,8 @@ def plan(
     """Compare the local tree ``here`` with the cluster's tree ``there``, and return the steps that synchronize them.
 
     ``upload``: change the cluster instead of the local directory. ``unread``: local paths whose content is unknown.
-    Nothing at or below them is deleted, nor is a local directory that contains one of them.
+    Nothing at or below them is deleted, nor is a local directory that contains one of them. This reads files, so it
+    must not run on the thread that renews the client's leases.
     """
     steps = SyncPlan()
     source: Mapping[str, Entry | ListedEntry] = here if upload else there
@@ -173,7 +157,7 @@ def plan(
                 steps.blocked[path] = None
                 continue
             steps.drop[path] = None
-        elif existing is not None and _same(here[path], there[path], upload=upload):
+        elif existing is not None and _same(here[path], there[path]):
             steps.same += kind != "dir"
             continue
         (steps.folders if kind == "dir" else steps.copy).append(path)
@@ -228,7 +212,7 @@ async def upload(
     hidden = _unstorable(root, here, there) if delete else {}
     for relative, why in hidden.items():
         skipped.add(f"{path.rstrip('/')}/{relative}", f"not deleted: {why}")
-    todo = plan(here, there, upload=True, delete=delete, unread=[*skipped.unread, *hidden])
+    todo = await run_source(partial(plan, here, there, upload=True, delete=delete, unread=[*skipped.unread, *hidden]))
     for relative in todo.blocked:
         skipped.add(here[relative].local, "the cluster has an entry of another kind with this name")
     base = path.rstrip("/")
@@ -306,7 +290,7 @@ async def download(
                     await _check_nothing_hidden(fs)
             there = by_relative_path(listed, path)
             before = saved_attributes.load(root, there) if attributes else {}
-            todo = _plan_download(root, path, there, skipped, delete=delete and transfer.passes.is_validated)
+            todo = await _plan_download(root, path, there, skipped, delete=delete and transfer.passes.is_validated)
             if transfer.passes.is_first:
                 saved_attributes.report_omitted_versions(there.values())
                 if dry_run:
@@ -329,14 +313,14 @@ async def download(
     return skipped.conclude(counts, dry_run=dry_run)
 
 
-def _plan_download(
+async def _plan_download(
     root: bytes, path: str, there: dict[str, ListedEntry], skipped: SkippedEntries, *, delete: bool
 ) -> SyncPlan:
     """Compare the local directory with ``there``, which loses the entries that the directory cannot take."""
     here = match_stored_spelling(scan(root, skipped) if os.path.isdir(root) else (), there)
     saved_attributes.take(here, there, is_wanted=False)  # A sync does not delete these files.
     _exclude_unwritable(root, path, here, there, skipped)
-    todo = plan(here, there, upload=False, delete=delete, unread=skipped.unread)
+    todo = await run_source(partial(plan, here, there, upload=False, delete=delete, unread=skipped.unread))
     for relative in todo.blocked:
         skipped.add(here[relative].local, "the cluster has an entry of another kind with this name")
     return todo

@@ -80,6 +80,7 @@ from gostore.store.fs.gc_pause import CollectionPause, credit_for
 from gostore.store.fs.header import WITH_CHUNKS, WITHOUT_DATA, Chunk, Header, chunks_from_value
 from gostore.store.fs.maintenance.replica_survey import IncompleteKnowledge, ReplicaSurvey
 from gostore.store.fs.namespace.lookup import MOVED
+from gostore.store.fs.namespace.removal import REMOVED
 from gostore.store.fs.namespace.sharding import ENTRIES, INTENTS
 from gostore.store.fs.namespace.transactions import Transactions
 from gostore.store.fs.namespace.tree import Tree
@@ -545,7 +546,7 @@ class Collector:
                 limit //= 2
                 continue
             for entry in page.entries:
-                if (container, entry.key) != (INTENTS, MOVED):  # the rename counter is not an intent
+                if container != INTENTS or not entry.key.endswith((MOVED, REMOVED)):  # These are not intents.
                     yield entry
             start = page.next_start
 

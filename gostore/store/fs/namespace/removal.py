@@ -45,6 +45,17 @@ LOOKED_AT_ONCE: Final = 8
 A higher value is faster if latency is high. A lower value saves memory: each takes one page per level of the tree.
 """
 
+REMOVED: Final = "/entries removed"
+"""The end of the keys, in the intents container, under which the steps of clients' removals store their counts.
+
+A client that repeats a step reads its count from the state at its commit. The keys are reused, so none accumulate.
+"""
+
+
+def count_key(tree: Tree, request: ClientRequest) -> str:
+    """Return one of 16 keys in the request's shard, so that concurrent removals seldom wait for each other's locks."""
+    return tree.transactions.logs.key_in(request.log, request.write_id[0] + REMOVED)
+
 
 @dataclass(slots=True)
 class RemovalProgress:
@@ -184,6 +195,10 @@ class _Batch:
 
         Raises ``Conflict`` if it had no effect.
         """
+        if request is not None and self.removed.entries > 1:
+            self.writes.append(
+                Write("set", INTENTS, count_key(tree, request), [request.write_id, self.removed.entries])
+            )
         await tree.transactions.commit_entry(top.key, self.reads, self.writes, request)
         for link in self.directories.values():
             tree.lookup.removed(link.parent_id, link.name, link.id)

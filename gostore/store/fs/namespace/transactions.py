@@ -76,6 +76,8 @@ class ClientRequest:
     - ``done_before``: this node found that an earlier attempt did take effect.
     - ``committed``: the version that db assigned to the commit, which is the same on every node.
     - ``nearer``: the shard that holds the directory, if it is not ``log``. Naming it avoids a cross-shard commit.
+    - ``file_ids``: the files that the latest attempt has copied or given a number of copies. A client that works on a
+      tree compares them with its listing.
     """
 
     client: str
@@ -87,6 +89,7 @@ class ClientRequest:
     committed: int = 0
     log: int = 0
     nearer: int | None = None
+    file_ids: Sequence[str] = ()
 
     @classmethod
     def from_wire(cls, wire: Any, repeated: bool) -> ClientRequest:

@@ -87,10 +87,14 @@ LIST_LIMIT_MAX: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """One page of a directory listing. ``next_start`` is where the next page starts, or None on the last page."""
+    """One page of a directory listing. ``next_start`` is where the next page starts, or None on the last page.
+
+    ``indices`` has the directory's ID, with the log index at which the page was read.
+    """
 
     children: tuple[Header, ...]
     next_start: str | None
+    indices: Mapping[str, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,7 +282,7 @@ class Tree:
             page = await self.page(directory_id, where, start, limit)
             if page is None:
                 await self.lookup.own_version(directory_id, names, trust=False)
-            return page or Listing((), None)
+            return page or Listing((), None, {directory_id: 0})
 
         return await self.retry(lambda: self.lookup.at(names, read), names)
 
@@ -307,7 +311,8 @@ class Tree:
             for entry in page.entries
             if (name := entry.key[len(prefix) :])
         )
-        return Listing(children, page.next_start[len(prefix) :] if page.next_start is not None else None)
+        next_start = page.next_start[len(prefix) :] if page.next_start is not None else None
+        return Listing(children, next_start, {directory_id: min(page.snapshot.values(), default=0)})
 
     # --- changes
 

@@ -14,7 +14,8 @@ from typing import Any, Final
 from gostore.common.errors import Conflict, NotADirectory, NotFound, ended_request, lost_result
 from gostore.store.fs import path as paths
 from gostore.store.fs.header import Header
-from gostore.store.fs.namespace.sharding import ENTRIES, entry_key
+from gostore.store.fs.namespace.removal import count_key
+from gostore.store.fs.namespace.sharding import ENTRIES, INTENTS, entry_key
 from gostore.store.fs.namespace.transactions import ClientRequest
 from gostore.store.fs.namespace.tree import Tree
 
@@ -33,11 +34,17 @@ class EntryChange:
         if self.request is not None:
             self.request.log = tree.transactions.logs.deciding(self.request.client, self._names[:-1])
 
-    async def run(self, what: str, change: Callable[..., Awaitable[Header]]) -> Mapping[str, object]:
-        """Return the reply to a change whose result is the entry's new header. ``change`` gets the ``request``."""
+    async def run(
+        self, what: str, change: Callable[..., Awaitable[Header]], *, names_files: bool = False
+    ) -> Mapping[str, object]:
+        """Return the reply to a change whose result is the entry's new header. ``change`` gets the ``request``.
+
+        With ``names_files``, the reply also has the request's ``file_ids``, unless an earlier attempt has committed.
+        """
         if await self.has_committed(what):
             return self.reply((await self.committed_header()).to_wire())
-        return self.reply((await change(request=self.request)).to_wire())
+        header = (await change(request=self.request)).to_wire()
+        return self.reply({**header, "file_ids": self.request.file_ids} if names_files and self.request else header)
 
     async def has_committed(self, what: str) -> bool:
         """Return False for a first attempt. For a repeat, return True, or raise the error that asks for a new ID."""
@@ -67,6 +74,17 @@ class EntryChange:
                     stored = await self._tree.kv.get(ENTRIES, key, snapshot={log: index - 1})
                 return Header.from_value(paths.join(self._names), stored.value)
         raise lost_result(self._what)
+
+    async def count_removed(self) -> int:
+        """Return the number of entries that the committed step of a recursive deletion has removed, or at least 1."""
+        assert self.request is not None, "only a repeat reads an earlier result"
+        key = count_key(self._tree, self.request)
+        with suppress(Conflict):  # The key has been reused, and the snapshot is no longer kept.
+            for snapshot in (None, {self.request.log: self.request.committed}):
+                match (await self._tree.kv.get(INTENTS, key, snapshot=snapshot)).value:
+                    case [self.request.write_id, int(entries)]:
+                        return entries
+        return 1
 
 
 async def header_of_new_directory(tree: Tree, path: str) -> Header:

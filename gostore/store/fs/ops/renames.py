@@ -156,6 +156,8 @@ async def copy(
         assert origin.header is not None, "entry() raises"
         if origin.header.is_directory:
             raise IsADirectory(f"{origin.header.path} is a directory; copy it recursively")
+        if request is not None:
+            request.file_ids = [origin.header.file_id]
         destination = await _aim(context, new, origin.header, overwrite, replacing)
         header = _Copy(tree, origin.header, new, paths.join(new), overwrite).header_after(destination.header, write_id)
         more_reads, more_writes = await tree.guard(destination, new)
@@ -214,6 +216,7 @@ async def copy_together(
             if name not in origins or not names or paths.join(names) == origins[name].path:
                 raise BadRequest(f"{name!r} is no file, or cannot be copied to {target}")
             copies.append(_Copy(tree, origins[name], names, paths.join(names), overwrite))
+        request.file_ids = [one.origin.file_id for one in copies]
         chunks = [chunk for origin in origins.values() for chunk in origin.chunks]
         pin = partial(context.replicas.hold, chunks)
         await batch.commit(copies, partial(batch.under_intent, copies[0].names, chunks, pin))

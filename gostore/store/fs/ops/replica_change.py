@@ -51,6 +51,8 @@ class ReplicaChange:
             header = self._make(entry.header)
             if header.is_directory:
                 raise IsADirectory(f"{header.path} is a directory; give the number of copies to each of its files")
+            if request is not None:
+                request.file_ids = [entry.header.file_id]
             try:
                 header = await self._store(header, entry.directory_id, reserved)
             except (Unavailable, Corrupt) as error:

@@ -28,7 +28,7 @@ from gostore.common.errors import (
 )
 from gostore.common.system.env import Env
 from gostore.store.api.keyvalue import Read, Write
-from gostore.store.api.mime_types import LINK_TYPE, guess_type
+from gostore.store.api.mime_types import ASCII, LINK_TYPE, guess_type
 from gostore.store.config import FsConfig
 from gostore.store.fs.attributes import ALWAYS, Attributes, Condition
 from gostore.store.fs.cluster_interfaces import ViewSource
@@ -38,7 +38,7 @@ from gostore.store.fs.content.transfer_budget import UNCOUNTED_BYTES, TransferBu
 from gostore.store.fs.header import CHUNKS_MAX, Chunk, Content, Header, check_type
 from gostore.store.fs.maintenance.gc import Collector
 from gostore.store.fs.maintenance.lost_files import unreadable_file_error
-from gostore.store.fs.mime import ASCII, CharsetDetector, is_text, names_charset
+from gostore.store.fs.mime import CharsetDetector, is_text, names_charset
 from gostore.store.fs.namespace.transactions import ClientRequest, Transactions
 from gostore.store.fs.namespace.tree import MakeContent, Tree
 from gostore.store.fs.ops.chunk_buffer import ChunkBuffer, chunk_of

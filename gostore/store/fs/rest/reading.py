@@ -16,9 +16,10 @@ from aiohttp import web
 from gostore.common.errors import Corrupt, IsADirectory, NotFound, Unavailable
 from gostore.common.hlc import stamp_wall_ms
 from gostore.common.system.env import Env
+from gostore.store.api.mime_types import ASCII
 from gostore.store.fs.filesystem import READ_ATTEMPTS_MAX, FileSystem
 from gostore.store.fs.header import Header
-from gostore.store.fs.mime import ASCII, names_charset
+from gostore.store.fs.mime import names_charset
 from gostore.store.fs.rest import query
 from gostore.store.fs.rest.conditional_requests import ByteRange, ranges, read_condition
 from gostore.store.fs.rest.connection_limits import BoundedServer

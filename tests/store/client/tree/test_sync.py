@@ -19,7 +19,6 @@ from gostore.store.client.cluster_file import write_record
 from gostore.store.client.connection import Connection
 from gostore.store.client.transfer.local_files import OF_A_CLUSTER, Entry
 from gostore.store.client.tree import copy as trees
-from gostore.store.client.tree import sync
 from gostore.store.client.tree.sync import plan
 from gostore.store.comm import Reply
 from tests.support.incomplete_copies import incomplete
@@ -299,11 +298,8 @@ def test_only_what_has_arrived_is_counted(cluster: Testbed, tmp_path: Path, monk
 
 
 @pytest.mark.parametrize("upload", [True, False])
-def test_a_new_content_with_the_old_size_and_date_is_found(
-    cluster: Testbed, tmp_path: Path, upload: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_new_content_with_the_old_size_and_date_is_found(cluster: Testbed, tmp_path: Path, upload: bool) -> None:
     """As tar, unzip, ``cp -p`` and package managers leave it."""
-    monkeypatch.setattr(sync, "CLOCKS_APART_S", 1e10)  # the simulated clock is in another year
     file, moment = tmp_path / "version", (499_162_500, 499_162_500)
     copy = cluster.fs.sync_up_sync if upload else lambda here, there: cluster.fs.sync_down_sync(there, here)
     for text in ("1.2.3", "1.2.4"):
@@ -317,10 +313,7 @@ def test_a_new_content_with_the_old_size_and_date_is_found(
         assert copy(tmp_path, "/dated")["same"] == 1
 
 
-def test_what_differs_is_found_among_what_does_not(
-    cluster: Testbed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sync, "CLOCKS_APART_S", 1e10)  # the simulated clock is in another year
+def test_what_differs_is_found_among_what_does_not(cluster: Testbed, tmp_path: Path) -> None:
     here, copy, where = tmp_path / "here", tmp_path / "copy", "/differs"
     names = [f"d{number}/e/f{part}" for number in range(40) for part in range(3)]
     fill(here, *names, "top", "x/other", "x/gone")
@@ -360,7 +353,7 @@ def test_a_directory_that_is_made_while_it_is_looked_for_is_listed(
 
     async def ask(self: Any, service: str, function: str, *args: Any, **options: Any) -> Any:
         if function == "list_together" and args[0][0][0] == "/new":
-            return Reply({"folders": [["/new", None]], "left": []})
+            return Reply({"folders": [["/new", None]], "left": [], "indices": {}})
         return await asking(self, service, function, *args, **options)
 
     monkeypatch.setattr(Connection, "call", ask)
