@@ -2,8 +2,9 @@
 
 A *site* is a line that makes a call, together with its callers. Each seed gets these runs:
 
-1. Every site gets every fault that it has not had, one site and one kind in a run. A site that only a run with faults
-   reaches, such as recovery code, gets its faults on top of those that led to it.
+1. Every site gets every fault that it has not had, one site and one kind in a run. A delay takes two runs, a long and a
+   brief one, because a retry or a timeout may end a long delay before the race that it has caused can show. A site
+   that only a run with faults reaches, such as recovery code, gets its faults on top of those that led to it.
 2. In later seeds, some sites get their faults again, at other calls and for other durations.
 3. Pairs: one fault is followed by a second kind at some of the next calls, which handle the first or race with it.
 4. Some runs with faults of nodes are repeated with faults at the calls that follow those.
@@ -13,7 +14,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from itertools import zip_longest
+from itertools import cycle, islice, repeat, zip_longest
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -140,9 +141,12 @@ class CallSearch:
         choices = [(site, word) for word in CALL_FAULTS for site, one in self._sites.items() if self._fit(one, word)]
         return sorted(choices, key=lambda choice: TIMEOUT not in self._sites[choice[0]].calls[0].possible_faults)
 
+    def _is_new(self, site: Any, word: str) -> bool:
+        return self._tried[site, word] < (2 if word == SLOW else 1)
+
     def _first_faults(self) -> Iterator[Trial]:
         for _ in range(FIRST_RUNS_MAX):
-            choice = next((choice for choice in self._choices() if not self._tried[choice]), None)
+            choice = next((choice for choice in self._choices() if self._is_new(*choice)), None)
             if choice is None:
                 return
             yield self._at_site(*choice)
@@ -159,8 +163,12 @@ class CallSearch:
             in_turn.sort(key=lambda call: call is fitting[-1])
         count = min(CALLS_PER_RUN, (len(fitting) + 1) // 2)
         tried = self._tried[site, word]
-        # The seeds of a wave know the same tallies, so they would all repeat a fault for the same duration.
-        run = self._run(targets, word, in_turn[:count], first_duration=tried and tried + self._trials.place_in_wave)
+        if not self._is_new(site, word):
+            # The seeds of a wave know the same tallies, so they would all repeat a fault for the same duration.
+            durations_s = _durations_from(word, tried + self._trials.place_in_wave)
+        else:
+            durations_s = repeat(_BRIEF_S) if tried else _durations_from(word, 0)
+        run = self._run(targets, word, in_turn[:count], durations_s)
         self._tried[site, word] += 1
         if run.program.log.unhandled and word in (REFUSAL, TIMEOUT, LATE):
             self._unhandled[site, word] += 1
@@ -172,19 +180,21 @@ class CallSearch:
             word = self._rng.choice(words)
             fitting = self._fit(targets, word)
             calls = self._rng.sample(fitting, self._rng.randint(1, min(CALLS_PER_RUN, len(fitting))))
-            yield self._run(targets, word, calls, first_duration=self._rng.randrange(len(_DURATIONS_S[word])))
+            yield self._run(targets, word, calls, _durations_from(word, self._rng.randrange(len(_DURATIONS_S[word]))))
 
-    def _run(self, targets: _Targets, word: str, calls: Sequence[Call], first_duration: int) -> Trial:
-        ranges = _DURATIONS_S[word]
-        steps = [
-            fault_at(call, word, round(self._rng.uniform(*ranges[index % len(ranges)]), 2))
-            for index, call in enumerate(calls, first_duration)
-        ]
+    def _run(
+        self, targets: _Targets, word: str, calls: Sequence[Call], ranges_s: Iterator[tuple[float, float]]
+    ) -> Trial:
+        steps = [fault_at(call, word, round(self._rng.uniform(*next(ranges_s)), 2)) for call in calls]
         run = self._trials.run(self._seed, [*targets.schedule, *steps])
         # An earlier fault may have kept the program from a later one's call, and shrinking need not find that out.
         run.schedule = [step for step in run.schedule if not is_call_fault(step) or step in run.program.faults.begun]
         self._learn(run)
         return run
+
+
+def _durations_from(word: str, first: int) -> Iterator[tuple[float, float]]:
+    return islice(cycle(_DURATIONS_S[word]), first, None)
 
 
 def schedule_before(run: Trial, call: Call) -> list[Step]:

@@ -51,6 +51,28 @@ def found():
 # the faults
 
 
+def test_the_first_seed_finds_a_race_that_a_retry_hides_after_a_long_delay():
+    async def write(cluster):
+        await cluster.sleep(0.02)
+        await cluster.db.set("c", "k", "new")
+
+    async def read_with_retries(cluster):
+        while True:
+            with suppress(TimeoutError, gs.GoStoreError):
+                async with asyncio.timeout(2):
+                    return await cluster.db.get("c", "k", default=None)
+
+    async def workload(cluster):
+        writing = asyncio.create_task(write(cluster))
+        value = await read_with_retries(cluster)
+        is_outdated = value is None and writing.done() and not writing.exception()
+        await asyncio.gather(writing, return_exceptions=True)
+        assert not is_outdated, "the value was outdated when it arrived"
+
+    found = search(workload, None, seeds=1, faults=["calls"])
+    assert [(step.word, step.until_s < 1) for step in found.schedule] == [("call_slow", True)]
+
+
 @pytest.mark.parametrize(
     ("word", "expected"),
     [
