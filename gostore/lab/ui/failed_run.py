@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from gostore.common.errors import GoStoreError
+from gostore.common.policy_slots import PolicySource
 from gostore.protocol import prepare
 from gostore.sim.protocol.rerun import StepIndex
 
@@ -15,16 +16,18 @@ if TYPE_CHECKING:
     from gostore.public_types import SpaceTime
 
 
-def load_failed_run(lab: OpenLab, cls: type, check: str, seed: int) -> tuple[StepIndex | None, Callable[[], Any]]:
+def load_failed_run(
+    lab: OpenLab, source: PolicySource, check: str, seed: int
+) -> tuple[StepIndex | None, Callable[[], Any]]:
     """Return the steps of a check's run, and a function that opens it in the debugger.
 
     There are no steps unless the run repeats from its seed, requests and faults. One in which the grader has chosen
     the order of the messages does not.
     """
-    _, cluster, _ = lab._run(cls, check, seed)
+    _, cluster, _ = lab._run(source, check, seed)
 
     def debugger() -> Any:
-        return cast("SpaceTime", lab.show(cls, check, seed)).debugger()
+        return cast("SpaceTime", lab.show(source, check, seed)).debugger()
 
     try:
         # The sandbox has ended, so the student's class runs in this process.

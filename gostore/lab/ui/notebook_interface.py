@@ -24,7 +24,7 @@ from gostore.lab.grading.grader import failure, grade, run_check, run_checks, se
 from gostore.lab.grading.subjects import subject_of
 from gostore.lab.labs import Lab
 from gostore.lab.lms.nbgrader_kernel import stop_autograde_on_grader_error
-from gostore.lab.results import NOT_RUN, GradedCheck
+from gostore.lab.results import NOT_RUN, Grade, GradedCheck
 from gostore.lab.sandbox.client import ALONE
 from gostore.lab.submissions import file_named
 from gostore.lab.ui.saved_notebook import compare_with_saved, running_notebook
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from gostore.lab.ui.service_run import ServiceRun
     from gostore.public_types import DiagramOptions, GameOrDebugger, SpaceTime
 
-Solution = type | Callable[..., object] | str | Path
+Solution = type | Callable[..., object] | str | Path | PolicySource
 """A class or function, its source code, or the name of a notebook or Python file that defines it."""
 
 MINIMIZED: Final = "This is a smaller run with the same kind of failure. In the graded run:"
@@ -161,7 +161,7 @@ class OpenLab:
             subject.reference = partial(reference_subject, self.lab)
             with stop_autograde_on_grader_error(), closing(subject), quiet():
                 [result] = run_checks([check], subject, numbers[:1] if check.once else numbers)
-            result = self._drawable(result, cls)
+            result = self._drawable(result, source)
             if result.message:
                 raise CheckFailed.of(result, self._call(_as_written(cls, source), name, result.seed))
             printed = _PrintedResult(*(getattr(result, field.name) for field in fields(result)))
@@ -197,11 +197,14 @@ class OpenLab:
 
         source = self._source(cls)
         line = StatusLine()
-        grade_own_work = partial(grade, self.lab, seed=seed, seeds=seeds, jobs=0, unconfined=True)
-        try:
+
+        def grade_own_work(code: PolicySource, **options: Any) -> Grade:
             with delayed_status() as show:  # Each run of the store takes long enough to be worth a line.
-                progress = show if self.lab.kind == "service" else None
-                result = grade_own_work(source, told=partial(_tell, line), progress=progress)
+                options["progress"] = show if self.lab.kind == "service" else None
+                return grade(self.lab, code, seed=seed, seeds=seeds, jobs=0, unconfined=True, **options)
+
+        try:
+            result = grade_own_work(source, told=partial(_tell, line))
         finally:
             line.clear()
         remarks = [*result.remarks]
@@ -215,9 +218,9 @@ class OpenLab:
             remarks += compare_with_saved(file, source, result, grade_own_work, self.lab.parts)
         return NotebookGrade(
             lab=result.lab,
-            checks=tuple(self._drawable(check, cls) for check in result.checks),
+            checks=tuple(self._drawable(check, source) for check in result.checks),
             remarks=tuple(remarks),
-            open=partial(self._open, cls),
+            open=partial(self._open, source),  # The notebook or the file may have changed by then.
             call=lambda check: self._call(_as_written(cls, source), check.name, check.seed),
             play="Replay on the board" if self.lab.kind == "service" else "",
             more=f'Now expose planted bugs: gs.lab("{self.lab.number}").break_it()' if has_game(self.lab) else "",
@@ -373,7 +376,7 @@ class OpenLab:
         return game.run(node, schedule, keep=lambda journal: _keep_states(journal, is_minimized=True))
 
     def _source(self, cls: Solution) -> PolicySource:
-        return submitted_code(self.lab, cls if isinstance(cls, str | Path) else self._capture(cls))
+        return submitted_code(self.lab, cls if isinstance(cls, str | Path | PolicySource) else self._capture(cls))
 
     def _capture(self, cls: Any) -> PolicySource:
         """Return the source of a class of the running program, with the lab's further parts."""

@@ -10,10 +10,11 @@ Whenever the points may not be those of the class as it is written, a notice abo
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from functools import partial
 from html import escape
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
 
 import traitlets
 
@@ -44,8 +45,23 @@ _DEFINITION: Final = re.compile(r"^(?:class|def|async def) +(\w+)", re.MULTILINE
 """Finds the names that a cell defines. A cell with a syntax error has no syntax tree."""
 
 
+@dataclass(slots=True)
+class _Part:
+    """A graded class or function. ``cell_id`` is known once its cell has run under the watcher."""
+
+    value: object
+    cell_id: str | None
+    new_name: str = ""
+
+
 def _methods_of(cls: type) -> set[str]:
     return {name for name, value in vars(cls).items() if callable(value) and not name.startswith("_")}
+
+
+def _replaces(new: object, old: object) -> bool:
+    """Return whether ``new`` is a class with all methods of ``old``, and no subclass of it."""
+    is_unrelated = isinstance(new, type) and isinstance(old, type) and old not in new.__mro__
+    return is_unrelated and set() < _methods_of(cast("type", old)) <= _methods_of(cast("type", new))
 
 
 class GradeWatcher(FallbackWidget):
@@ -74,8 +90,8 @@ class GradeWatcher(FallbackWidget):
         self._lab = lab
         self._name = cls.__name__
         self._cls = cls
-        self._cell_id: str | None = None
-        """The cell that has defined the class, once it has run under this watcher."""
+        self._parts: dict[str, _Part] = {}
+        """The class and the lab's further parts, by their names."""
         self._source: PolicySource | None = None
         """The source that has got the grade."""
         self._abandoned: PolicySource | None = None
@@ -93,6 +109,7 @@ class GradeWatcher(FallbackWidget):
         if InteractiveShell.initialized():
             self._shell = InteractiveShell.instance()
             self._shell.events.register("post_run_cell", self._look)
+            self._follow_parts(None)
 
     def close(self) -> None:
         """Stop regrading the student's class, and say so above the last grade. Calling it again has no effect."""
@@ -111,14 +128,15 @@ class GradeWatcher(FallbackWidget):
         is_redefined = cls is not self._cls
         if is_redefined:
             self._cls, self._abandoned = cls, None
-            self._cell_id = getattr(result and result.info, "cell_id", None)
+        was_renamed = self._renaming()
+        self._follow_parts(result)
         try:
             has_changed = self._renew(cls)
         except KeyboardInterrupt:  # The notice reports it. IPython would print a traceback and the whole grade.
             return
-        if reason := self._unapplied_edit(result, is_redefined=is_redefined):
+        if reason := self._failed_edit(result, is_redefined=is_redefined) or self._renaming():
             self._set_notice(reason)
-        elif (has_changed or is_redefined or self._has_repaired(result)) and self._abandoned is None:
+        elif (has_changed or is_redefined or was_renamed or self._has_repaired(result)) and self._abandoned is None:
             self._set_notice("")
         for view in list(OPEN_VIEWS):
             view.follow_grade(self._name, self._failed, restart=has_changed and self._source is not None)
@@ -134,30 +152,39 @@ class GradeWatcher(FallbackWidget):
         """Return whether a cell has defined a part of the graded source again, after a failed attempt at that."""
         return any(self.notice == FAILED_CELL.format(name=name) for name in self._graded_names_in(result))
 
-    def _unapplied_edit(self, result: ExecutionResult | None, *, is_redefined: bool) -> str:
-        """Return why the edit in a cell has not reached the class, or "" if the cell has no such edit."""
-        if result is None or result.info is None or is_redefined:
+    def _failed_edit(self, result: ExecutionResult | None, *, is_redefined: bool) -> str:
+        """Return the notice for a cell that has failed to define a part of the graded source, or ""."""
+        if result is None or result.success or is_redefined:
             return ""
-        if not result.success:
-            return next((FAILED_CELL.format(name=name) for name in self._graded_names_in(result)), "")
-        if self._cell_id not in (None, result.info.cell_id):
-            return ""
-        methods = _methods_of(self._cls)
-        for other in _DEFINITION.findall(result.info.raw_cell):
-            value = self._shell.user_ns.get(other)
-            is_unrelated = isinstance(value, type) and self._cls not in value.__mro__
-            if is_unrelated and other not in self._lab.lab.parts and methods and methods <= _methods_of(value):
-                return RENAMED.format(other=other, name=self._name)
-        return ""
+        return next((FAILED_CELL.format(name=name) for name in self._graded_names_in(result)), "")
+
+    def _follow_parts(self, result: ExecutionResult | None) -> None:
+        """Note the parts that a cell has defined again, and those that it seems to have given another name."""
+        scope = self._shell.user_ns
+        names = self._name, *self._lab.lab.parts
+        cell = result.info if result is not None and result.success else None
+        others = [other for other in _DEFINITION.findall(cell.raw_cell) if other not in names] if cell else []
+        for name in names:
+            part = self._parts.get(name)
+            if part is None or part.value is not scope.get(name):
+                self._parts[name] = _Part(scope.get(name), cell and cell.cell_id)
+            elif cell and part.cell_id in (None, cell.cell_id) and not part.new_name:
+                part.new_name = next((other for other in others if _replaces(scope.get(other), part.value)), "")
+
+    def _renaming(self) -> str:
+        """Return the notice for a part whose old definition is graded although it has a new name, or ""."""
+        renamed = ((name, part.new_name) for name, part in self._parts.items() if part.new_name)
+        return next((RENAMED.format(other=other, name=name) for name, other in renamed), "")
 
     def _renew(self, cls: type) -> bool:
         """Regrade the student's class if its source has changed, and return whether there is a new result."""
         try:
             source = self._lab._capture(cls)
-            if source == self._source and self._abandoned is not None:
+            is_graded = self._is_graded(source)
+            if is_graded and self._abandoned is not None:
                 self._abandoned = None
                 self._set_notice("")
-            if source in (self._source, self._abandoned):
+            if is_graded or source == self._abandoned:
                 return False
             self._regrade(cls, source)
         except GoStoreError as error:  # the class may be unfinished
@@ -168,6 +195,12 @@ class GradeWatcher(FallbackWidget):
         self._publish()
         return True
 
+    def _is_graded(self, source: PolicySource) -> bool:
+        """Return whether the grade is that of ``source``. A failure names lines, so these must not have moved."""
+        if self._source is None or self.marks is None or source != self._source:
+            return False
+        return self.marks.is_full or source.places == self._source.places
+
     def _regrade(self, cls: type, source: PolicySource) -> None:
         """Grade a class, and mark the earlier grade as outdated until that has succeeded."""
         line = StatusLine()
@@ -176,7 +209,7 @@ class GradeWatcher(FallbackWidget):
                 self._set_notice(REGRADING)
                 if is_notebook():  # The grade itself may be off the screen.
                     line.show(REGRADING)
-            self._take(cls, self._lab._grade(cls, 1, 1))
+            self._take(source, self._lab._grade(cls, 1, 1))
             self._source, self._abandoned = source, None
         except BaseException:
             self._abandoned = source
@@ -185,20 +218,21 @@ class GradeWatcher(FallbackWidget):
         finally:
             line.clear()
 
-    def _take(self, cls: type, marks: NotebookGrade) -> None:
+    def _take(self, source: PolicySource, marks: NotebookGrade) -> None:
         """Show a new grade with its first failure. Opening that takes long too, so nothing changes before."""
         failed = next(filter(marks.way_to, marks.checks), None)
         debugger, told = (None, []) if failed is None else marks.open(failed, False)
         table = Table(marks, {} if failed is None else {failed.name: told})
-        note = f"For speed, each check ran with one seed; grade() uses {self._lab.lab.seeds}."
+        seeds = self._lab.lab.seeds
+        note = f"For speed, each check ran with one seed; grade() uses {seeds}." if seeds > 1 else ""
         html = f"{table.still()}<p>{escape(note)}</p>{'' if debugger is None else debugger.still()}"
         for outdated in filter(None, (self._table, self._debugger)):
             outdated.close()
         self.marks, self._table, self._debugger = marks, table, debugger
-        self._summary, self._html = f"{marks!r}\n{note}", html
+        self._summary, self._html = f"{marks!r}\n{note}".rstrip(), html
         self._failed = None
         if failed is not None and self._lab.lab.kind == "protocol":
-            load = partial(load_failed_run, self._lab, cls, failed.name, failed.seed)
+            load = partial(load_failed_run, self._lab, source, failed.name, failed.seed)
             self._failed = FailedCheck(self._lab.lab.check(failed.name).shown_name, load)
 
     def _set_notice(self, notice: str) -> None:

@@ -7,7 +7,9 @@ import json
 import os
 import sys
 from collections.abc import Callable, Sequence
+from itertools import chain, groupby
 from pathlib import Path
+from typing import Any
 
 from gostore.common.errors import GoStoreError
 from gostore.common.notebook_markup import running_request
@@ -82,5 +84,14 @@ def _definition(tree: ast.Module, name: str) -> list[tuple[object, ...]]:
     return [structure_of(node) for node in tree.body if getattr(node, "name", "") == name][-1:]
 
 
-def _statements(tree: ast.Module) -> list[tuple[object, ...]]:
-    return [structure_of(node) for node in tree.body]
+def _statements(tree: ast.Module) -> list[object]:
+    """Return the structure of the statements. Neighbouring imports count only by what they bind."""
+    body = [node for node in tree.body if getattr(node, "module", "") != "__future__"]
+    return [
+        dict(chain.from_iterable(map(_bindings, nodes))) if are_imports else list(map(structure_of, nodes))
+        for are_imports, nodes in groupby(body, lambda node: isinstance(node, ast.Import | ast.ImportFrom))
+    ]
+
+
+def _bindings(statement: Any) -> list[tuple[str, object]]:
+    return [(one.asname or one.name, (getattr(statement, "module", ""), one.name)) for one in statement.names]

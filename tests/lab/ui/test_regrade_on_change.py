@@ -9,7 +9,8 @@ from IPython.core.interactiveshell import InteractiveShell
 from gostore.common.usercode.capture.from_object import policy_source
 from gostore.lab.results import ON_A_COMPUTER, GradedCheck
 from gostore.lab.ui.grade_table import NotebookGrade
-from gostore.lab.ui.regrade_on_change import REGRADING, UNFINISHED, GradeWatcher
+from gostore.lab.ui.live_program import capture_program
+from gostore.lab.ui.regrade_on_change import REGRADING, RENAMED, UNFINISHED, GradeWatcher
 
 CLASS = "class Turn:\n    POINTS = %d\n\n    def on_request(self, request):\n        request.reply()\n"
 
@@ -105,6 +106,30 @@ def test_another_cell_leaves_the_grade_current(watched, cell):
     run(cell)
     assert shows(watcher, 13, is_current=True)
     assert len(lab.reports) == 1
+
+
+def test_a_renamed_part_marks_the_grade_until_it_has_its_name_again(watched):
+    lab, watcher, run = watched
+    lab.lab = SimpleNamespace(**vars(lab.lab) | {"parts": ("Tickets",)})
+    tickets = "class Tickets:\n    def take(self):\n        pass\n"
+    run(tickets)
+    run(tickets.replace("Tickets", "Counter"))
+    assert watcher.notice == RENAMED.format(other="Counter", name="Tickets")
+    run(CLASS % 4)
+    assert shows(watcher, 4, is_current=False)
+    run(tickets)
+    assert shows(watcher, 4, is_current=True)
+
+
+@pytest.mark.parametrize(("points", "gradings"), [(13, 0), (4, 1)])
+def test_a_failure_is_graded_again_when_its_lines_move(watched, points, gradings):
+    lab, _, run = watched
+    lab._capture = lambda cls: capture_program(cls, ())
+    run(CLASS % points)
+    before = len(lab.reports)
+    run("# a comment\n" + CLASS % points)
+    run("1 + 1")
+    assert len(lab.reports) - before == gradings
 
 
 def test_the_headline_says_when_only_skipped_checks_are_lacking():

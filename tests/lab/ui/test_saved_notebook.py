@@ -2,6 +2,7 @@
 
 import json
 import sys
+from contextlib import closing
 
 import nbformat
 import pytest
@@ -10,7 +11,11 @@ from IPython.core.interactiveshell import InteractiveShell
 
 import gostore as gs
 from gostore.cli.lab import lab as lab_command
+from gostore.common.policy_slots import PolicySource
+from gostore.lab import Grade
+from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.submissions import extract_class_source
+from gostore.lab.ui.saved_notebook import compare_with_saved
 
 CLOCK = """class Clock:
     def __init__(self, name, names):
@@ -98,3 +103,31 @@ def test_the_table_has_one_row_per_student(tmp_path, monkeypatch, arguments, cou
     assert ([row.split(",")[0] for row in rows], result.exit_code) == (counted, status)
     submissions = json.loads(result.stdout.splitlines()[-1])["submissions"]
     assert [entry["file"] for entry in submissions if entry["counts"]] == counted
+
+
+@pytest.mark.parametrize(
+    ("saved", "is_graded"),
+    [
+        ("import re\nfrom math import e, pi\n{}", False),
+        ("from math import pi\nfrom math import e\nimport re as re\n{}", False),
+        ("import re\nfrom math import e, tau as pi\n{}", True),
+    ],
+)
+def test_the_saved_file_is_graded_only_if_its_imports_bind_something_else(tmp_path, saved, is_graded):
+    cls = "class Clock:\n    uses = re, e, pi\n"
+    in_kernel = PolicySource("Clock", f"from __future__ import annotations\nfrom math import pi, e\nimport re\n{cls}")
+    file, result, graded = save(tmp_path / "mine.ipynb", saved.format(cls)), Grade("03", ()), []
+    compare_with_saved(file, in_kernel, result, lambda source: graded.append(source) or result)
+    assert bool(graded) == is_graded
+
+
+def test_a_table_opens_the_code_that_it_has_graded(tmp_path):
+    file = tmp_path / "mine.py"
+    lab = gs.lab("02")
+    solution = lab.lab.reference.read_text(encoding="utf-8")
+    file.write_text(mistakes_of(lab.lab)[0].applied_to(solution), encoding="utf-8")
+    table = lab.grade(file, seeds=1)
+    file.write_text(solution, encoding="utf-8")
+    failed = next(filter(table.way_to, table.checks))
+    with closing(table.open(failed, False).widget) as debugger:  # The corrected class has no failure to open.
+        assert debugger.still()
