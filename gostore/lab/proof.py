@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
-from functools import partial
-from typing import Final
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
 
-from gostore.common.errors import BadRequest
+from gostore.common.errors import BadRequest, NotFound
 from gostore.common.verdict import VIOLATED
 from gostore.lab.grading.break_it import find_unexposed_bugs
 from gostore.lab.grading.grader import SETS, grade
 from gostore.lab.known_bugs import AT_LIMITS, Mistake, mistakes_of, solutions_of
-from gostore.lab.labs import Lab
+from gostore.lab.labs import Lab, load_lab
 from gostore.lab.results import Grade, GradedCheck
 from gostore.lab.search_bounds import describe_sufficient_limits, find_wider_bounds, searches_of
 from gostore.lab.stated_limits import find_unstated_limits, solution_at_limits
@@ -71,46 +70,76 @@ def prove(
     seed: int = 1,
     seeds: int | None = None,
     mistakes: bool = True,
+    check: str | None = None,
+    mistake: str | None = None,
     say: Callable[[str], None] = lambda text: None,
 ) -> Proof:
     """Validate a lab's checks by grading its solutions and the buggy variants in ``wrong.py``; return a :class:`Proof`.
+
+    Each is graded as a student's submission is: in the sandbox, by freshly loaded checks, and in their order.
 
     Args:
         lab: The lab, from :func:`load_lab`.
         seed: The first seed.
         seeds: The number of seeds for the solutions. Each buggy variant gets the seeds that students are graded with.
         mistakes: If false, only the solutions are graded.
+        check: The name of the only check to run, on the solutions and on the bugs that it must catch.
+        mistake: The name of the only bug to grade. The solutions are then left out.
         say: A function that receives each line of progress.
+
+    Raises:
+        NotFound: The lab has no such ``check`` or ``mistake``.
     """
     seeds = lab.seeds if seeds is None else seeds
     solutions = solutions_of(lab)
     if (slowest := solution_at_limits(lab)) is not None:
         solutions[AT_LIMITS] = cells_of(slowest)
+    planted = _choose_mistakes(lab, check, mistake) if mistakes else []
+    if check is not None:
+        lab = replace(lab, checks=(lab.check(check),))
     fine: dict[str, bool] = {}
     failures = list(find_unstated_limits(lab))
     checks: dict[str, tuple[GradedCheck, ...]] = {}
-    for name, source in solutions.items():
+    for name, source in solutions.items() if mistake is None else ():
         result = _grade_many(lab, source, seed, seeds)
-        bad = [f"{name}: {check.name}, seed {check.seed}: {check.message}" for check in result.checks if check.message]
+        bad = [f"{name}: {one.name}, seed {one.seed}: {one.message}" for one in result.checks if one.message]
         bad += [f"{name}: {remark}" for remark in result.remarks if remark == SETS]
         fine[name] = not bad
         checks[name] = result.checks
         failures += bad
         say(f"{name}: {result.points} of {result.points_max} points")
-    if mistakes and (lab.folder / "break_it.py").is_file():
+    if mistakes and check is None and mistake is None and (lab.folder / "break_it.py").is_file():
         failures += find_unexposed_bugs(lab)
     caught = []
     results = []
-    if mistakes:
-        for mistake in mistakes_of(lab):
-            outcome, intended = _try(lab, mistake, solutions["reference"], seed, say)
-            caught.append(outcome)
-            results.append(intended)
-            by = f"{outcome.check}, seed {outcome.seed}" if outcome.check else "by nothing"
-            say(f"{'caught' if outcome.caught else 'MISSED'}: {mistake.name} ({by})")
+    for bug in planted:
+        outcome, intended = _try(lab, bug, solutions["reference"], seed, say)
+        caught.append(outcome)
+        results.append(intended)
+        by = f"{outcome.check}, seed {outcome.seed}" if outcome.check else "by nothing"
+        say(f"{'caught' if outcome.caught else 'MISSED'}: {bug.name} ({by})")
     return Proof(
         lab.name, seeds, fine, tuple(caught), tuple(failures), checks, tuple(describe_sufficient_limits(results))
     )
+
+
+def _choose_mistakes(lab: Lab, check: str | None, name: str | None) -> list[Mistake]:
+    """Return the bugs of a ``check`` that have this ``name``. None stands for any. Raises :class:`NotFound`."""
+    planted = mistakes_of(lab)
+    if check is not None:
+        planted = [mistake for mistake in planted if lab.check(check).is_named(mistake.check)]
+    chosen = [mistake for mistake in planted if name in (None, mistake.name)]
+    if name is not None and not chosen:
+        names = ", ".join(repr(mistake.name) for mistake in planted) or "none"
+        raise NotFound(f"{check or lab.name} has no planted bug {name!r}; it has {names}")
+    return chosen
+
+
+def _grade_as_submission(lab: Lab, source: str | Submission, **options: Any) -> Grade:
+    """Grade one of the lab's own classes. Its checks are loaded again, so that they remember no earlier class."""
+    fresh = load_lab(lab.folder.parent, lab.folder.name)
+    checks = tuple(fresh.check(check.name) for check in lab.checks)
+    return grade(replace(lab, checks=checks), source, unconfined=True, **options)
 
 
 def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
@@ -124,7 +153,7 @@ def _grade_many(lab: Lab, source: Submission, seed: int, seeds: int) -> Grade:
     grades = []
     batch = lab.seeds if lab.kind == "service" else SEEDS_AT_ONCE  # A run of the store takes far longer.
     for first in range(seed, seed + seeds, batch):
-        result = grade(lab, source, seed=first, seeds=min(batch, seed + seeds - first), trusted=True, vary=True)
+        result = _grade_as_submission(lab, source, seed=first, seeds=min(batch, seed + seeds - first), vary=True)
         if _wrong(result):
             return result
         grades.append(result)
@@ -147,14 +176,13 @@ def _try(
             f"mistake {mistake.name!r}: the lab has no check {mistake.check!r}; it has {', '.join(checks)}"
         )
     source = mistake.applied_to(reference[0].text)
-    grade_bug = partial(grade, lab, source, seed=seed, trusted=True, allows_library=True)
-    named = grade_bug(only=[mistake.check]).checks[0]
+    results = _grade_as_submission(lab, source, seed=seed, allows_library=True, until=intended.name).checks
+    [named] = [result for result in results if result.name == intended.name]
     suggestion = ""
     if searches_of(named) and named.outcome != VIOLATED and not (named.message and named.hint == mistake.hint):
         say(f"trying wider search bounds for: {mistake.name}")
         suggestion = find_wider_bounds(lab, intended, source, reference, seed)
-    failed = [named] if named.message else grade_bug().checks
-    by = next((check for check in failed if check.message), None)
+    by = next((check for check in (named, *results) if check.message), None)
     if by is None:
         return MistakeResult(mistake.name, False, "", None, "", "", named.reason, suggestion), named
     caught = by is named and by.hint == mistake.hint

@@ -66,6 +66,11 @@ class ServiceSubject(Subject):
         super().__init__(source)  # A lab's own solutions run in the sandbox too, so that a proof covers its limits.
         self._session: StoreSession | None = None
 
+    def begin(self) -> None:
+        super().begin()
+        if self._session is not None:
+            self._session.latest_calls = []
+
     def trouble(self) -> Wrong | None:
         reason = next((student.broken for student in self._students.values() if student.broken), "")
         return Inconclusive(reason, hint=self.STOPPED) if reason else None
@@ -77,7 +82,7 @@ class ServiceSubject(Subject):
 
     @property
     def calls(self) -> Sequence[StoreCall]:
-        """The calls of the store that the student's program has made in the present or latest run, in order."""
+        """The student's calls of the store in the check's present or latest run, in order."""
         return [] if self._session is None else self._session.calls
 
     async def call(self, function: str, /, *args: object, **keywords: object) -> Any:

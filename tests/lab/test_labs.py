@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,23 @@ def labs() -> list[Any]:
         pytest.param(lab, id=lab.name, marks=[] if lab.name.startswith(QUICK) else pytest.mark.slow)
         for lab in find_labs(LABS)
     ]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [lab.name for lab in find_labs(LABS)])
+def test_the_order_of_the_checks_changes_no_points(name: str) -> None:
+    def points_of(source: str, step: int) -> dict[str, int]:
+        lab = load_lab(LABS, name)
+        result = grade(replace(lab, checks=lab.checks[::step]), source, seeds=1, allows_library=True)
+        return {check.name: check.points for check in result.checks}
+
+    lab = load_lab(LABS, name)
+    solution = lab.reference.read_text(encoding="utf-8")
+    assert points_of(solution, -1) == {check.name: check.points for check in lab.checks}
+    # The bugs follow the order of the checks, so other checks precede this one's in either order.
+    mistakes = proof.mistakes_of(lab)
+    bug = mistakes[len(mistakes) // 2].applied_to(solution)
+    assert points_of(bug, -1) == points_of(bug, 1)
 
 
 @pytest.mark.slow
@@ -129,7 +147,7 @@ def test_a_proof_tries_the_start(tmp_path: Path) -> None:
 def test_many_seeds_do_not_share_the_processor_time_of_one_submission(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[range] = []
 
-    def graded(lab: Lab, source: str, *, seed: int, seeds: int, trusted: bool = False, vary: bool = False) -> Grade:
+    def graded(lab: Lab, source: str, *, seed: int, seeds: int, unconfined: bool, vary: bool) -> Grade:
         """Of all checks: the directed ones run once for each range."""
         asked.append(range(seed, seed + seeds))
         return Grade(lab.name, ())

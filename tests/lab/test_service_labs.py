@@ -297,6 +297,24 @@ def test_a_short_story_has_the_calls_in_the_focus_of_its_failure(focus):
     assert "'other20'" not in story
 
 
+def test_a_run_begins_without_the_calls_of_earlier_runs_and_checks():
+    counts = []
+
+    def check(program, rng):
+        async def scenario(cluster):
+            counts.append(len(program.calls))
+            await program.call("work", cluster.db)
+
+        counts.append(len(program.calls))
+        for _ in range(2):
+            program.run(1, scenario, rng, setup=setup, services=[], **STORE)
+        counts.append(len(program.calls))
+
+    with subject_for("async def work(db):\n    await db.set('c', 'k', 1)") as program:
+        assert [failure(program, check), failure(program, check)] == [None, None]
+    assert counts == [0, 0, 0, 1] * 2
+
+
 def test_a_missing_part_fails_only_the_checks_that_need_it():
     with subject_for("async def work(db): ...", "work", "absent") as program:
         assert "'absent' is not defined" in failure(program, calling("absent")).text

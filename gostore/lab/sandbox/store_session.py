@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from inspect import Parameter
 from operator import length_hint
@@ -69,6 +69,7 @@ class _Usage:
     calls: int = 0
     messages: int = 0
     size_bytes: int = 0
+    record: list[StoreCall] = field(default_factory=list)
 
 
 class StoreSession:
@@ -80,8 +81,8 @@ class StoreSession:
     def __init__(self, student: SandboxProcess) -> None:
         self.student = student
         self.source = RemoteSource.of(student.source)
-        self.calls: list[StoreCall] = []
-        """The calls of the latest run."""
+        self.latest_calls: list[StoreCall] = []
+        """The calls of the latest run of the present check."""
         self.calls_max = CALLS_MAX
         self.start_failure = ""
         """The latest exception of a service's constructor or ``on_start``."""
@@ -150,8 +151,13 @@ class StoreSession:
         scheduler = determinism_guard.current_scheduler()
         if scheduler not in self._usages:
             self._usages[scheduler] = _Usage()
-            self.calls = []
+            self.latest_calls = self._usages[scheduler].record
         return self._usages[scheduler]
+
+    @property
+    def calls(self) -> list[StoreCall]:
+        """The calls of the present run, even if it has had none yet. Between runs, those of the latest."""
+        return self.latest_calls if determinism_guard.current_scheduler() is None else self._usage.record
 
     def count_messages(self, count: int) -> None:
         self._usage.messages += count
@@ -198,8 +204,9 @@ class StoreSession:
                 bound = _signature_of(method.__func__).bind(None, *args, **keywords)
                 bound.apply_defaults()
                 _, *arguments = bound.arguments.items()
-                self.calls.append(StoreCall(loop.scheduler.now, loop.name, f"{kind}.{name}", dict(arguments)))
-                self._limit_work(self.calls[-1], loop.scheduler.count, lines)
+                call = StoreCall(loop.scheduler.now, loop.name, f"{kind}.{name}", dict(arguments))
+                self._usage.record.append(call)
+                self._limit_work(call, loop.scheduler.count, lines)
 
     # services
 
