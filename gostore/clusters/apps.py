@@ -89,7 +89,6 @@ class Apps:
             "parameters": self._parameters[role].hex(),
             "members": {},
             "apps": {},
-            "greets_nodes": len(parts) < len(policies) or bool(common.get("services")),
         }
         for other, address in addresses.items():
             app["apps" if self.role_of(other) else "members"][other] = address.to_wire()

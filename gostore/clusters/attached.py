@@ -94,6 +94,7 @@ class AttachedCluster(Testbed):
         """Learn the members from the cluster, whose nodes are running already."""
         assert self._connection is not None
         self._take_members(await self._connection.refresh())
+        self._connection.follow_members()
 
     async def _shut_down(self) -> None:
         """Disconnect from the cluster, whose nodes keep running.

@@ -386,7 +386,10 @@ async def fail_apps(cluster, rng):
             while cluster.time_s < failed_s + 2 * TTL_S:
                 await cluster.db.find_lease(lease.id)
                 await cluster.sleep(0.02)
-        assert cluster.time_s >= lease._safe_until_s > failed_s + TTL_S / 2, f"{kind} has ended the lease early"
+        if kind in ("stop", "remove"):
+            assert cluster.time_s < failed_s + TTL_S / 2, f"{kind} has left the lease to expire"
+        else:
+            assert cluster.time_s >= lease._safe_until_s > failed_s + TTL_S / 2, f"{kind} has ended the lease early"
 
     async def disturb(app):
         await faults.skew(app, rng.uniform(-60, 60))

@@ -25,9 +25,10 @@ class RegionalConnection(Connection):
         # The nodes see one client, whose request ids must not repeat.
         self.requests = shared.requests
         self.file_requests = shared.file_requests
-        # The cluster reports the starts and ends of nodes only to the shared connection.
+        # Only the shared connection follows the members.
         self.members = shared.members
         self.apps = shared.apps
+        self.processes = shared.processes
         self.records = shared.records
         self.is_usable = shared.is_usable
         self.limits = shared.limits

@@ -17,6 +17,7 @@ from gostore.common.errors import BadRequest, GoStoreError, NotFound
 from gostore.common.policy_slots import PolicySource
 from gostore.common.system.env import Env
 from gostore.store.admin.inventory import Inventory
+from gostore.store.admin.known_clients import KnownClients
 from gostore.store.admin.testbed_operations import ControlService
 from gostore.store.api.results import omit_empty
 from gostore.store.api.results.objects import ReplicaStatus, ReportedReplica
@@ -149,6 +150,7 @@ class AdminService(ControlService):
         self._figures = figures
         self._stop = stop
         self.contents = contents
+        self.clients = KnownClients(endpoint)
         self._hosted = hosted
         self._limits = config.limits.to_wire()
 
@@ -161,8 +163,10 @@ class AdminService(ControlService):
         """Return this node's name, incarnation and membership epoch, and whether it appears to be partitioned.
 
         ``cut_off`` is true if this node is offline, or suspects or cannot reach most members. A client is then better
-        served by another node.
+        served by another node. A ping with data asks for an announcement of each new epoch.
         """
+        if call.data:
+            self.clients.note_follower(call.source)
         me = self._view.members.get(self._env.name)
         is_offline = me is not None and me.state is NodeState.OFFLINE
         unreached = {*self._membership.suspected(), *filter(self._endpoint.presence.is_silent, self._view.online)}
@@ -226,6 +230,11 @@ class AdminService(ControlService):
             **services,
         }
         return omit_empty(status, *_RARE_KEYS)
+
+    @remote
+    async def learn_apps(self, call: Call, addresses: dict[str, Any]) -> None:
+        """Record the addresses of apps, by name, so that this node's services can call them."""
+        self.clients.learn(call.source, addresses)
 
     @remote
     async def forget_faults(self, call: Call, has_lagged: bool, keeps_pace: bool) -> None:

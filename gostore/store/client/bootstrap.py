@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
-from gostore.common.errors import Timeout, Unreachable
-from gostore.store.client.cluster_location import Target, host_for
+from gostore.common.address import Address
+from gostore.common.errors import ConfigError, Timeout, Unreachable
+from gostore.store.client.cluster_location import Target, host_for, read_connection
 from gostore.store.client.connection import Connection, client_env
 from gostore.store.client.status.unreachable import (
     any_listens,
@@ -33,7 +36,19 @@ async def open_connection(target: Target) -> Connection:
     except BaseException:
         await connection.close()
         raise
+    if target.members:
+        connection.read_directory = partial(_read_members, target)
+    connection.follow_members()
     return connection
+
+
+def _read_members(target: Target) -> Mapping[str, Address]:
+    """Return the nodes that a cluster's directory lists now, or none if it no longer holds that cluster."""
+    try:
+        present = read_connection(target.at)
+    except ConfigError:
+        return {}
+    return present.members if present.secret == target.secret else {}
 
 
 async def _find_members(connection: Connection, target: Target) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from gostore.common.errors import (
@@ -13,6 +14,7 @@ from gostore.common.errors import (
 )
 from gostore.store.api.results.files import FsCheckReply, FsCheckReport, ScrubReport
 from gostore.store.client.transfer.upload import stored_path
+from gostore.store.comm.call_constants import PATIENCE_S
 
 if TYPE_CHECKING:
     from gostore.store.client.file_operations import FileOperations
@@ -42,6 +44,8 @@ async def flush(fs: FileOperations, path: str, timeout_s: float) -> None:
 async def scrub(fs: FileOperations) -> ScrubReport:
     """Make each node verify its chunks, page by page. See :meth:`FileOperations.scrub`."""
     summary: ScrubReport = {"checked": 0, "damaged": 0, "unreached": []}
+    with suppress(Timeout, Unreachable, Unavailable):  # Then no node is reached below either.
+        await fs._connection().refresh(PATIENCE_S)  # A node may have joined a moment ago.
     for node in sorted(fs._connection().members):
         start: str | None = None  # Where the next page begins, or None before the first page.
         while start != "":  # The last page has an empty ``next_start``.

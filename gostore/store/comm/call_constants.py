@@ -84,6 +84,9 @@ SLOW_NODE_S: Final = 30.0
 FRESH_S: Final = 5.0
 """The age at which cached members and leaders are asked for again. A stale one costs only a message."""
 
+FOLLOW_S: Final = 2.0
+"""The interval at which a client asks one node whether the membership has changed. That is all an idle client costs."""
+
 DOUBTED_FRESH_S: Final = 0.5
 """The same age for leaders once one has declined an operation, which is about the time of an election."""
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final
@@ -34,6 +34,9 @@ RESTART_PAUSE_S_MAX: Final = 5.0
 
 HEALTHY_S: Final = 60.0
 """A task that has run for this long, which is more than a call waits in an outage, gets the first pause again."""
+
+CANCEL_POLL_S: Final = 0.01
+"""The interval at which a stopping app looks for further tasks to cancel."""
 
 REPORT_CHARACTERS: Final = 2_000
 
@@ -68,6 +71,9 @@ class LifeCycle:
         self._source = source
         self._view_changed = asyncio.Event()
         self._has_explained_start = False
+        self.is_stopping = False
+        self._tasks: dict[asyncio.Task[Any], asyncio.Task[Any] | None] = {}
+        """The tasks that run the user's code, each with the task that may be waiting for it."""
 
     # output and failures
 
@@ -124,9 +130,7 @@ class LifeCycle:
         """Run a coroutine of the user in the background."""
         if not inspect.iscoroutine(coroutine):
             raise TypeError(f"start({coroutine!r:.60}): expected a coroutine, as in node.start(self.work())")
-        task = self._env.tasks.start(
-            self._run(coroutine.__name__, lambda: coroutine), name=f"{self.name} in the background"
-        )
+        task = self._start_task(self._run(coroutine.__name__, lambda: coroutine))
         task.add_done_callback(lambda _: coroutine.close())  # The task may be cancelled before it begins.
 
     def supervise(self, function: object) -> asyncio.Task[Any]:
@@ -135,7 +139,30 @@ class LifeCycle:
             if inspect.iscoroutine(function):
                 function.close()
             raise TypeError("a restart needs a function, so omit its parentheses: node.start(self.work, restart=True)")
-        return self._env.tasks.start(self._run_until_done(function), name=f"{self.name} in the background")
+        return self._start_task(self._run_until_done(function))
+
+    def _start_task(self, coroutine: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
+        task = self._env.tasks.start(coroutine, name=f"{self.name} in the background")
+        self.adopt(task, asyncio.current_task() if self.is_stopping else None)
+        return task
+
+    def adopt(self, task: asyncio.Task[Any] | None, creator: asyncio.Task[Any] | None = None) -> None:
+        """Count a task among the user's, which :meth:`end_tasks` cancels as soon as its ``creator`` has ended."""
+        if task is not None and task not in self._tasks:
+            self._tasks[task] = creator
+            task.add_done_callback(self._tasks.pop)
+
+    async def end_tasks(self) -> None:
+        """Refuse further calls, cancel the user's tasks, and wait for them. The caller limits the time.
+
+        No task is cancelled twice, which would interrupt its cleanup. So a task group gets to cancel its own tasks.
+        """
+        self.is_stopping = True
+        while self._tasks:
+            for task, creator in self._tasks.items():
+                if creator not in self._tasks and not task.cancelling():
+                    task.cancel()
+            await asyncio.sleep(CANCEL_POLL_S)
 
     async def _run_until_done(self, function: Callable[[], Any]) -> Any:
         """Return the first result of ``function``. The attempts end with the node, and the pauses bound their rate."""
@@ -161,6 +188,8 @@ class LifeCycle:
                     self.report(where, error)
             finally:
                 self.output.flush()
+            if self.is_stopping and (task := asyncio.current_task()) and task.cancelling():  # Its cleanup has failed.
+                raise asyncio.CancelledError
             if loop.time() - began_s >= HEALTHY_S:
                 pause_s = RESTART_PAUSE_S
             await asyncio.sleep(pause_s)
@@ -187,7 +216,7 @@ class LifeCycle:
     async def _live(self) -> None:
         await _wait(self.joined, JOIN_WAIT_S)
         known = self._membership.view
-        self._env.tasks.start(self._start(), name=f"start of {self.name}")
+        self.adopt(self._env.tasks.start(self._start(), name=f"start of {self.name}"))
         await self.started.wait()
         while hasattr(self.app, "on_ring_change") and not self.start_failure:
             await self._view_changed.wait()
@@ -224,6 +253,8 @@ class LifeCycle:
                 "in the background with node.start(...)",
                 is_starting=True,
             )
+        if self.is_stopping:
+            raise Unavailable(f"{where} is stopping")
         if self.start_failure:
             raise Unavailable(f"{where} has failed in on_start; restart the node: {self.start_failure}")
 

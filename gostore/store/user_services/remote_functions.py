@@ -74,6 +74,7 @@ class RemoteFunctions:
         life = self._life
         life.calls += 1
         await life.wait_ready(_wait_s(call))
+        life.adopt(asyncio.current_task())
         try:
             return await self._run(call, name, *self._arguments(name, given))
         except GoStoreError as error:

@@ -35,6 +35,7 @@ def watch_failures(loop: Any, lives: Collection[LifeCycle]) -> None:
         for life in lives:
             if life.output is current_output.get() and frame and not _is_gostore(frame):
                 task.add_done_callback(partial(_on_done, life, frame.f_code.co_name, asyncio.current_task(loop)))
+                life.adopt(task, asyncio.current_task(loop))
         return task
 
     def handle(_: object, context: dict[str, Any]) -> None:

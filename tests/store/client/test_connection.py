@@ -17,6 +17,7 @@ from gostore.sim import SimCluster
 def cluster() -> Iterator[SimCluster]:
     with gs.simulate(3, seed=1, db={"shards": 2}) as found:
         found.wait_settled_sync()
+        found._connection.processes.clear()  # as for a client that has not started the nodes
         yield found
 
 

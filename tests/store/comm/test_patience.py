@@ -219,7 +219,7 @@ def test_a_node_that_is_starting_is_asked_again_for_the_members(run_net: Run) ->
         @remote
         async def status(self, call: Call) -> dict[str, Any]:
             members = {"n1": {"state": "online", "address": node.endpoint.address.to_wire()}}
-            return {"name": "n1", "members": members, "limits": WIDEST.to_wire()}
+            return {"name": "n1", "epoch": 1, "members": members, "limits": WIDEST.to_wire()}
 
     async def scenario(net: Net) -> None:
         nonlocal node

@@ -269,8 +269,8 @@ def test_a_watch_follows_its_shard_to_a_new_node() -> None:
             for name in ("n4", "n5", "n6"):
                 await cluster.add_node(name)
             await cluster.wait_settled()
-            for name in ("n4", "n5", "n6"):  # no testbed tells a client that connected to a cluster
-                del cluster._connection.members[name]
+            for name in ("n4", "n5", "n6"):  # as if the client had missed their joins
+                del cluster._connection.members[name], cluster._connection.processes[name]
             for number in range(50):
                 await cluster.db.set("t", f"w{number}", number)
             return await reader

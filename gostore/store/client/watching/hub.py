@@ -226,12 +226,12 @@ class WatchHub:
                     return
 
     def _next_candidate(self, tried: list[str], error: GoStoreError) -> str | None:
-        """Return the leader that a node has named, or else an untried node that works, if there is one."""
+        """Return the leader that a node has named, even if it has only just joined, or an untried node that works."""
         connection = self._connection
         untried = [node for node in connection._order() if node not in tried]
         owner = error.details.get("owner")
-        if isinstance(error, NotOwner) and owner in untried:
-            return str(owner)
+        if isinstance(error, NotOwner) and isinstance(owner, str) and owner not in tried:
+            return owner
         return next((node for node in untried if not (tried and connection.is_avoided(node))), None)
 
     async def _probe(self, stream: ShardStream, node: str) -> None:
