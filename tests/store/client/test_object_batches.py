@@ -487,3 +487,11 @@ def test_the_fault_search_stops_set_many_between_two_shards(assumes_atomicity):
     found = search(workload, check, db={"shards": 2})
     assert found.outcome == ("violated" if assumes_atomicity else "holds")
     assert "db.get_many('c', [" in str(found) or not assumes_atomicity
+
+
+def test_set_many_finishes_on_a_link_that_needs_longer_than_a_timeout_for_it():
+    values = {f"k{number}": bytes([number]) * 100_000 for number in range(50)}
+    with gs.simulate(3, seed=1, bandwidth=125_000, hashed=False, db={"shards": 2}) as cluster:
+        cluster.db.create_container_sync("c")
+        cluster.db.set_many_sync("c", values)
+        assert cluster.db.get_many_sync("c", ["k0", "k49"]) == {key: values[key] for key in ("k0", "k49")}
