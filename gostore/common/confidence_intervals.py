@@ -15,6 +15,10 @@ TRIALS_MAX: Final = 1_000
 
 RUNS_MAX: Final = 1_000
 
+SKEW_FACTOR: Final = 4
+"""Multiplies a sample's skewness, because the samples that miss a heavy tail also understate it. With 4, ten runs of a
+log-normal or a Pareto distribution with a finite variance cover its mean in 90 % of experiments."""
+
 
 def t_quantile(p: float, freedom: int) -> float:
     """Return the quantile of Student's t distribution for a probability ``p`` above 0.5.
@@ -37,11 +41,29 @@ def t_quantile(p: float, freedom: int) -> float:
     )
 
 
-def interval(values: Sequence[float]) -> tuple[float, float]:
-    """Return the mean and the half-width of its 95 % confidence interval. The half-width is NaN for a single value."""
-    if len(values) < 2:
-        return fmean(values), math.nan
-    return fmean(values), t_quantile((1 + LEVEL) / 2, len(values) - 1) * stdev(values) / math.sqrt(len(values))
+def mean_interval(
+    values: Sequence[float], trials: int = 0, level: float = LEVEL, others: float = math.inf
+) -> tuple[float, float, float]:
+    """Return ``(mean, low, high)`` for the mean of the values' distribution. One value gives infinite ends.
+
+    This is Student's t interval or, with ``trials``, :func:`proportion_interval`. Its end on the side of the longer
+    tail is moved out by the first term of the Cornish-Fisher expansion (Johnson 1978). No interval allows for an
+    outcome so rare that no value hints at it. With a finite ``others``, the result is a prediction interval for the
+    mean of that many further values.
+    """
+    mean = fmean(values)
+    count = len(values)
+    if count < 2:
+        return mean, -math.inf, math.inf
+    t = t_quantile((1 + level) / 2, count - 1)
+    spread = stdev(values)
+    half = t * spread * math.sqrt(1 / count + 1 / others)
+    _, low, high = proportion_interval(values, trials, level, others) if trials else (mean, mean - half, mean + half)
+    if count > 2 and spread and not (trials and {*values} <= {0, 1}):
+        skewness = count / ((count - 1) * (count - 2)) * sum(((value - mean) / spread) ** 3 for value in values)
+        shift = SKEW_FACTOR * skewness * (2 * t**2 + 1) / (6 * count) * spread
+        low, high = min(low, mean - half + shift), max(high, mean + half + shift)
+    return (mean, max(0.0, low), min(1.0, high)) if trials else (mean, low, high)
 
 
 def infer_trials(shares: Iterable[float]) -> int:
@@ -62,22 +84,29 @@ def proportion_interval(
     """Return ``(mean, low, high)`` for proportions between 0 and 1, using the Wilson score interval.
 
     The interval stays within 0 and 1, and has a nonzero width at both ends. ``trials`` is the minimum number of trials
-    behind each value. The spread of the values determines the effective sample size (Korn and Graubard 1998). With a
-    finite ``others``, the result is a prediction interval for the proportion in that many further values.
+    behind each value. It counts only if all values are equal and strictly between 0 and 1, because the trials of a run
+    that has served all or nothing may have had one cause. Otherwise, the spread of the values determines the effective
+    sample size (Korn and Graubard 1998). ``others`` is as in :func:`mean_interval`.
     """
     mean = fmean(values)
     count = float(len(values))
     z = NormalDist().inv_cdf((1 + level) / 2)
     spread = stdev(values) if count > 1 else 0.0
-    if not spread or {*values} <= {0, 1}:
+    is_binary = {*values} <= {0, 1}
+    if not is_binary and not spread:
         count *= trials
-    else:
+    elif not is_binary:
         z = t_quantile((1 + level) / 2, len(values) - 1)
         count = max(count, mean * (1 - mean) * count / spread**2)
     count = 1 / (1 / count + 1 / others)
     middle = (mean + z**2 / (2 * count)) / (1 + z**2 / count)
     half = z / (1 + z**2 / count) * math.sqrt(mean * (1 - mean) / count + z**2 / (4 * count**2))
-    return mean, max(0.0, min(mean, middle - half)), min(1.0, max(mean, middle + half))
+    # After one or two successes or failures, Wilson's nearer end is too close. Approximately Poisson's replaces it
+    # (Brown, Cai and DasGupta 2001).
+    rare = {1.0: (1 - level) / count, 2.0: math.sqrt(2 * (1 - level)) / count} if is_binary else {}
+    low = min(mean, middle - half, rare.get(sum(values), 1.0))
+    high = max(mean, middle + half, 1 - rare.get(len(values) - sum(values), 1.0))
+    return mean, max(0.0, low), min(1.0, high)
 
 
 def median_range(values: Sequence[float], others: float, level: float = 0.99) -> tuple[float, float]:

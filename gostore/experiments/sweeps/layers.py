@@ -69,8 +69,8 @@ class Layer:
     integers: tuple[bool, bool]
     """Whether the x and y columns hold integers."""
     theory_per_series: bool = False
-    x_errors: dict[float, float] = field(default_factory=dict)
-    """If x is measured, half the width of the confidence interval of each of its means."""
+    x_errors: dict[float, tuple[float, float]] = field(default_factory=dict)
+    """If x is measured, how far the confidence interval of each of its means reaches below and above it."""
     published: list[tuple[Any, Series | None, float]] = field(default_factory=list)
     """Each published value with its value of x and the series that it belongs to."""
     phrases: list[str] = field(default_factory=list)

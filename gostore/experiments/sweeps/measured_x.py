@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from statistics import fmean
 from typing import TYPE_CHECKING, Final
 
-from gostore.common.confidence_intervals import interval
+from gostore.common.confidence_intervals import mean_interval
 from gostore.common.errors import BadRequest
 from gostore.experiments.sweeps.columns import RESERVED, canonical, is_number
 from gostore.experiments.sweeps.samples import (
@@ -47,24 +47,25 @@ def infer_along(table: pd.DataFrame, x: str, y: str, by: Sequence[str]) -> str |
 
 def average_x(
     table: pd.DataFrame, rows: pd.DataFrame, x: str, along: str, grouping: Sequence[str]
-) -> tuple[pd.DataFrame, dict[float, float]]:
+) -> tuple[pd.DataFrame, dict[float, tuple[float, float]]]:
     """Return the runs ``rows`` in the order of ``along``, with ``x`` replaced by the mean of their point.
 
-    Also return half the width of the confidence interval of each mean, which is NaN for a single run.
+    Also return how far the confidence interval of each mean reaches below and above it; 0 for a single run.
     """
     means: dict[int, float] = {}
-    halves: dict[float, float] = {}
+    errors: dict[float, tuple[float, float]] = {}
     measured = dict(group_rows(table, [along, *grouping]))
     for key, point in group_rows(rows, [along, *grouping]):
         runs = runs_of(measured[key], x, [along, *grouping])[0]
         values = require_finite(values_of(runs[SAMPLES], fmean), x, "Leave those runs out")
         if not values:
             raise BadRequest(f"no run with {along} = {key[0]!r} has a value of {x}; leave those rows out")
-        mean, half = interval(values)
-        while (mean := canonical(mean)) in halves:
+        mean, low, high = mean_interval(values)
+        error = (mean - low, high - mean) if len(values) > 1 else (0.0, 0.0)
+        while (mean := canonical(mean)) in errors:
             mean += _APART * max(abs(mean), 1.0)
-        halves[mean] = half
+        errors[mean] = error
         means |= dict.fromkeys(point.index, mean)
     rows = rows.assign(**{x: [means[index] for index in rows.index]})
     is_ordered = is_number(rows[along]) or is_categorical(rows[along])
-    return rows.sort_values(along, kind="stable") if is_ordered else rows, halves
+    return rows.sort_values(along, kind="stable") if is_ordered else rows, errors

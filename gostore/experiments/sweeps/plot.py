@@ -107,9 +107,9 @@ def plot(
         published: A mapping from values of ``x`` (or, with ``by``, also ``(x, by)`` pairs) to published values, which
             are drawn as crosses.
         kind: ``"mean"`` draws the mean over all runs with its 95 % confidence interval, which is the Wilson interval
-            for proportions (unitless values from 0 to 1), and Student's t interval otherwise. ``"bar"`` draws the same
-            as bars. ``"distribution"`` draws each sample as a dot, and the median. ``"box"`` draws the quartiles, and
-            ``"cdf"`` the cumulative distribution of column ``x``.
+            for proportions (unitless values from 0 to 1), and Student's t interval otherwise. Both reach further on the
+            side to which the runs are skewed. ``"bar"`` draws the same as bars. ``"distribution"`` draws each sample as
+            a dot, and the median. ``"box"`` draws the quartiles, and ``"cdf"`` the cumulative distribution of ``x``.
         percentile: A percentile such as 99 to draw instead of the mean, or a list of them.
         width: ``"page"``, or ``"column"`` for a plot that is 3.33 inches wide with small fonts, for a two-column paper.
         ax: Existing axes to draw into. A further plot on the same axes shares the x axis, sizes, legend and caption of

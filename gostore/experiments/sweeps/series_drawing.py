@@ -9,7 +9,7 @@ from itertools import accumulate
 from statistics import fmean
 from typing import TYPE_CHECKING, Final
 
-from gostore.common.confidence_intervals import interval, percentile_of, percentile_range, proportion_interval
+from gostore.common.confidence_intervals import mean_interval, percentile_of, percentile_range
 from gostore.common.errors import BadRequest
 from gostore.experiments.sweeps.samples import drop_missing, require_finite, values_of
 from gostore.experiments.sweeps.styles import SeriesStyle
@@ -38,7 +38,7 @@ class Curve:
     """The number of points with too few runs for a confidence interval. It is counted while drawing."""
     slots: dict[float, tuple[float, float]] = field(default_factory=dict)
     """The x centre and the width of this series at the positions that a layout has divided among several."""
-    x_errors: dict[float, float] = field(default_factory=dict)
+    x_errors: dict[float, tuple[float, float]] = field(default_factory=dict)
     """If x is measured, the horizontal error bar at each position, in the order in which the line passes them."""
 
     @property
@@ -68,7 +68,7 @@ def draw_means(ax: Axes, group: Curve, column: str) -> None:
         xs, middles, below, above = zip(*points, strict=True)
         style = {**group.pen.line, **group.pen.dots}
         if group.x_errors:
-            style["xerr"] = [group.x_errors[position] for position in group.places]
+            style["xerr"] = [*zip(*(group.x_errors[position] for position in group.places), strict=True)]
         ax.errorbar(xs, middles, yerr=[below, above], label=group.label, capsize=group.pen.look.cap, **style)
 
 
@@ -91,16 +91,11 @@ def _estimate(group: Curve, position: float, column: str) -> tuple[float, float,
         middle, low, high = _percentile(group, position, column, group.percentile)
     else:
         values = require_finite(group.values(position), column, "Draw a percentile, kind='distribution' or kind='cdf'")
-        is_wilson = group.trials and len(values) > 1  # One run gives no interval.
-        middle, low, high = proportion_interval(values, group.trials) if is_wilson else _around(*interval(values))
+        middle, low, high = mean_interval(values, group.trials)
     if not (math.isfinite(low) and math.isfinite(high)):
         group.open_ends += 1
         return middle, 0.0, 0.0
     return middle, middle - low, high - middle
-
-
-def _around(middle: float, half: float) -> tuple[float, float, float]:
-    return middle, middle - half, middle + half
 
 
 def _percentile(group: Curve, position: float, column: str, percent: float) -> tuple[float, float, float]:
@@ -111,7 +106,7 @@ def _percentile(group: Curve, position: float, column: str, percent: float) -> t
     """
     if any(len(drop_missing(run)) > 1 for run in group.runs[position]):
         values = group.values(position, lambda samples: percentile_of(samples, percent))
-        return _around(*interval(require_finite(values, column, "Draw a lower percentile or kind='cdf'")))
+        return mean_interval(require_finite(values, column, "Draw a lower percentile or kind='cdf'"))
     values = group.values(position)
     middle = percentile_of(values, percent)
     require_finite([middle], column, "Draw a lower percentile or kind='cdf'")

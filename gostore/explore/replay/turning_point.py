@@ -205,6 +205,6 @@ def turning_point_of(repeated: RecordingReplay, max_states: int, limit_s: float)
     return TurningPoint(
         step, recorded.node, str(recorded), text_of(unpack(recorded.what[2])) if recorded.kind == MESSAGE else "",
         0, "", last - step, violation, moments.complete,
-        1.0 if moments.complete else proportion_interval([1.0], DRAWN)[1], picture,
+        1.0 if moments.complete else proportion_interval([1.0] * DRAWN)[1], picture,
         unavoidable_after=lost if lost < step == last else None, is_request=recorded.kind == REQUEST,
     )  # fmt: skip

@@ -13,7 +13,7 @@ import pandas as pd
 import pytest
 
 import gostore as gs
-from gostore.common.confidence_intervals import infer_trials, interval, t_quantile
+from gostore.common.confidence_intervals import infer_trials, mean_interval, t_quantile
 from gostore.common.errors import BadRequest
 
 mpl.use("agg")
@@ -43,9 +43,8 @@ def test_quantiles_of_t(freedom, value):
 
 
 def test_an_interval():
-    mean, width = interval([1.0, 2.0, 3.0])
-    assert (mean, round(width, 2)) == (2.0, 2.48)
-    assert math.isnan(interval([1.0])[1])
+    assert mean_interval([1.0, 2.0, 3.0]) == pytest.approx((2, 2 - 2.484, 2 + 2.484), abs=1e-3)
+    assert mean_interval([1.0]) == (1, -math.inf, math.inf)
 
 
 def test_a_line_for_each_group_with_theory():
@@ -113,19 +112,23 @@ def test_the_interval_of_a_share_stays_within_0_and_1():
     assert 0.5 < low < 0.97 < high <= 1
 
 
-def test_shares_of_many_trials_are_surer():
-    tens = pd.concat([shares(*[0] * 10), shares(0.1, 0.3, 0.2).assign(nodes=5)])
-    low, high = ends(gs.plot(tens, x="nodes", y="answered"))
-    assert (low, high) == (0, pytest.approx(0.0370, abs=1e-4)), "ten shares of ten are a hundred trials"
+@pytest.mark.parametrize("served", [[0] * 10, [0, 0, 1, 1, 1, 0, 1, 1]])
+def test_runs_that_serve_all_or_nothing_count_once_whatever_other_settings_show(served):
+    alone, beside = (pd.concat([shares(*served), shares(*other).assign(nodes=5)]) for other in ([0, 1], [0.13, 0.3]))
+    assert ends(gs.plot(beside, x="nodes", y="answered")) == ends(gs.plot(alone, x="nodes", y="answered"))
+    assert gs.compare(beside, "nodes", "answered", {3: 0.3}, statistic="mean").high[0] > 0.35
+
+
+def test_equal_shares_of_many_trials_are_surer():
+    tens = pd.concat([shares(*[0.5] * 10), shares(0.1, 0.3, 0.2).assign(nodes=5)])
+    assert ends(gs.plot(tens, x="nodes", y="answered")) == pytest.approx((0.404, 0.596), abs=1e-3), "a hundred trials"
     assert [infer_trials(values) for values in ([0, 1], [0.94, 0.5], [0.123456789], [1 / 3, 0.25])] == [1, 50, 1, 12]
 
 
 def test_a_share_far_from_both_ends_has_the_usual_interval():
     values = [0.4, 0.5, 0.6, 0.5, 0.45, 0.55] * 5
-    mean, half = interval(values)
-    assert ends(gs.plot(shares(*values), x="nodes", y="answered")) == pytest.approx(
-        (mean - half, mean + half), rel=0.01
-    )
+    _, low, high = mean_interval(values)
+    assert ends(gs.plot(shares(*values), x="nodes", y="answered")) == pytest.approx((low, high), rel=0.01)
 
 
 def test_seconds_below_one_are_no_share():
