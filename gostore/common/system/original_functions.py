@@ -56,6 +56,11 @@ def find_original(owner: Any, name: str) -> Any:
     return min(filter(is_original, gc.get_objects()), key=lambda one: _package_of(one) != package, default=named)
 
 
+def sleep(seconds: float) -> None:
+    """Wait in real time, also while a simulation or a test has replaced ``time.sleep``."""
+    find_original(time, "sleep")(seconds)
+
+
 def _package_of(thing: Any) -> str:
     """Return the package that defines an object. A mock may imitate ``__class__``, and a wrapper ``__module__``."""
     kind = type(thing)

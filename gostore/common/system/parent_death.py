@@ -6,9 +6,9 @@ import functools
 import os
 import sys
 import threading
-from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 
 from gostore.common.system import libc
+from gostore.common.system.original_functions import sleep
 from gostore.common.system.platforms import LINUX, WINDOWS
 
 PR_SET_PDEATHSIG = 1

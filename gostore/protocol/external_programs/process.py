@@ -8,9 +8,9 @@ all input, and a program that uses no clocks, timers or threads behaves the same
 from __future__ import annotations
 
 import os
-import time
 from typing import Final, NamedTuple
 
+from gostore.common.system.original_functions import sleep
 from gostore.common.system.process.pipes import PipeReader, PipeWriter
 from gostore.common.system.process.usage import descendants, processor_s
 from gostore.protocol.external_programs.idle_detection import (
@@ -54,9 +54,6 @@ PAUSES_S: Final = (0.000_05, 0.005)
 
 PROCESSES_EVERY: Final = 64
 """A program is scanned for new child processes once per this many input lines."""
-
-_sleep = getattr(time.sleep, "__wrapped__", time.sleep)
-"""The real ``time.sleep``, which works even while a simulation has patched the ``time`` module."""
 
 
 class ProgramOutput(NamedTuple):
@@ -125,7 +122,7 @@ class ProgramProcess:
         """Sleep until the real clock reaches the simulated time ``now_s``, then return the program's output."""
         ahead_s = self._zero_s + now_s - CLOCK()
         if ahead_s > 0:
-            _sleep(ahead_s)
+            sleep(ahead_s)
         elif ahead_s < -LAG_S_MAX:
             self._zero_s = CLOCK() - now_s
         if self.watched or self._read() or self._ended:
@@ -163,7 +160,7 @@ class ProgramProcess:
                     return self._take_output(wrong=problem)
                 if not idle and not unread and not read and self._is_busy_polling(took, worked):
                     return self._take_output(CLOCK() + RESTLESS_S)
-            _sleep(min(PAUSES_S[0] * 2 ** (polls // 2), PAUSES_S[1]))
+            sleep(min(PAUSES_S[0] * 2 ** (polls // 2), PAUSES_S[1]))
 
     def last(self) -> list[str]:
         """Return the last lines of stdout and then of stderr, for a failure report."""

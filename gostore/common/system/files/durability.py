@@ -16,10 +16,10 @@ import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 from typing import IO, Final
 
 from gostore.common.system.files.binary_io import open_directory
+from gostore.common.system.original_functions import sleep
 
 _UNSUPPORTED: Final = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.ENOSYS)
 """The error numbers that mean a file system does not support syncing. A failed sync gives others (EIO, ENOSPC)."""

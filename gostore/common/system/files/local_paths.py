@@ -11,10 +11,10 @@ import os
 import re
 import stat
 from contextlib import suppress
-from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 from typing import AnyStr, Final
 
 from gostore.common.system.files.durability import SHARING_DELAYS_S
+from gostore.common.system.original_functions import sleep
 from gostore.common.system.platforms import WINDOWS
 
 PATH_LENGTH_MAX: Final = 247

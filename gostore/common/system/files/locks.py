@@ -12,10 +12,10 @@ import errno
 import os
 import sys
 from collections.abc import Sequence
-from time import sleep  # Bound at import, because the simulator replaces the function in its module.
 from typing import Final
 
 from gostore.common.system.files.binary_io import open_file, read_at
+from gostore.common.system.original_functions import sleep
 
 PROBE_RETRIES: Final = 3
 """How often :func:`open_locked` tries again, in case another process holds the lock only for :func:`is_locked`."""
