@@ -5,6 +5,7 @@ import functools
 import io
 import logging
 import pprint
+import re
 import subprocess
 import sys
 
@@ -410,17 +411,21 @@ table = gs.sweep(trial, seeds=1)
 
 
 @pytest.mark.slow
-def test_a_later_cell_that_reads_what_the_rows_collect_gets_a_notice():
+def test_a_later_cell_that_reads_what_the_rows_collect_is_refused_before_it_runs():
     script = (
         "import sys, IPython\n"
         "for cell in sys.argv[1:]:\n"
-        "    IPython.InteractiveShell.instance().run_cell(cell, store_history=True).raise_error()\n"
-        "    print('end of cell', file=sys.stderr)"
+        "    result = IPython.InteractiveShell.instance().run_cell(cell, store_history=True)\n"
+        "    print(type(result.error_in_exec).__name__, 'end of cell', file=sys.stderr)"
     )
-    cells = [SWEEP_CELL, "len(table)", "sum(results)", "results = list(table.value)", "max(results)"]
+    cells = {
+        SWEEP_CELL: "", "len(table)": "", "total = sum(results)": "ConfigError", "total": "NameError",
+        "print(results)": "notice", "results = []": "", "len(results) + 1": "notice",
+        "results = list(table.value)": "", "max(results)": "",
+    }  # fmt: skip
     ran = subprocess.run([sys.executable, "-c", script, *cells], text=True, capture_output=True, check=True)
-    has_notice = ["reads results" in one for one in ran.stderr.split("end of cell")]
-    assert has_notice == [False, False, True, False, False, False]
+    outcomes = ["".join(re.findall(r"\w+Error|notice", one)) for one in ran.stderr.split("end of cell")]
+    assert outcomes == [*cells.values(), ""]
 
 
 JOBS = ["a", "b"]
