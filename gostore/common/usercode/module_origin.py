@@ -153,6 +153,13 @@ def installed_in(folder: Path) -> set[str]:
     return {name for record in glob.glob("*.dist-info/RECORD", root_dir=folder) for name in _recorded(folder / record)}
 
 
+def distributions_of(path: Path) -> list[Path]:
+    """Return the metadata folders of the installed distributions that have recorded a top-level module or package."""
+    return [
+        record.parent for record in sorted(path.parent.glob("*.dist-info/RECORD")) if path.name in _recorded(record)
+    ]
+
+
 @functools.lru_cache(maxsize=10_000)
 def _recorded(record: Path) -> set[str]:
     return set(re.findall(r"^[^/,\n]+", record.read_text(encoding="utf-8", errors="replace"), re.MULTILINE))

@@ -2,28 +2,37 @@
 
 An input has a name such as ``file:data.csv``, and a state, which is a hash of its content. Python's audit events (PEP
 578) report files, folders, processes and connections; tests for existence and ``os.environ`` are wrapped. Only a worker
-process is observed, because neither can be undone. A file that compiled code opens by itself is not seen here;
-:mod:`gostore.experiments.sweeps.named_files` covers those whose names are known.
+process is observed, because neither can be undone. The installed packages that it has loaded are inputs too, with their
+versions as states.
+
+A file that compiled code opens by itself is not seen. A row that has used a compiled package is therefore computed
+again, unless that package is among :data:`_TRANSPARENT`, or the sweep lists its files with ``inputs=``.
 """
 
 from __future__ import annotations
 
 import functools
 import hashlib
+import importlib.util
 import inspect
 import os
 import socket
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from importlib.machinery import EXTENSION_SUFFIXES
 from os import getcwd, stat  # the originals, because a simulated host replaces the attributes of `os`
 from pathlib import Path
 from stat import S_IFMT, S_ISDIR, S_ISREG
-from types import CodeType, FrameType, ModuleType
+from types import CodeType, FrameType
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
 
-from gostore.common.usercode.module_origin import INSTALLED, is_library, is_standard_library
+from gostore.common.usercode.module_origin import (
+    INSTALLED,
+    distributions_of,
+    is_library,
+    is_standard_library,
+    is_third_party,
+)
 
 Inputs = dict[str, str]
 """The state of each input, by name."""
@@ -34,20 +43,24 @@ INPUTS_MAX: Final = 1_000
 UNKNOWN: Final = "unknown"
 """The kind of an input whose state cannot be determined. The rest of its name is the reason."""
 
-LIBRARY: Final = "library:"
-"""The prefix of a compiled library that a row has loaded. A sweep names it when it reuses the row."""
+PACKAGE: Final = "package:"
+"""The prefix of an installed package that a row has loaded. The sweep adds its state, and only if it stores the row."""
 
-READER: Final = "reader"
-"""The kind of a loaded module of :data:`_FILE_READERS`."""
+READER: Final = "reader:"
+"""The prefix of a compiled package that a row has used, and that may have read files unseen."""
+
+BYSTANDER: Final = "bystander:"
+"""The prefix of such a package that only the import of another has loaded, as that of pandas loads pyarrow. It is a
+:data:`READER` if the user's code refers to it."""
 
 OUTPUT: Final = "output:"
 """The prefix of a file that a row has written. It is no input merely because the function names it."""
 
-_FILE_READERS: Final = (
-    *("h5py", "tables", "netCDF4", "polars", "duckdb", "lxml.etree", "cv2"),
-    *("pyarrow.csv", "pyarrow.json", "pyarrow.feather", "pyarrow.parquet", "pyarrow.dataset"),
-)
-"""The modules that exist to read files, and do so unseen. Their rows are reused only with ``inputs=``."""
+_TRANSPARENT: Final = frozenset({
+    "numpy", "pandas", "networkx", "matplotlib", "gostore", "aiohttp", "chardet", "cryptography", "greenlet", "msgpack",
+    "psutil", "uvloop", "xxhash",
+})  # fmt: skip
+"""The packages that leave it to Python to open a user's files: NumPy, pandas, and GoStore with its dependencies."""
 
 MISSING: Final = "missing"
 
@@ -82,11 +95,10 @@ class InputRecorder:
         self._written: set[str] = set()
         self.has_set_variable = False
         self._module_count = 0
-        self._libraries: Inputs = {}
-        self._own_packages = _compiled_packages()
+        self._packages: Inputs = {f"{BYSTANDER}ctypes": ""}
         self._outputs: Inputs = {}
         self._hash_once = functools.lru_cache(INPUTS_MAX)(lambda name, signature: state_of(name))
-        events = {*_READS, *_OPAQUE, "sqlite3.connect", "os.putenv", "os.unsetenv"}
+        events = {*_READS, *_OPAQUE, "import", "sqlite3.connect", "os.putenv", "os.unsetenv"}
 
         def hook(event: str, arguments: tuple[Any, ...]) -> None:
             if event in events:  # Python also reports frequent calls, such as id()
@@ -124,10 +136,11 @@ class InputRecorder:
             return unknown(f"the function reads more than {INPUTS_MAX:,} files")
         if self._module_count != len(sys.modules):
             self._module_count = len(sys.modules)
-            self._libraries = {LIBRARY + name: "" for name in sorted(_compiled_packages() - self._own_packages)}
-            self._libraries |= {f"{READER}:{name}": "" for name in _FILE_READERS if name in sys.modules}
+            names = [name for name in list(sys.modules) if "." not in name and is_third_party(name)]
+            specs = (getattr(sys.modules.get(name), "__spec__", None) for name in sorted(names))  # some are aliases
+            self._packages |= {PACKAGE + spec.name.partition(".")[0]: "" for spec in specs if spec}
         lasting = {name: "" for name in outputs if _signature_of(name.removeprefix(OUTPUT)) is not None}
-        return states | lasting | self._libraries
+        return states | lasting | self._packages
 
     def add_path(self, kind: str, given: Any, flags: int = os.O_RDONLY) -> None:
         """Record an access to a path. It is hashed later, because a simulation may be running now."""
@@ -147,6 +160,10 @@ class InputRecorder:
         if event in ("os.putenv", "os.unsetenv"):
             self.has_set_variable = True
             return
+        if event == "import":
+            if arguments[1] is not None:  # Only a compiled module has its file here.
+                self._on_compiled_import(arguments[0].partition(".")[0])
+            return
         if not _is_for_user(sys._getframe(1).f_back, event):
             return
         if event in _OPAQUE:
@@ -159,6 +176,12 @@ class InputRecorder:
             self.add_path("file", f"{path}-wal")  # a commit reaches the main file only at a checkpoint
         else:
             self.add_path(_READS[event], "." if arguments[0] is None else arguments[0], *arguments[2:3])
+
+    def _on_compiled_import(self, package: str) -> None:
+        if package not in _TRANSPARENT and not is_standard_library(package):
+            importers = (module for module, code in _callers(sys._getframe()) if code.co_name == "<module>")
+            is_bystander = any(module.partition(".")[0] in _TRANSPARENT for module in importers)
+            self._packages[(BYSTANDER if is_bystander else READER) + package] = ""
 
     def _observe_function(self, owner: Any, name: str, kind: str) -> None:
         original = getattr(owner, name)
@@ -188,20 +211,13 @@ def unknown(reason: str) -> Inputs:
     return {f"{UNKNOWN}:{reason}": ""}
 
 
-def _compiled_packages() -> set[str]:
-    packages = {
-        name.partition(".")[0]
-        for name, module in list(sys.modules.items())
-        if type(module) is ModuleType and str(vars(module).get("__file__")).endswith(tuple(EXTENSION_SUFFIXES))
-    }
-    return {name for name in packages - sys.stdlib_module_names if not name.startswith("_")}
-
-
 def state_of(name: str) -> str:
     """Return the present state of an input."""
     kind, _, subject = name.partition(":")
     if kind == "variable":
         return _hash_of(os.environ.get(subject))
+    if name.startswith(PACKAGE):
+        return _version_of(subject)
     try:
         mode = stat(subject).st_mode
         if kind == "folder":
@@ -217,6 +233,21 @@ def state_of(name: str) -> str:
     return f"type {S_IFMT(mode):o}"
 
 
+def _version_of(package: str) -> str:
+    """Return the versions of the distributions that provide a package or, if none does, the hash of its files."""
+    from importlib.metadata import Distribution  # it would slow the start of every worker
+
+    try:
+        spec = importlib.util.find_spec(package)
+    except ImportError, ValueError:
+        spec = None
+    if spec is None:
+        return MISSING
+    path = Path(next(iter(spec.submodule_search_locations or ()), str(spec.origin)))
+    versions = [Distribution.at(folder).version for folder in distributions_of(path)]
+    return ", ".join(versions) or state_of(f"input:{path}")
+
+
 def is_content(state: str) -> bool:
     """Return whether the state of a file is the hash of its content, so that it exists and is a regular file."""
     return state != MISSING and not state.startswith("type ")
@@ -227,16 +258,20 @@ def states_of(names: Iterable[str]) -> Inputs:
     return {name: state_of(name) for name in names}
 
 
-def find_change(recorded: Inputs, present: Inputs) -> str:
+def is_observed(name: str) -> bool:
+    """Return whether an input has a state, unlike the marks of outputs, readers and unknown inputs."""
+    return not name.startswith((UNKNOWN, READER, OUTPUT))
+
+
+def find_change(recorded: Inputs, present: Inputs, *, has_declared_inputs: bool) -> str:
     """Return why a row with the ``recorded`` inputs may be out of date, or an empty string if it is not."""
-    has_declared_inputs = any(name.startswith("input:") for name in recorded)
     for name, state in recorded.items():
         kind, _, subject = name.partition(":")
         if kind == UNKNOWN:
             return subject
-        if kind == READER and not has_declared_inputs:
-            return f"{subject} reads files unseen; name them with inputs="
-        if kind != READER and not name.startswith((LIBRARY, OUTPUT)) and present.get(name) != state:
+        if name.startswith(READER) and not has_declared_inputs:
+            return f"{subject} can read files unseen (list them with inputs=[...], or pass inputs=[] if it reads none)"
+        if is_observed(name) and present.get(name) != state:
             return f"the {kind} {subject} has changed"
     return ""
 

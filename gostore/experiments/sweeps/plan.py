@@ -12,7 +12,7 @@ from gostore.common.errors import BadRequest
 from gostore.common.usercode.capture.module_objects import pack_with_modules
 from gostore.common.usercode.capture.value_identity import PortableIdentity, ValueIdentity
 from gostore.experiments.sweeps.external_inputs import Inputs, unknown
-from gostore.experiments.sweeps.results_file import key_of
+from gostore.experiments.sweeps.results_file import key_of, present_version
 from gostore.experiments.sweeps.settings import Setting, column_of, limit_kept_values
 from gostore.experiments.sweeps.worker import Job
 
@@ -84,6 +84,11 @@ class Plan:
             digests = sorted((name, setting.portable_digest) for name, setting in variant.settings.items())
             self._portable[variant] = ValueIdentity((self._portable_function, digests)).digest
         return self._portable[variant]
+
+    @functools.cached_property
+    def version(self) -> str:
+        """The ``version`` of the rows that are computed now."""
+        return present_version()
 
     @functools.cached_property
     def _portable_function(self) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import warnings
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -23,6 +24,8 @@ if TYPE_CHECKING:
 
 WARNINGS_SHOWN_MAX: Final = 5
 """The number of different warnings that a sweep repeats. Its table has the others too."""
+
+_NUMBER: Final = re.compile(r"\d+([.,]\d+)*")
 
 
 def read_sweep(file: str | Path, *, allow_failures: bool = False) -> pd.DataFrame:
@@ -99,10 +102,18 @@ def table_of(rows: Sequence[Row], settings: Sequence[str], *, allow_failures: bo
 
 
 def repeat_warnings(rows: Sequence[Row]) -> None:
-    """Issue each warning and notice of these rows once, in this process."""
-    counts = Counter((category, text) for row in rows for category, text in row.get("warnings", ()))
-    for number, ((category, text), count) in enumerate(counts.most_common(WARNINGS_SHOWN_MAX), 1):
-        message = f"in {count:,} of {len(rows):,} rows: {text}"
+    """Issue each warning and notice of these rows once, in this process. Texts that differ in numbers count as one."""
+    counts = Counter[tuple[str, str]]()
+    texts: dict[tuple[str, str], dict[str, None]] = {}
+    for row in rows:
+        kinds = [((category, _NUMBER.sub("", text)), text) for category, text in row.get("warnings", ())]
+        counts.update(dict(kinds).keys())
+        for kind, text in kinds:
+            texts.setdefault(kind, {})[text] = None
+    for number, (kind, count) in enumerate(counts.most_common(WARNINGS_SHOWN_MAX), 1):
+        category = kind[0]
+        first, *others = texts[kind]
+        message = f"in {count:,} of {len(rows):,} rows{', with varying numbers' if others else ''}: {first}"
         if number == WARNINGS_SHOWN_MAX < len(counts):
             message += f" (the column {RUN_WARNINGS} has {len(counts) - number:,} other texts)"
         if category == NOTICE:

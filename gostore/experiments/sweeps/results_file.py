@@ -2,8 +2,8 @@
 
 A row has the fields ``settings``, ``seed``, ``source``, ``values``, ``error``, ``token``, ``version`` and ``cpu_s``.
 It may also have ``text``, a hash of the source that all versions of Python share, ``failures`` if nodes of its clusters
-failed, and ``warnings``, a list of categories with texts. ``inputs`` has the states of the files and environment
-variables that it read; the oldest files lack this field. ``libraries`` names the compiled packages that it loaded.
+failed, and ``warnings``, a list of categories with texts. ``inputs`` has the states of the files, environment
+variables and packages that it used; the oldest files lack this field.
 :mod:`gostore.experiments.resumable` defines the file format.
 """
 
@@ -18,7 +18,7 @@ from typing import IO, Any, Final, Self
 
 from gostore.common.errors import BadRequest
 from gostore.common.system.files.path_locks import locked
-from gostore.experiments.code_version import commit
+from gostore.experiments.code_version import commit, files_hash
 from gostore.experiments.resumable import Row, open_result_file, rows_in, write_rows
 
 FIELDS: Final = ("settings", "seed", "source", "values", "error", "token", "version", "cpu_s")
@@ -33,8 +33,8 @@ def key_of(settings: dict[str, Any], seed: int, source: str) -> Key:
 
 
 def present_version() -> str:
-    """Return the ``version`` of a row that is computed now."""
-    return f"gostore {commit()}, python {platform.python_version()}"
+    """Return the ``version`` of a row that is computed now. A commit alone would not tell two edits apart."""
+    return f"gostore {commit()}.{files_hash()}, python {platform.python_version()}"
 
 
 def release_of(version: str) -> str:

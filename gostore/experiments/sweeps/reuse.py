@@ -7,10 +7,10 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
 from gostore.experiments.resumable import Row
-from gostore.experiments.sweeps.external_inputs import Inputs, find_change, without_outputs
+from gostore.experiments.sweeps.external_inputs import PACKAGE, Inputs, find_change, is_observed, without_outputs
 from gostore.experiments.sweeps.named_files import NamedFiles
 from gostore.experiments.sweeps.plan import Plan, PlannedRow
-from gostore.experiments.sweeps.results_file import key_of, present_version, release_of
+from gostore.experiments.sweeps.results_file import key_of, release_of
 
 CHANGED: Final = "the function, a setting, or code or a value that they use has changed"
 REASONS_MAX: Final = 5
@@ -36,7 +36,7 @@ class Reuse:
         self._plan = plan
         self._named = named
         self._accepts_other_releases = other_releases
-        self._release = release_of(present_version())
+        self._release = release_of(plan.version)
         self.rows: dict[int, Row] = {}
         self.reasons: Counter[str] = Counter()
         candidates: dict[tuple[str, int], list[Row]] = defaultdict(list)
@@ -44,7 +44,7 @@ class Reuse:
             candidates[key_of(row["settings"], row["seed"], row["source"])[:2]].append(row)
         wanted = {number: candidates[key[:2]] for number, key in enumerate(plan.keys) if key[:2] in candidates}
         names = {name: None for rows in wanted.values() for row in rows for name in row.get("inputs", ())}
-        self._present = read_states(list(names)) if names else {}
+        self._present = read_states(list(filter(is_observed, names))) if names else {}
         for number, rows in wanted.items():
             objections = [self._objection(plan.rows[number], row) for row in reversed(rows)]
             if "" in objections:
@@ -61,12 +61,6 @@ class Reuse:
         parts += [f"{count:,} computed again because {reason}" for reason, count in shown.items()]
         if others := self.reasons.total() - sum(shown.values()):
             parts.append(f"{others:,} for other reasons")
-        libraries = sorted({name for row in self.rows.values() for name in row.get("libraries", ())})
-        if self.rows:
-            parts.append(
-                f"files that {', '.join(libraries) or 'compiled code'} may have opened were checked only if a "
-                "constant, a setting or inputs= names them"
-            )
         return "; ".join(parts)
 
     def other_release(self, row: Row) -> str:
@@ -83,7 +77,9 @@ class Reuse:
             other and row.get("text") == self._plan.portable_source(planned.variant)
         ):
             return CHANGED
-        if change := find_change(row["inputs"], self._present):
+        # Another release comes with other versions of its dependencies.
+        inputs = {name: state for name, state in row["inputs"].items() if not (other and name.startswith(PACKAGE))}
+        if change := find_change(inputs, self._present, has_declared_inputs=self._named.has_declared_inputs):
             return change
         for name in without_outputs(self._named.of(planned), row["inputs"]) | self._named.declared:
             if name not in row["inputs"]:

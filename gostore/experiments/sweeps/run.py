@@ -37,12 +37,12 @@ from gostore.experiments.resumable import Row
 from gostore.experiments.sweeps.caller_reads import watch_callers
 from gostore.experiments.sweeps.columns import NODE_FAILURES, RESERVED, REUSED_FROM, RUN_WARNINGS
 from gostore.experiments.sweeps.dask_backend import run_on_dask, states_on_dask
-from gostore.experiments.sweeps.external_inputs import LIBRARY, states_of, without_outputs
+from gostore.experiments.sweeps.external_inputs import states_of
 from gostore.experiments.sweeps.named_files import NamedFiles
 from gostore.experiments.sweeps.plan import Plan, PlannedRow
 from gostore.experiments.sweeps.progress import Progress
 from gostore.experiments.sweeps.result_table import error_of, import_pandas, repeat_warnings, table_of
-from gostore.experiments.sweeps.results_file import Records, present_version
+from gostore.experiments.sweeps.results_file import Records
 from gostore.experiments.sweeps.reuse import Reuse
 from gostore.experiments.sweeps.settings import (
     count_combinations,
@@ -112,8 +112,8 @@ def sweep(
             list of many measurements from the run, which ``gs.plot`` and ``gs.compare`` treat as its samples.
         **settings: The function's arguments. A list, tuple, range or array is varied, and any other value is constant.
             To pass a list as a constant, write ``[[1, 2]]``. Unless the function has a parameter of that name,
-            ``inputs`` instead lists further files and folders whose change makes stored rows outdated. It is needed
-            only if compiled code opens a path that the function computes.
+            ``inputs`` instead lists the files and folders that compiled packages read, or is ``[]`` if they read none.
+            Without it, a stored row that has used a compiled package other than NumPy and pandas is computed again.
         seeds: The number of seeds, counting from 1, or the seeds themselves. A row's seed is also the default of
             ``gs.simulate`` and the other engines within that row.
         file: A file that stores every finished row, so that a repeated call runs only the missing and outdated ones.
@@ -125,7 +125,8 @@ def sweep(
         allow_failures: If true, a call in which a node has failed keeps its result, and the column ``node_failures``
             describes the failures.
         reuse_other_releases: If true, the rows that another release of GoStore or Python has stored in ``file`` are not
-            outdated for that reason, and the column ``reused_from`` names their release.
+            outdated for that reason, or for the packages that were installed with it. The column ``reused_from`` names
+            their release.
 
     Returns:
         A table with a row for each call, and columns for the settings, the seed and the results.
@@ -236,20 +237,14 @@ def _check_names(plan: Plan, values: Mapping[str, Any]) -> None:
 
 def _row(plan: Plan, named: NamedFiles, number: int, outcome: Outcome) -> Row:
     planned = plan.rows[number]
-    observed = dict(outcome.get("inputs", {}))
-    libraries = [name for name in observed if name.startswith(LIBRARY)]
-    for name in libraries:
-        del observed[name]
-    files = without_outputs(named.of(planned), observed) | named.declared
     return {
         "settings": planned.labels,
         "seed": planned.seed,
         "source": planned.variant.source,
         **outcome,
-        "inputs": files | observed | planned.variant.unknown_inputs,
-        "libraries": [name.removeprefix(LIBRARY) for name in libraries],
+        "inputs": named.inputs_of(planned, outcome.get("inputs", {})),
         "token": _token(plan.name, planned),
-        "version": present_version(),
+        "version": plan.version,
         "text": plan.portable_source(planned.variant),
     }
 

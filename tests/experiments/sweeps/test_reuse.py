@@ -6,7 +6,6 @@ import itertools
 import json
 import linecache
 import os
-import re
 import sqlite3
 import subprocess
 import sys
@@ -20,8 +19,9 @@ import pytest
 import gostore as gs
 from gostore.common.errors import BadRequest, ConfigError
 from gostore.common.usercode.capture.value_identity import PortableIdentity, ValueIdentity
-from gostore.experiments.sweeps import settings
+from gostore.experiments.sweeps import results_file, settings
 from gostore.experiments.sweeps.plan import Plan
+from gostore.experiments.sweeps.result_table import repeat_warnings
 from gostore.experiments.sweeps.worker import to_json_row
 from tests.support.dask_clusters import local_cluster
 
@@ -338,14 +338,67 @@ def test_rows_follow_the_write_ahead_log_of_a_database(tmp_path):
             assert gs.sweep(version, uri=uri, seeds=1, file=tmp_path / "rows.jsonl").value[0] == value
 
 
-@pytest.mark.slow
-def test_a_resumed_sweep_names_the_loaded_compiled_libraries(tmp_path, capsys):
-    def measure(seed):
-        import zmq
+def with_pandas(seed):
+    with gs.simulate(1, seed=seed, db={"shards": 1}):
+        table = pd.DataFrame({"name": ["a", "b", "a"], "x": np.random.default_rng(seed).random(3)})
+    return len(table.merge(table, on="name").groupby("name").mean()) + len(nx.path_graph(3))
 
-        with gs.simulate(1, seed=seed):
-            return pd.Series(zmq.zmq_version_info()).size
 
-    for _ in range(2):
-        gs.sweep(measure, seeds=1, file=tmp_path / "rows.jsonl")
-    assert re.search(r"reused 1 of 1 rows; files that .*pandas, .*zmq may have", "".join(capsys.readouterr()))
+def with_pyarrow_after_pandas(seed):
+    size = pd.Series([seed]).size
+    import pyarrow
+
+    return len(pyarrow.array([size]))
+
+
+def with_zmq(seed):
+    return len(__import__("zmq").zmq_version_info())
+
+
+@pytest.mark.parametrize(
+    ("function", "reader"),
+    [
+        (with_zmq, "zmq"),
+        pytest.param(with_pandas, "", marks=pytest.mark.slow),
+        pytest.param(with_pyarrow_after_pandas, "pyarrow", marks=pytest.mark.slow),
+    ],
+)
+def test_a_row_that_used_a_compiled_package_is_reused_only_with_declared_inputs(tmp_path, function, reader):
+    _, again, declared = (
+        gs.sweep(function, seeds=1, file=tmp_path / "rows.jsonl", **options) for options in ({}, {}, {"inputs": []})
+    )
+    assert [reason.split()[0] for reason in again.attrs["recomputed"]] == reader.split()
+    assert declared.attrs["reused"] == 1
+
+
+@pytest.mark.parametrize("has_metadata", [True, pytest.param(False, marks=pytest.mark.slow)])
+def test_rows_follow_the_upgrade_of_a_package(tmp_path, monkeypatch, has_metadata):
+    (packages := tmp_path / "site-packages").mkdir()
+    monkeypatch.syspath_prepend(packages)
+    found = []
+    for version in (1, 1, 22):
+        (packages / "queueing.py").write_text(f"WAIT = {version}\n")
+        if has_metadata:
+            (about := packages / "queue_models.dist-info").mkdir(exist_ok=True)
+            (about / "METADATA").write_text(f"Name: queue-models\nVersion: {version}\n")
+            (about / "RECORD").write_text("queueing.py,,\n")
+        table = gs.sweep(lambda seed: __import__("queueing").WAIT, seeds=1, file=tmp_path / "rows.jsonl")
+        found.append((table.value[0], list(table.attrs["recomputed"])))
+    assert found == [(1, []), (1, []), (22, ["the package queueing has changed"])]
+
+
+def test_each_edit_of_gostore_makes_another_release(tmp_path, monkeypatch):
+    results_file.present_version()  # The commit stays the same.
+    monkeypatch.setattr(gs, "__file__", str(tmp_path / "__init__.py"))
+    releases = []
+    for periods in (5, 15, 5):
+        (tmp_path / "settings.py").write_text(f"PERIODS = {periods}")
+        releases.append(results_file.release_of(Plan(with_zmq, {}, [1]).version))
+    assert releases[0] == releases[2] != releases[1]
+
+
+def test_warnings_that_differ_in_numbers_are_counted_together():
+    rows = [{"warnings": [["UserWarning", f"waited {seconds} s"] for seconds in (row, 0.25)]} for row in range(6)]
+    with pytest.warns(UserWarning, match="in 6 of 6 rows, with varying numbers: waited 0 s") as caught:
+        repeat_warnings(rows)
+    assert len(caught) == 1
