@@ -12,6 +12,7 @@ from typing import Any, Final
 from gostore.common.errors import PolicyError
 from gostore.common.usercode.literals import is_plain
 from gostore.explore.model.copying.fast_copy import FastCopier
+from gostore.explore.model.copying.function_caches import caches_in
 from gostore.explore.model.copying.hidden_state import (
     Namespace,
     ReachableVariables,
@@ -110,7 +111,7 @@ class NodeInstance:
         self._constants.place_of(answers)
         self._quick = FastCopier(core, cls)
         self.must_reload = False
-        """Whether a variable holds a generator, which only loading the class again can reset."""
+        """Whether a variable holds a generator or a function's cache, which only loading the class again can reset."""
         self.names = answers.names
         self._modules = core.modules
         self._loaded: Mapping[str, types.ModuleType] = {} if self._modules is None else self._modules.loaded
@@ -150,6 +151,12 @@ class NodeInstance:
                 self._fixed.append((namespace.values, name, value, namespace.label))
                 if has_set(value):
                     self.constant_sets.append((namespace, name, value))
+        caches = caches_in(reachable, changing)
+        self._shared_caches = [cache for cache in caches if cache.variable not in changing]
+        for cache in caches:
+            if cache.variable in changing:
+                self._changing[cache.variable] = cache.namespace
+                self.must_reload = True
         growing = [namespace for namespace in reachable.namespaces.values() if namespace.can_grow]
         self._sizes = [(namespace.values, set(namespace.values), namespace.label) for namespace in growing]
         """For each namespace that can grow: its variables, the names that it has now, and its label."""
@@ -199,6 +206,9 @@ class NodeInstance:
         """
         if not self._snapshot.is_current():
             self._find_changed_variable()
+        for cache in self._shared_caches:
+            if cache.has_gained_state():
+                raise HiddenStateFound(cache.variable)
         if len(self._loaded) != self._loaded_count:
             first_new_module = list(self._loaded)[self._loaded_count]
             raise HiddenStateFound((IMPORT, first_new_module))
