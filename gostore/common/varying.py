@@ -7,8 +7,12 @@ notes change no result and no output. They cost time and memory, so they are tak
 
 from __future__ import annotations
 
+import ast
+import linecache
 import re
 import sys
+import threading
+import traceback
 import weakref
 from collections import deque
 from typing import Any, Final, NamedTuple
@@ -86,7 +90,7 @@ class Notes:
         """Note a result, if notes are wanted. That of a simulation is noted as one in which nothing varies."""
         is_real = is_noted(runner)
         if not varying.is_report:  # Views poll the reports in the background.
-            self.version = repr(result) if is_real and varying.ends_in_version else ""
+            self.version = repr(result) if is_real and varying.ends_in_version and _is_shown_by_cell() else ""
             if self.version and (shell := running_shell()) is not None:
                 shell.events.register("pre_run_cell", self._forget_version)  # IPython ignores a repetition.
         if is_real or self.dictionaries:
@@ -109,6 +113,28 @@ class Notes:
             self.dictionaries.append(NotedDictionary({key: fingerprint(part[key]) for key in part}, sorts))
         elif is_real and ([], "value") in paths:
             self.add_value(part)
+
+
+def _is_shown_by_cell() -> bool:
+    """Return whether the running cell ends by showing the present call's result, and not a number that equals it."""
+    if (shell := running_shell()) is None:
+        return True
+    frames = traceback.walk_stack(sys._current_frames()[threading.main_thread().ident or 0])
+    places = [(frame.f_code, line) for frame, line in frames if frame.f_globals is shell.user_global_ns]
+    if not places:
+        return False
+    code, line = places[-1]
+    tree = ast.parse(shell.transform_cell("".join(linecache.getlines(code.co_filename))))
+    statements = [node for node in ast.walk(tree) if isinstance(node, ast.Expr | ast.Assign)]
+    calling = [node for node in statements if node.lineno <= line <= (node.end_lineno or 0)]
+    shown = [node for node in statements if isinstance(node, ast.Expr)]
+    last = max(shown, key=lambda node: node.lineno, default=None)
+    assigned = {name for node in calling for target in getattr(node, "targets", ()) for name in _names_in(target)}
+    return last is not None and (last in calling or not assigned.isdisjoint(_names_in(last)))
+
+
+def _names_in(tree: ast.AST) -> list[str]:
+    return [node.id for node in ast.walk(tree) if isinstance(node, ast.Name)]
 
 
 def _leads_to(key: object, path: list[str], sort: str) -> bool:

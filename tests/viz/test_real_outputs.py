@@ -2,6 +2,7 @@
 
 import json
 import pprint
+import subprocess
 import sys
 from datetime import UTC, datetime
 from types import SimpleNamespace
@@ -125,6 +126,27 @@ def test_a_version_is_excused_only_as_the_whole_result_of_the_cells_last_call():
     assert not passes(("a", 0), ("a", 9))
     NOTES.add_result(REAL, ("a", 9), NOTHING)
     assert not passes(("a", 12), ("a", 9))
+
+
+def test_a_number_of_the_users_is_compared_even_if_it_equals_the_version():
+    script = (
+        "import sys, types, IPython\n"
+        "from gostore.common.varying import NOTES, VERSION\n"
+        "def write(): NOTES.add_result(types.SimpleNamespace(is_real=True), 3, VERSION); return 3\n"
+        "async def awaited(): return write()\n"
+        "shell = IPython.InteractiveShell.instance(user_ns={'write': write, 'awaited': awaited, 'count': 3})\n"
+        "for cell in sys.argv[1:]:\n"
+        "    shell.run_cell(cell).raise_error()\n"
+        "    print(bool(NOTES.version), file=sys.stderr)"
+    )
+    cells = {
+        "write()": True, "%pwd\nprint(await awaited())": True, "version = write()\nversion": True,
+        "write()\ncount": False, "version = await awaited()\nprint(len('abc'))": False,
+    }  # fmt: skip
+    command = [sys.executable, "-X", "gostore_notes", "-c", script, *cells]
+    assert subprocess.run(command, text=True, capture_output=True, check=True).stderr.split() == [
+        *map(str, cells.values())
+    ]
 
 
 def test_the_users_line_after_a_followed_write_is_compared():
