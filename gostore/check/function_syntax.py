@@ -56,7 +56,8 @@ class FunctionSyntax:
             case ast.Name(name) if name not in self.local_names:
                 return self.values.get(name, vars(builtins).get(name, UNKNOWN))
             case ast.Attribute(owner, name) if issubclass(type(module := self.value(owner)), types.ModuleType):
-                return object.__getattribute__(module, "__dict__").get(name, UNKNOWN)
+                if name in object.__getattribute__(module, "__dict__"):
+                    return types.ModuleType.__getattribute__(module, name)  # This resolves a lazy import.
         return UNKNOWN
 
     def is_output(self, call: ast.Call) -> bool:

@@ -206,12 +206,14 @@ def test_simultaneous_joins_give_hyparview_a_random_overlay(latency):
     assert nx.average_clustering(overlay) < 0.08
 
 
-def test_a_violation_across_separate_groups_comes_with_a_warning():
+def test_separate_groups_violate_nothing_together():
     with gs.simulate({name: gs.role(Raft, 1, group=name) for name in "ab"}) as cluster:
         cluster.ask_sync("a1", "write", 1)
         cluster.ask_sync("b1", "read")
-        with pytest.warns(RuntimeWarning, match="groups a, b as one object"):
-            assert not gs.check(cluster, "register")
+        cluster.ask_sync("b1", "write", 2)
+        for model in ("register", "agreement"):
+            assert "the groups a, b would violate" in gs.check(cluster, model).reason
+        assert gs.check(cluster, "register", initial=7).outcome == "violated", "b alone has read another value"
 
 
 def test_a_replay_without_the_byzantine_nodes_says_so():

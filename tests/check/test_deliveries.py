@@ -68,7 +68,10 @@ def test_agrees_with_the_definition(name: str, cases: int) -> None:
         holds = DEFINITIONS[name]({node: list(map(repr, own)) for node, own in lists.items()})
         is_tested = has_common_pair(lists) if name.endswith("order") else any(lists.values())
         expected = "violated" if not holds else "holds" if is_tested else "inconclusive"
-        return gs.check(interleaved(rng, lists), name).outcome, expected
+        answer = gs.check(interleaved(rng, lists), name)
+        lacks_silent_nodes = "the nodes that have delivered nothing" in answer.reason
+        assert lacks_silent_nodes == (name == "agreement" and expected == "holds")
+        return "holds" if lacks_silent_nodes else answer.outcome, expected
 
     compare(cases, outcomes)
 
@@ -106,6 +109,7 @@ def test_a_correct_node_that_delivers_nothing_violates_agreement() -> None:
         cluster.sleep_sync(1)
     for what in (cluster, cluster.deliveries, cluster.history):
         assert gs.check(what, "agreement").violation == 'n1 delivered "a", n3 did not'
+    assert "needs cluster.deliveries" in gs.check(list(cluster.deliveries), "agreement").reason
     assert gs.check(cluster, "consensus")
 
 
