@@ -61,7 +61,8 @@ def mean_interval(
     _, low, high = proportion_interval(values, trials, level, others) if trials else (mean, mean - half, mean + half)
     if count > 2 and spread and not (trials and {*values} <= {0, 1}):
         skewness = count / ((count - 1) * (count - 2)) * sum(((value - mean) / spread) ** 3 for value in values)
-        shift = SKEW_FACTOR * skewness * (2 * t**2 + 1) / (6 * count) * spread
+        # The expansion fails for very few values, so the shift is at most t standard deviations.
+        shift = max(-t, min(t, SKEW_FACTOR * skewness * (2 * t**2 + 1) / (6 * count))) * spread
         low, high = min(low, mean - half + shift), max(high, mean + half + shift)
     return (mean, max(0.0, low), min(1.0, high)) if trials else (mean, low, high)
 

@@ -136,7 +136,7 @@ class InputRecorder:
             return unknown(f"the function reads more than {INPUTS_MAX:,} files")
         if self._module_count != len(sys.modules):
             self._module_count = len(sys.modules)
-            names = [name for name in list(sys.modules) if "." not in name and is_third_party(name)]
+            names = [name for name in list(sys.modules) if "." not in name and name[0] != "_" and is_third_party(name)]
             specs = (getattr(sys.modules.get(name), "__spec__", None) for name in sorted(names))  # some are aliases
             self._packages |= {PACKAGE + spec.name.partition(".")[0]: "" for spec in specs if spec}
         lasting = {name: "" for name in outputs if _signature_of(name.removeprefix(OUTPUT)) is not None}

@@ -192,7 +192,7 @@ def test_a_row_that_starts_a_process_is_not_reused():
 def test_clusters_and_temporary_files_are_not_inputs(body):
     function = cell(f"class Echo:\n    def on_request(self, request): return 1\ndef f(seed):\n    {body}")["f"]
     assert list(resume(function)["value"]) == [1]
-    assert json.loads(Path("rows.jsonl").read_text())["inputs"] == {}
+    assert {name.partition(":")[0] for name in json.loads(Path("rows.jsonl").read_text())["inputs"]} == {"package"}
     assert gs.rerun(function, resume(function).loc[0]) == function(1)
     assert resume(function).attrs["reused"] == 1
 

@@ -13,7 +13,7 @@ import ast
 import marshal
 import sys
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
 from numbers import Number
 from operator import itemgetter
@@ -47,6 +47,7 @@ _ITERATED_ARGUMENTS: Final = dict.fromkeys((
 
 _NO_SETS: Final = (ast.Constant, ast.List, ast.Tuple, ast.Dict, ast.ListComp, ast.DictComp, ast.GeneratorExp)
 _NATIVE: Final = (set.__iter__, frozenset.__iter__)
+_RUNTIME: Final = __name__.rpartition(".")[0]  # It has a node's `iter` and `itertools`.
 _ANY_MEMBER: Final = object()
 
 _pending_pops: Final[dict[int, list[Any]]] = {}
@@ -89,7 +90,7 @@ def ordering_sets(function: Any, call: Callable[..., Any]) -> Callable[..., Any]
     """Return ``call``, which stands for ``function``, with a fixed order for the sets over which that iterates."""
     name = getattr(function, "__name__", None)
     home = str(getattr(function, "__module__", None) or "builtins")  # A built-in method has no module.
-    is_standard = home.partition(".")[0] in sys.stdlib_module_names or home.startswith(__spec__.parent)
+    is_standard = home.partition(".")[0] in sys.stdlib_module_names or home.startswith(_RUNTIME)
     if not is_standard or name not in _ITERATED_ARGUMENTS:
         return call
     if name == "pop":
@@ -150,7 +151,7 @@ def _has_fixed_hash(member: Any, depth: int = DEPTH_MAX) -> bool:
     if member is None or isinstance(member, (int, Number, UUID)):
         return True
     parts = _parts_of(member)
-    if not depth or not all(_has_fixed_hash(part, depth - 1) for part in parts) or not type(member).__hash__:
+    if not (depth and isinstance(member, Hashable) and all(_has_fixed_hash(part, depth - 1) for part in parts)):
         return False
     return isinstance(member, (tuple, frozenset)) or hash(member) in map(hash, (tuple(parts), *parts))
 
@@ -161,7 +162,8 @@ def _rank(member: Any, depth: int = DEPTH_MAX) -> bytes:
         return marshal.dumps(member, 2)  # a version without references; it sorts the members of sets
     except ValueError:
         if not (parts := _parts_of(member)):
-            return b"" if type(member).__repr__ is object.__repr__ else ascii(member).encode()
+            kind: Any = type(member)
+            return b"" if kind.__repr__ is object.__repr__ else ascii(member).encode()
     ranks = [_rank(part, depth - 1) for part in parts] if depth else []
     return b"".join(
         [type(member).__name__.encode(), *(sorted(ranks) if isinstance(member, set | frozenset) else ranks)]
