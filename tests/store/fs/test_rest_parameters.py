@@ -1,14 +1,9 @@
-"""A request that changes data honours or refuses each parameter that GoStore knows."""
-
-import inspect
+"""A request that changes data honours or refuses each of its parameters."""
 
 import pytest
 
-from gostore.store.client.files import FsHandle
 from gostore.store.fs.content.replicas import HoldersAway
-from gostore.store.fs.rest.openapi import DOCUMENT
 from gostore.store.fs.rest.problems import problem
-from gostore.store.fs.rest.write_parameters import KNOWN
 from tests.support.rest import rest
 
 REFUSED = [
@@ -17,7 +12,8 @@ REFUSED = [
     "PUT /f?offset=1", "PUT /f?version=1", "PUT /f?mode=384", "PUT /f?copy=/g&overwrite=1&off=end",
     "PUT /f?move=/g&overwrite=1&part=head", "PUT /f?restore=1&keep=9", "PUT /f?overwrite=never",
     "PUT /f?size=1", "PUT /f?size=3&off=1", "PUT /f?charset=utf-16", "PUT /f?path=/g", "PUT /f?encoding=gzip",
-    "DELETE /f?part=versions&limit=1",
+    "DELETE /f?part=versions&limit=1", "DELETE /f?versionId=1", "DELETE /f?tagging", "PUT /f?partNumber=2",
+    "PUT /f?Off=end", "POST /f?move=/g&overwrite=1&dryRun=1",
 ]  # fmt: skip
 UNMET = ["PUT /f?overwrite=0", "PUT /f?exist_ok=False", "PUT /f?if_none_match=*", "DELETE /f?if_match=old"]
 
@@ -38,7 +34,7 @@ def test_a_request_that_cannot_do_what_it_asks_changes_nothing(kit, line):
 def test_parameters_that_agree_with_the_request_are_accepted(kit):
     async def main(http):
         await http("PUT", "/d?part=directory&recursive=1&exist_ok=1", 201)
-        await http("PUT", "/d/f?overwrite=0&nocache=17", 201, data=b"one")
+        await http("PUT", "/d/f?overwrite=0", 201, data=b"one")
         await http("PUT", "/d/f?overwrite=1&format=json", 200, data=b"two")
         await http("POST", "/e?move=/d&recursive=1&part=data", 200)
         await http("DELETE", "/e/f?version=2", 204)
@@ -46,14 +42,6 @@ def test_parameters_that_agree_with_the_request_are_accepted(kit):
         await http("DELETE", "/g?charset=utf-16&timeout_s=5&via=n1", 204)
 
     rest(kit, main)
-
-
-def test_every_parameter_of_both_interfaces_is_known():
-    methods = [getattr(FsHandle, name) for name in dir(FsHandle) if name.endswith("_sync") and name[0] != "_"]
-    names = {name for method in methods for name in inspect.signature(method).parameters}
-    for method in ("get", "put", "delete"):
-        names |= {parameter["name"] for parameter in DOCUMENT["paths"]["/"][method]["parameters"]}
-    assert names - KNOWN == {"self"}
 
 
 def test_a_chunk_whose_holders_are_down_asks_the_client_to_retry():

@@ -1,7 +1,7 @@
 """Refuses the query parameters that a request would otherwise ignore while it changes data.
 
 An ignored parameter usually leaves the most destructive meaning: ``DELETE ?version=1`` would delete all versions.
-Names that mean nothing to GoStore, such as a cache buster, are still ignored.
+So would ``?versionId=1``, whose name only another server knows.
 """
 
 from __future__ import annotations
@@ -50,18 +50,13 @@ _REMEDIES: Final = {
         ("type", "mode", "meta", "modified_ns", "encoding", "replicas"), "set it as JSON with PUT ?part=head"
     ),
 }
-KNOWN: Final = frozenset({
-    *_IMPLIED, *_REMEDIES, *(name for names in USED.values() for name in names), "start", "limit", "path", "paths",
-    "source", "target", "content", "files", "attributes", "partial", *_WITHOUT_EFFECT,
-})  # fmt: skip
-"""The parameters of the REST API and of ``cluster.fs``, and two with which other file servers select operations."""
 
 
 def check_parameters(request: web.BaseRequest, kind: str) -> None:
     """Raise ``BadRequest`` if a request of this kind (see :data:`USED`) would ignore a parameter that matters."""
     given = request.rel_url.query
     for name, value in given.items():
-        if name not in KNOWN or _is_harmless(request, kind, name, value):
+        if _is_harmless(request, kind, name, value):
             continue
         if value != given.getone(name):
             raise BadRequest(f"{name} is given with different values, so nothing was changed; give it once")
