@@ -391,7 +391,7 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
     def get_mapper(
         self, root: str = "", check: bool = False, create: bool = False, missing_exceptions: Any = None
     ) -> FSMap:
-        """Return the files below ``root`` as a dictionary, as in fsspec, but one that reports a failed deletion."""
+        """Return the files below ``root`` as a dictionary, as in fsspec, but one whose ``clear`` keeps the root."""
         return _Mapper(root, self, check, create, missing_exceptions)
 
     # open files
@@ -411,10 +411,14 @@ class GoStoreFileSystem(CheckedMove, metaclass=_AbsoluteLocationMeta):
         if "r" in mode or ("b" in mode and compression is None):
             return super().open(path, mode, block_size, cache_options, compression, **options)
         text_options = {name: options.pop(name) for name in ("encoding", "errors", "newline") if name in options}
-        file = super().open(path, mode.replace("t", "").replace("b", "") + "b", block_size, **options)
+        file = writer = super().open(path, mode.replace("t", "").replace("b", "") + "b", block_size, **options)
         if compression := get_compression(self._strip_protocol(path), compression):
             file = _CompressedWriter(file, compr[compression](file, mode=mode[0]))
-        return file if "b" in mode else _TextWriter(file, **text_options)
+        if "b" not in mode:
+            file = _TextWriter(file, **text_options)
+        if self._intrans:
+            writer.wrapper = file
+        return file
 
     def _open(
         self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True, **options: Any
@@ -468,13 +472,7 @@ class _DeferredChange(NamedTuple):
 
 
 class _Mapper(FSMap):  # type: ignore[misc]
-    """fsspec's dictionary of files. Its base class takes every error of a deletion for a missing file."""
-
-    def __delitem__(self, key: str) -> None:
-        try:
-            self.delitems([key])
-        except self.missing_exceptions as error:
-            raise KeyError(key) from error
+    """fsspec's dictionary of files."""
 
     def clear(self) -> None:
         """Delete all files below the root. The root itself keeps its permissions, and may be ``/``."""
@@ -575,26 +573,33 @@ class _Writer(_DiscardOnError, tempfile.SpooledTemporaryFile[bytes]):
         self._deferred = deferred
         self.wanted = True
         """Whether to store the content on close. False if the content is incomplete."""
+        self._is_complete = False
+        self.wrapper: io.IOBase | None = None
+        """In a transaction, the text or compressed file that writes into this one, and may hold further content."""
 
     def close(self) -> None:
         """Store the file in the cluster, unless an fsspec transaction defers that.
 
         If the write fails, the old file remains.
         """
+        self._is_complete = True
         if not self._deferred or not self.wanted:
             self.commit()
 
     def commit(self) -> None:
         """Store the file in the cluster and close it, even if it is part of an fsspec transaction."""
-        if self.closed:
-            return
+        wrapper, self.wrapper = self.wrapper, None
         try:
-            if self.wanted:
+            if wrapper is not None:
+                wrapper.close()
+            if self.wanted and not self.closed:
                 self._store()
         finally:
             super().close()
 
     def _store(self) -> None:
+        if not self._is_complete and not self.seek(0, os.SEEK_END):  # Its text may wait in a wrapper of the caller.
+            raise OSError(errno.EBUSY, "it is empty and still open: close it before the transaction ends", self.path)
         self.seek(0)
         with _as_os_errors(self.path):
             self._fs.write_sync(self.path, cast(Any, self), **self._options)

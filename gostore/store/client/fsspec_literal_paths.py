@@ -69,6 +69,9 @@ class LiteralPaths(BatchedCalls):
                 expanded |= dict.fromkeys(
                     await super()._expand_path(group, recursive, maxdepth, assume_literal=literal, withdirs=withdirs)
                 )
+        if recursive:  # fsspec leaves out a missing path that the caller has named, which would hide its error.
+            named = [name for name in self._strip_protocol(patterns) if not has_magic(name) and name not in expanded]
+            expanded |= {name: None for name in named if not await self._exists(name)}
         return sorted(expanded)
 
     async def _glob(self, path: Any, maxdepth: int | None = None, **options: Any) -> Any:
@@ -111,7 +114,7 @@ class LiteralPaths(BatchedCalls):
     ) -> None:
         pairs, infos = await self._plan_copy(*as_sources_and_targets(path1, path2), recursive, maxdepth)
         directories = {source: info.get("mode") for source, info in infos.items() if info.get("type") == "directory"}
-        await self._copy_pairs(pairs, directories, recursive=recursive, **options)
+        await self._copy_pairs(pairs, directories, **options)
 
     async def _plan_copy(
         self, path1: Paths, path2: Paths, recursive: bool, maxdepth: int | None

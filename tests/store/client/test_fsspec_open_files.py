@@ -103,3 +103,23 @@ def test_a_file_that_is_read_has_no_descriptor(fs):
     fs.pipe_file("/read", b"1")
     with fs.open("/read") as file, pytest.raises(io.UnsupportedOperation):
         file.fileno()
+
+
+@pytest.mark.parametrize("mode", ["w", "a", "wb"])
+@pytest.mark.parametrize("compression", [None, "gzip"])
+def test_a_transaction_stores_all_of_a_file_that_is_still_open(fs, mode, compression):
+    with fs.open("/open", "w", compression=compression) as file:
+        file.write("old ")
+    with fs.transaction:
+        file = fs.open("/open", mode, compression=compression)
+        file.write(b"new" if "b" in mode else "new")
+    assert file.closed
+    assert fs.read_text("/open", compression=compression) == ("old new" if mode == "a" else "new")
+
+
+def test_a_transaction_does_not_empty_a_file_whose_text_waits_in_the_callers_wrapper(fs):
+    fs.pipe("/wrapped", b"old")
+    with pytest.raises(OSError, match="still open"), fs.transaction:  # noqa: PT012
+        file = io.TextIOWrapper(fs.open("/wrapped", "wb"), "utf-8")
+        file.write("new")
+    assert fs.cat("/wrapped") == b"old"

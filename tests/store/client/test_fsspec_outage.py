@@ -40,8 +40,11 @@ def test_a_mapper_does_not_deny_a_stored_key_during_an_outage(unavailable: GoSto
         assert "a.csv" in unavailable.get_mapper("/data")
 
 
-def test_a_mapper_reports_a_deletion_that_fails_during_an_outage(unavailable: GoStoreFileSystem) -> None:
+@pytest.mark.parametrize("by_url", [False, True])
+def test_a_mapper_reports_a_deletion_that_fails_during_an_outage(unavailable: GoStoreFileSystem, by_url: bool) -> None:
     mapper = pickle.loads(pickle.dumps(unavailable.get_mapper("/data")))
+    if by_url:
+        mapper = fsspec.get_mapper("gostore://data", **unavailable.storage_options)
     with pytest.raises(GoStoreError):
         del mapper["a.csv"]
     with pytest.raises(GoStoreError):
@@ -67,3 +70,14 @@ def test_an_old_fsspec_is_refused_with_the_version_that_is_needed(monkeypatch: p
     monkeypatch.delitem(sys.modules, "gostore.store.client.fsspec_literal_paths")
     with pytest.raises(NotSupported, match=r"needs fsspec 2027\.1 or later"):
         importlib.import_module("gostore.store.client.fsspec_literal_paths")
+
+
+@pytest.mark.parametrize("call", ["copy", "copy to a list", "get", "cat", "mv"])
+def test_a_recursive_call_reports_a_named_source_that_is_missing(tmp_path, call: str) -> None:
+    with gs.simulate(1, seed=1, db={"shards": 1}) as cluster:
+        fs = cluster.fs.to_fsspec()
+        fs.pipe("/data/a", b"a")
+        targets = {"copy to a list": [["/x", "/y"]], "get": [f"{tmp_path}/"], "cat": []}.get(call, ["/backup/"])
+        with pytest.raises(FileNotFoundError, match="/data/B"):
+            getattr(fs, call.split(maxsplit=1)[0])(["/data/a", "/data/B"], *targets, recursive=True)
+        assert fs.exists("/data/a")
