@@ -50,9 +50,9 @@ def repeated_fencing_token() -> Any:
     """The counter of tokens expires with the lease of the last contender."""
     original = locks._Contender._join
 
-    async def join(self: Any, t: Any, value: Any) -> int:
-        token = await original(self, t, value)
-        t.set(locks.CONTAINER, self._counter, token, lease=self.lease)
+    async def join(self: Any, t: Any, value: Any, lease: Lease) -> int:
+        token = await original(self, t, value, lease)
+        t.set(locks.CONTAINER, self._counter, token, lease=lease)
         return token
 
     return patch.object(locks._Contender, "_join", join)

@@ -8,7 +8,7 @@ stays current by asking again. If the log no longer reaches back that far, the l
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Sequence
 from itertools import count, islice
 from typing import Any, Final, Protocol
 from weakref import WeakKeyDictionary
@@ -16,7 +16,8 @@ from weakref import WeakKeyDictionary
 from gostore.common.errors import BadRequest
 from gostore.store.api.chunk_keys import KEY
 from gostore.store.api.inventory_pages import HEADERS, PAGE_CHUNKS_MAX, InventoryPage, outline_header
-from gostore.store.api.lease_records import ATTACHED, LEASES, LOCKS, Attachment, ShardLeases, is_lease_id, tag_of
+from gostore.store.api.keyvalue import prefix_end
+from gostore.store.api.lease_records import ATTACHED, LEASES, LOCKS, Attachment, ShardLeases, is_lease_id
 from gostore.store.api.replica_reports import REPORTED_KEYS_MAX
 from gostore.store.api.values import unpack
 from gostore.store.ring import View, arcs_of
@@ -32,6 +33,8 @@ CHUNK_SIZE_BYTES: Final = 34
 """What a header, and each chunk that it names, count towards the size of a page."""
 LEASE_KEYS_MAX: Final = 3
 """How many of a lease's keys each shard names. It only counts the others."""
+VERIFIED_KEYS_MAX: Final = 128
+"""How many of a lease's keys in one container and shard are checked for having been overwritten or deleted since."""
 
 
 class Database(Protocol):
@@ -97,7 +100,7 @@ class Inventory:
             case "key", str(key):
                 return self._find(key)
             case "leases", [*tags]:
-                tagged = frozenset(map(str, tags))
+                tagged = sorted({*map(str, tags)})
                 return [_leases_in(shard, tagged) for shard in self._shards]
             case "replicas", [*wanted] if len(wanted) <= REPORTED_KEYS_MAX and all(map(self._is_shard_keys, wanted)):
                 return [self._shards[shard].describe_keys(places) for shard, places in wanted]
@@ -184,27 +187,41 @@ class Inventory:
         return found
 
 
-def _leases_in(shard: Any, tags: Container[str]) -> list[Any] | None:
+def _leases_in(shard: Any, tags: Sequence[str]) -> list[Any] | None:
     """Return the :class:`ShardLeases` of the apps with these tags, or None if this node has no copy of the shard."""
     if shard.replication.role == "idle":
         return None
     store = shard.machine.store
     found = ShardLeases(shard.machine.applied, {}, {}, [])
-    for row in store.rows(LEASES):
-        if tag_of(row.key) in tags and is_lease_id(row.key) and not (record := unpack(row.packed))["ended"]:
-            found.ttls_s[row.key] = record["ttl_s"]
-    for row in store.scan(ATTACHED, "", None):
+    for tag in tags:
+        for row in store.scan(LEASES, tag, prefix_end(tag)):
+            if is_lease_id(row.key) and not (record := unpack(row.packed))["ended"]:
+                found.ttls_s[row.key] = record["ttl_s"]
+        start: str | None = tag
+        while start is not None and (row := next(store.scan(ATTACHED, start, prefix_end(tag)), None)):
+            lease, physical, _ = Attachment.parse(row.key)
+            start = prefix_end(f"{lease}/{physical}/")
+            _add_attachments(found, store, row.key, start)
+    return list(found)
+
+
+def _add_attachments(found: ShardLeases, store: Any, start: str, end: str | None) -> None:
+    """Add a range of attachments that have one lease and one container."""
+    count = store.count(ATTACHED, start, end)
+    named = []
+    for row in islice(store.scan(ATTACHED, start, end), VERIFIED_KEYS_MAX):
         lease, physical, key = Attachment.parse(row.key)
-        if tag_of(lease) not in tags or store.version(ATTACHED, row.key) != store.version(physical, key):
-            continue
         container = physical.partition("@")[0]
-        if container == LOCKS:
+        if row.version != store.version(physical, key):
+            count -= 1
+        elif container == LOCKS:
             first = next(store.scan(physical, key[: key.rfind("/") + 1], None))
             found.places.append((lease, key, first.key == key))
         else:
-            count, named = found.keys.get(lease, (0, []))
-            found.keys[lease] = count + 1, [*named, f"{container}/{key}"][:LEASE_KEYS_MAX]
-    return list(found)
+            named.append(f"{container}/{key}")
+    if count and container != LOCKS:
+        earlier_count, earlier = found.keys.get(lease, (0, []))
+        found.keys[lease] = earlier_count + count, [*earlier, *named][:LEASE_KEYS_MAX]
 
 
 def _size_of(outline: Any) -> int:

@@ -45,7 +45,7 @@ PINGED_MAX: Final = 16
 
 _RARE_KEYS: Final = (
     "shard_outgoing", "unordered_writes", "fixed_replicas", "shard_failures", "shard_stalls", "handovers",
-    "collection_deferred",
+    "collection_deferred", "stuck_leases",
 )  # fmt: skip
 """The keys that a status has only while they apply."""
 
@@ -216,6 +216,7 @@ class AdminService(ControlService):
             "fixed_replicas": bool(self._config.log_class),
             "shard_failures": db["failures"],
             "shard_stalls": db["stalls"],
+            "stuck_leases": db["stuck_leases"],
             "handovers": db["handovers"],
             "collection_deferred": fs["collection_deferred"],
             "census": fs["census"],

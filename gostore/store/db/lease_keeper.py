@@ -4,7 +4,8 @@ The log holds a lease and its time to live (TTL); see :mod:`gostore.store.api.le
 deadline, on its monotonic clock, so a renewal writes nothing and wall clocks do not matter. A lease ends in two steps:
 
 1. A commit marks its record as ended. Every write with the lease validates that record, so no key is attached later.
-2. Its keys are deleted by ordinary commits, which watches report, and then its records. A new leader resumes this.
+2. Its keys are deleted by ordinary commits, which watches report, and then its records. Each request has its own
+   deadline, and keys are deleted while later ones are still being read, so a retry or a new leader loses little work.
 
 A lease never ends earlier than one TTL after the client sent its last acknowledged renewal:
 
@@ -18,13 +19,15 @@ A lease never ends earlier than one TTL after the client sent its last acknowled
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
-from contextlib import suppress
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
-from gostore.common.errors import BadRequest, GoStoreError, NotOwner, Unavailable
+from gostore.common.errors import BadRequest, GoStoreError, NotOwner, Timeout, Unavailable
 from gostore.common.packing import pack
 from gostore.common.system.env import Env
 from gostore.store.api.keyvalue import PointRead, prefix_end
@@ -43,9 +46,15 @@ KEYS_TOGETHER_MAX: Final = 512
 """The most keys that one commit deletes. The keys of a lease with no more than these disappear atomically."""
 
 EXPIRING_MAX: Final = 64
-"""The most leases that one shard expires concurrently, so that a mass expiry leaves room for other requests."""
+"""The most concurrent requests in each queue of a shard's expiries, so that a mass expiry leaves room for others.
+
+Reads of each shard have their own queue, as do retries and revocations. A shard that is down thus fills only its own.
+"""
 
 ATTEMPT_S: Final = 5.0
+ATTEMPT_S_MAX: Final = 60.0
+"""The time for one request of an expiry, and for its wait in a queue. It doubles after each failed attempt."""
+
 RETRY_S: Final = 0.1
 """The pause after a failed attempt to expire a lease. Attempts go on for as long as this node leads the shard."""
 
@@ -57,6 +66,14 @@ STALE_ALLOWED: Final = 256
 class _Timer:
     deadline_s: float
     task: asyncio.Task[None]
+    queue: Literal["first", "retry", "revocation"] = "first"
+    attempt_s: float = ATTEMPT_S
+    progress_s: float = 0.0
+    """When the expiry last deleted keys."""
+
+
+Turn = Callable[[int | None], AbstractAsyncContextManager[float]]
+"""Admits a read of the shard with this number, or a commit for None, and provides the deadline of that request."""
 
 
 class FoundAttachment(NamedTuple):
@@ -73,19 +90,20 @@ def is_attached(store: Store, name: str) -> bool:
 
 
 async def read_attachments(
-    shards: Shards, lease: str, numbers: Iterable[int], deadline_s: float
-) -> list[FoundAttachment]:
-    """Return a lease's attachments in these shards."""
-    found: list[FoundAttachment] = []
-    for number in numbers:
-        start = f"{lease}/"
-        while True:
-            page = await shards.call(number, "attachments", [lease, start], deadline_s)
-            found += (FoundAttachment(number, *row) for row in page)
-            if len(page) < KEYS_TOGETHER_MAX:
-                break
-            start = found[-1].name + "\0"
-    return found
+    shards: Shards, lease: str, numbers: Iterable[int], turn: Turn
+) -> AsyncIterator[list[FoundAttachment]]:
+    """Yield a lease's attachments in these shards, with one page of every shard at a time."""
+    starts = dict.fromkeys(numbers, f"{lease}/")
+
+    async def read(number: int) -> list[FoundAttachment]:
+        async with turn(number) as deadline_s:
+            rows = await shards.call(number, "attachments", [lease, starts[number]], deadline_s)
+        return [FoundAttachment(number, *row) for row in rows]
+
+    while starts:
+        pages = await shards.each(starts, read)
+        starts = {page[-1].shard: page[-1].name + "\0" for page in pages if len(page) == KEYS_TOGETHER_MAX}
+        yield [attachment for page in pages for attachment in page]
 
 
 def _deletion(container: str, key: str) -> list[Any]:
@@ -93,10 +111,10 @@ def _deletion(container: str, key: str) -> list[Any]:
 
 
 def _deletion_rank(attachment: FoundAttachment) -> int:
-    """Attached keys come first, so that they share a commit. A lock's key ends them, as its deletion passes it on."""
+    """Attached keys come late, so that they share a commit. A lock's key ends them, as its deletion passes it on."""
     if not attachment.version:
-        return 2
-    return 1 if Attachment.parse(attachment.name).container.startswith(f"{LOCKS}@") else 0
+        return 0
+    return 2 if Attachment.parse(attachment.name).container.startswith(f"{LOCKS}@") else 1
 
 
 def _require_committed(outcome: Outcome) -> None:
@@ -113,8 +131,10 @@ class LeaseKeeper:
         self._shards = shards
         self._term = 0
         self._timers: dict[str, _Timer] = {}
-        self._expiring = asyncio.Semaphore(EXPIRING_MAX)
-        self._revoking: dict[str, None] = {}
+        self._queues: dict[tuple[str, int | None], asyncio.Semaphore] = defaultdict(
+            partial(asyncio.Semaphore, EXPIRING_MAX)
+        )
+        self._stuck: dict[str, str] = {}  # the latest error of each expiry that has stopped making progress
         self._sweep_at = STALE_ALLOWED
         self._sweeping = False
 
@@ -125,6 +145,10 @@ class LeaseKeeper:
     def exist(self) -> bool:
         """Return whether this replica stores a lease."""
         return self._store.count(LEASES, "", None) > 0
+
+    def stuck(self) -> list[Any]:
+        """Return the number of overdue leases that cannot be ended now and one's error, or an empty list."""
+        return [len(self._stuck), next(reversed(self._stuck.values()))] if self._stuck and self._leads() else []
 
     # Timers
 
@@ -187,23 +211,37 @@ class LeaseKeeper:
         current_call.set(None)  # This task outlives the request that started it.
         timer = self._timers.get(lease)
         if timer is None:
-            return
+            return None
         while (left_s := timer.deadline_s - _now_s()) > 0:  # noqa: ASYNC110  # renewals move the deadline
             await asyncio.sleep(max(left_s, 0.001))
-        while self._leads():
-            async with self._expiring:
-                if self._timers.get(lease) is not timer:
-                    return
-                if lease not in self._revoking:
-                    await self._try_to_expire(lease)
-            await asyncio.sleep(RETRY_S)
-
-    async def _try_to_expire(self, lease: str) -> None:
         try:
-            await self._mark_ended(lease, _now_s() + ATTEMPT_S)
-            await self._delete_keys(lease, _now_s() + ATTEMPT_S)
-        except GoStoreError as error:
-            self._env.log.debug("the lease %s cannot be expired yet: %s", lease, error.message)
+            while self._leads() and self._timers.get(lease) is timer:
+                try:
+                    return await self._expire(lease, timer)
+                except GoStoreError as error:
+                    if _now_s() >= max(timer.deadline_s, timer.progress_s) + ATTEMPT_S:
+                        self._stuck[lease] = error.message
+                timer.queue = "retry"
+                timer.attempt_s = min(2 * timer.attempt_s, ATTEMPT_S_MAX)
+                await asyncio.sleep(RETRY_S)
+        finally:
+            self._stuck.pop(lease, None)
+
+    @asynccontextmanager
+    async def _turn(self, lease: str, timer: _Timer, number: int | None) -> AsyncIterator[float]:
+        """A :data:`Turn`. The wait is bounded, because a shard may fail while the commits that need it are queued."""
+        queue = self._queues[timer.queue, number]
+        try:
+            async with asyncio.timeout(timer.attempt_s):
+                await queue.acquire()
+        except TimeoutError:
+            raise Unavailable("many other leases are being ended") from None
+        try:
+            if self._timers.get(lease) is not timer:  # A restore may have created the lease again.
+                raise lease_expired(lease)
+            yield _now_s() + timer.attempt_s
+        finally:
+            queue.release()
 
     # Requests
 
@@ -255,15 +293,15 @@ class LeaseKeeper:
     async def _revoke(self, lease: str, deadline_s: float) -> None:
         # With its deadline in the past, the lease accepts no new writes, whose locks could starve the revocation.
         self._make_due(lease)
-        self._revoking[lease] = None
-        try:
-            await self._mark_ended(lease, deadline_s)
-            await self._delete_keys(lease, deadline_s)
-        except GoStoreError as error:
-            error.definite = False  # The timer completes the revocation.
-            raise
-        finally:
-            self._revoking.pop(lease, None)
+        timer = self._timers[lease]
+        if timer.queue == "first":
+            timer.queue = "revocation"
+        await asyncio.wait([timer.task], timeout=deadline_s - _now_s())  # The work outlasts this request.
+        if self._record(lease) is not None:
+            message = f"the keys of the lease {lease} are still being deleted"
+            error = Timeout(message) if self._leads() and not timer.task.done() else self._not_leader()
+            error.definite = False
+            raise error
 
     async def _mark_ended(self, lease: str, deadline_s: float) -> None:
         if not self._leads():
@@ -276,20 +314,28 @@ class LeaseKeeper:
         # Not through the router or Shard.serve: they may wait, and then propose the command in a later term.
         _require_committed(await self._shard.replicate(Commit(None, [read], [write]), deadline_s))
 
-    async def _delete_keys(self, lease: str, deadline_s: float) -> None:
-        """Delete the keys and the records of an ended lease. This is idempotent, and safe at a deposed leader."""
+    async def _expire(self, lease: str, timer: _Timer) -> None:
+        """End a lease, and delete its keys and records. This is idempotent, and safe at a deposed leader."""
+        turn = partial(self._turn, lease, timer)
+        async with turn(self._shard.number) as deadline_s:
+            await self._mark_ended(lease, deadline_s)
         record = self._record(lease)
         if record is None or not record["ended"]:
             return
         # A restore may create the lease again, so every commit checks that the record is still this one.
         ended = PointRead(LEASES, lease, self._store.version(LEASES, lease)).to_wire()
         numbers = self._shards_with_keys(lease)
-        rest = await read_attachments(self._shards, lease, numbers, deadline_s)
-        rest.sort(key=_deletion_rank)
-        while len(rest) > KEYS_TOGETHER_MAX:
-            await self._delete(ended, [], rest[:KEYS_TOGETHER_MAX], deadline_s)
-            del rest[:KEYS_TOGETHER_MAX]
-        await self._delete(ended, [lease, *(f"{lease}/{number}" for number in numbers)], rest, deadline_s)
+        rest: list[FoundAttachment] = []
+        async for found in read_attachments(self._shards, lease, numbers, turn):
+            rest = sorted(rest + found, key=_deletion_rank)
+            while (surplus := min(len(rest) - KEYS_TOGETHER_MAX, KEYS_TOGETHER_MAX)) > 0:
+                async with turn(None) as deadline_s:
+                    await self._delete(ended, [], rest[:surplus], deadline_s)
+                del rest[:surplus]
+                timer.progress_s = _now_s()
+                self._stuck.pop(lease, None)
+        async with turn(None) as deadline_s:
+            await self._delete(ended, [lease, *(f"{lease}/{number}" for number in numbers)], rest, deadline_s)
 
     async def _delete(
         self, ended: list[Any], records: list[str], attachments: list[FoundAttachment], deadline_s: float

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import nullcontext
 from typing import Any
 
 from gostore.common.errors import LeaseExpired
@@ -57,8 +58,9 @@ class LeaseRequests:
     async def keys(self, lease: str) -> list[list[str]]:
         """Return [container, key] for every key of a lease, sorted."""
         state: LeaseState = await self.ask("inspect", lease)
-        found = await read_attachments(self._router, lease, state["shards"], self._router.deadline(None))
-        attached = (Attachment.parse(one.name) for one in found if one.version)
+        deadline_s = self._router.deadline(None)
+        pages = read_attachments(self._router, lease, state["shards"], lambda _: nullcontext(deadline_s))
+        attached = [Attachment.parse(one.name) async for found in pages for one in found if one.version]
         return sorted([display_name(one.container), one.key] for one in attached)
 
     async def attach(self, parts: list[Part], attachments: Sequence[tuple[int, Attachment]]) -> list[Part]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol, cast
 
@@ -63,6 +63,7 @@ class Shards(Protocol):
     """The interface through which a shard calls the leaders of other shards. The router implements it."""
 
     def call(self, shard: int, function: str, args: list[Any], deadline_s: float) -> Awaitable[Any]: ...
+    def each(self, shards: Iterable[int], run: Callable[[int], Awaitable[Any]]) -> Awaitable[list[Any]]: ...
     def on_leader(self, shard: int, name: str) -> None: ...
 
 

@@ -175,6 +175,7 @@ class ReportingShardHost(ShardHost):
             "holds": holds,
             "failures": [status.details["failure"] for status in statuses if "failure" in status.details],
             "stalls": [[status.shard, status.details["stall"]] for status in statuses if "stall" in status.details],
+            "stuck_leases": [[shard.number, *stuck] for shard in self._shards if (stuck := shard.leases.stuck())],
             "replicas": [[shard, *report[:-1]] for shard, report in reports.items()],
             "outgoing": [[shard, report.outgoing] for shard, report in reports.items() if report.outgoing],
             "handovers": [status.details["handover"] for status in statuses if "handover" in status.details],

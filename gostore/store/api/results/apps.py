@@ -13,7 +13,7 @@ class HeldLease(TypedDict):
     keys: list[str]
     """The first few of its keys, as ``container/key``."""
     key_count: int
-    """The number of its keys."""
+    """The number of its keys. With hundreds of keys, it may include some that have been overwritten or deleted."""
 
 
 class QueuePlace(TypedDict):

@@ -50,6 +50,8 @@ class ShardHealth(ReplicaHealth):
     """The shard's number."""
     stall: NotRequired[str]
     """How your own replicated log has stalled, if it has."""
+    stuck_leases: NotRequired[int]
+    """The number of overdue leases whose keys and locks its leader cannot delete, if there are any."""
 
 
 class VitalZone(TypedDict):

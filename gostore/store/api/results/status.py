@@ -209,6 +209,8 @@ class NodeStatus(ServicesStatus):
     """The exceptions that have stopped your own log."""
     shard_stalls: NotRequired[list[list[Any]]]
     """The shards in which your own log has stalled, as ``[shard, description]``."""
+    stuck_leases: NotRequired[list[list[Any]]]
+    """The shards in which it cannot end overdue leases, as ``[shard, number of leases, latest error]``."""
     handovers: NotRequired[list[Handover]]
     """The shards that it leads in the place of their preferred leader."""
     collection_deferred: NotRequired[bool]
@@ -251,6 +253,7 @@ class DbStatus(TypedDict):
     holds: list[int]
     failures: list[str]
     stalls: list[list[Any]]
+    stuck_leases: list[list[Any]]
     replicas: list[list[Any]]
     outgoing: list[list[Any]]
     handovers: list[Handover]

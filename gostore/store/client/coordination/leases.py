@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Generator
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Generator
+from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, Self
 
 from gostore.common.errors import BadRequest, GoStoreError, LeaseExpired
@@ -59,6 +59,7 @@ class Lease(ObservedHandle, MemberHints):
         """Whether :meth:`wait_lost` has returned."""
         self._renewing: asyncio.Task[None] | None = None
         self._renewals: dict[asyncio.Task[None], None] = {}
+        self._block: asyncio.Timeout | None = None
 
     @classmethod
     async def _find(cls, runner: Runner, connection: Callable[[], Connection], lease_id: str) -> Self:
@@ -175,7 +176,23 @@ class Lease(ObservedHandle, MemberHints):
             self._end()
             raise
 
+    @asynccontextmanager
+    async def _until_ended(self, explain: Callable[[], str]) -> AsyncIterator[None]:
+        """Interrupt a block with ``LeaseExpired`` as soon as this object learns of the lease's end."""
+        try:
+            async with asyncio.timeout(0 if self._ended.is_set() else None) as self._block:
+                yield
+        except TimeoutError:
+            if not self._ended.is_set():
+                raise
+        finally:
+            self._block = None
+        if self._ended.is_set():
+            raise LeaseExpired(explain())
+
     def _end(self) -> None:
+        if self._block is not None and not self._ended.is_set():
+            self._block.reschedule(0)
         self._ended.set()
         if self._renewing is not None:
             self._renewing.cancel()

@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 from urllib.parse import quote
+from weakref import WeakValueDictionary
 
 from gostore.common.errors import BadRequest, Compacted, Fenced, GoStoreError, LeaseExpired, NotFound, Timeout
 from gostore.common.sync_wrappers import sync_iterator_twin, sync_twin
@@ -36,7 +37,13 @@ TTL_S: Final = 10.0
 """The default time for which a failed holder keeps a lock. A shorter one also takes it from a slow holder sooner."""
 
 JOIN_ATTEMPTS_MAX: Final = 256
-"""The most attempts to join a queue. Contenders that arrive together conflict on its counter."""
+"""The most attempts to join a queue. Contenders of different clients that arrive together conflict on its counter."""
+
+_join_turns: Final[WeakValueDictionary[tuple[int, str], asyncio.Lock]] = WeakValueDictionary()
+"""By client and queue: the turns in which the contenders of one client join, so that they do not conflict."""
+
+WINDOW_GROWTH: Final = 8
+"""The factor by which a contender widens the range of tokens in which it looks for its predecessor."""
 
 REQUESTS_S: Final = 1.0
 """The time that the requests of an acquisition get if its timeout is shorter, so that it can take a free lock."""
@@ -110,7 +117,8 @@ class _Contender(ObservedHandle, MemberHints):
         try:
             token = await self._contend(lease, former, value, math.inf if timeout_s is None else timeout_s)
         except Exception, asyncio.CancelledError:
-            await self._give_up()
+            if self.lease is lease:  # After a resignation, this object may already contend again.
+                await self._give_up()
             raise
         self.token = token
         self._token_lease = lease
@@ -123,14 +131,21 @@ class _Contender(ObservedHandle, MemberHints):
         loop = asyncio.get_running_loop()
         began_s = loop.time()
         limit_s = max(timeout_s, REQUESTS_S) if timeout_s else TRY_S
+
+        def explain_end() -> str:
+            return self._expired_wait() if self.lease is lease else f"this object has withdrawn from the {self._title}"
+
         try:
-            async with asyncio.timeout(None if limit_s == math.inf else limit_s) as limit:
+            async with (
+                asyncio.timeout(None if limit_s == math.inf else limit_s) as limit,
+                lease._until_ended(explain_end),
+            ):
                 await lease.grant(keep_alive=True)
                 if not timeout_s:
                     limit.reschedule(loop.time() + TRY_S + TRY_GRANTS * (loop.time() - began_s))
                 if lost is not None:
                     await lost._close(is_urgent=True)  # It may still be at the head of the queue.
-                token = await self._enqueue(value)
+                token = await self._enqueue(value, lease)
                 await self._wait_turn(token, began_s + timeout_s)
                 await lease.keep_alive()  # The holder starts with a full time to live.
                 return token
@@ -143,18 +158,22 @@ class _Contender(ObservedHandle, MemberHints):
                 definite=True,
             ) from None
 
+    def _expired_wait(self) -> str:
+        return f"the lease expired during the wait for the {self._title}: try again"
+
     async def _create_container(self) -> None:
         await self._db.create_container(CONTAINER, separator=SEPARATOR)
 
-    async def _enqueue(self, value: Value) -> int:
+    async def _enqueue(self, value: Value, lease: Lease) -> int:
         """Join the queue, and return the token. Only a cluster's first contender has to create the container."""
-        join = partial(self._join, value=value)
-        with suppress(NotFound):  # If the lease has expired, the second transaction raises that error again.
+        join = partial(self._join, value=value, lease=lease)
+        async with _join_turns.setdefault((id(self._connection()), self._counter), asyncio.Lock()):
+            with suppress(NotFound):  # If the lease has expired, the second transaction raises that error again.
+                return await self._db.transact(join, attempts_max=JOIN_ATTEMPTS_MAX)
+            await self._create_container()
             return await self._db.transact(join, attempts_max=JOIN_ATTEMPTS_MAX)
-        await self._create_container()
-        return await self._db.transact(join, attempts_max=JOIN_ATTEMPTS_MAX)
 
-    async def _join(self, t: TransactionHandle, value: Value) -> int:
+    async def _join(self, t: TransactionHandle, value: Value, lease: Lease) -> int:
         # Within the transaction, the floor would make it span two shards. A concurrent restore may come second anyway.
         reads = [
             asyncio.ensure_future(self._db.get(CONTAINER, FLOOR, default=0)),
@@ -167,36 +186,46 @@ class _Contender(ObservedHandle, MemberHints):
             raise
         token: int = max(floor, count) + 1
         t.set(CONTAINER, self._counter, token)
-        t.set(CONTAINER, self._key(token), value, lease=self.lease)
+        t.set(CONTAINER, self._key(token), value, lease=lease)
         return token
 
-    async def _read_queue(self, *, end: str | None = None, limit: int | None = None) -> list[Entry]:
+    async def _read_queue(self, *, start: str = "", end: str | None = None, limit: int | None = None) -> list[Entry]:
         """A queue lies in one shard, so a transaction's snapshot shows one state of it, and pauses no contender."""
-        return await Transaction(self._db._store(None)).scan(CONTAINER, self._prefix, end=end, limit=limit)
+        return await Transaction(self._db._store(None)).scan(CONTAINER, self._prefix, start=start, end=end, limit=limit)
 
     async def _wait_turn(self, token: int, deadline_s: float) -> None:
         own = self._key(token)
         has_warned = False
+        window = 1  # Nobody joins before this contender, so its predecessor never comes closer.
         while True:
-            queue = [entry.key for entry in await self._read_queue(end=self._key(token + 1))]
-            if own not in queue:
-                raise LeaseExpired(f"the lease expired during the wait for the {self._title}: try again")
-            self._is_queued = queue[0] != own
+            first = [entry.key for entry in await self._read_queue(end=self._key(token + 1), limit=1)]
+            self._is_queued = first != [own]
             if not self._is_queued:
+                return
+            while True:
+                start = self._key(max(token - window, 0))
+                near = [entry.key for entry in await self._read_queue(start=start, end=self._key(token + 1))]
+                if own not in near:
+                    raise LeaseExpired(self._expired_wait())
+                if len(near) > 1 or start <= first[0]:
+                    break
+                window *= WINDOW_GROWTH
+            if len(near) == 1:
                 return
             left_s = deadline_s - asyncio.get_running_loop().time()
             if left_s <= 0:
                 raise TimeoutError
-            has_warned = has_warned or dropped_holders.warn_if_dropped(self._db._connection(), queue[0], self._title)
+            has_warned = has_warned or dropped_holders.warn_if_dropped(self._db._connection(), first[0], self._title)
             with suppress(Compacted):  # The queue is read again anyway.
-                async with self._db.watch(CONTAINER, key=queue[-2]) as watch:
-                    if await self._db.exists(CONTAINER, queue[-2]):
+                async with self._db.watch(CONTAINER, key=near[-2]) as watch:
+                    if await self._db.exists(CONTAINER, near[-2]):
                         await watch.poll(min(left_s, self._ttl_s))
 
     async def _give_up(self, *, is_urgent: bool = True) -> None:
         lease = self.lease
         self.lease = None
         if lease is not None:
+            lease._end()  # This wakes a waiting acquisition, even if the lease is still being granted.
             await lease._close(is_urgent=is_urgent)
 
     def _held_lease(self) -> Lease:
@@ -321,6 +350,7 @@ class LeaderElection(_Contender):
 
         Raises:
             Timeout: The time is over. The candidate has withdrawn.
+            LeaseExpired: The candidate has lost its place, or another task has called :meth:`resign`.
         """
         return await self._acquire(value, timeout_s)
 
@@ -345,7 +375,10 @@ class LeaderElection(_Contender):
     proclaim_sync = sync_twin(proclaim)
 
     async def resign(self) -> None:
-        """Let the next candidate lead: now or, if the cluster cannot be reached, when the lease expires."""
+        """Let the next candidate lead: now or, if the cluster cannot be reached, when the lease expires.
+
+        A :meth:`campaign` of this object that is still waiting ends too.
+        """
         await self._give_up(is_urgent=False)
 
     resign_sync = sync_twin(resign)

@@ -53,6 +53,7 @@ def data_health(
         return state != "offline" and target not in answers[source]["suspect"]
 
     stalls = {shard: text for status in answers.values() for shard, text in status.get("shard_stalls", ())}
+    stuck = {shard: count for status in answers.values() for shard, count, _ in status.get("stuck_leases", ())}
     shards = []
     for number, reports in enumerate(_replica_reports(answers, about.get("shard_count", 0))):
         shard = shard_health(
@@ -62,7 +63,8 @@ def data_health(
         is_certain = is_observed or (erased and shard["state"] == LOST)
         state = shard["state"] if is_certain else UNKNOWN
         numbered: ShardHealth = {**shard, "stall": stalls.get(number, ""), "shard": number, "state": state}
-        shards.append(omit_empty(numbered, "stall"))
+        numbered["stuck_leases"] = stuck.get(number, 0)
+        shards.append(omit_empty(numbered, "stall", "stuck_leases"))
     has_headers = is_observed and all(shard["holders"] for shard in shards)
     chunks = _chunks(answers, known, silent, cut, has_headers=has_headers)
     state = worst([chunks["state"], *(shard["state"] for shard in shards)])

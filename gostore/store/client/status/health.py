@@ -85,6 +85,7 @@ def problems(
         *_copies(answers, health),
         *_chunks(answers, health["chunks"], down),
         *_capacity(answers),
+        *_stuck_leases(answers),
     ]
 
 
@@ -262,12 +263,21 @@ def _capacity(answers: Mapping[str, Status]) -> list[Problem]:
     return detected
 
 
+def _stuck_leases(answers: Mapping[str, Status]) -> list[Problem]:
+    stuck = sorted(entry for status in answers.values() for entry in status.get("stuck_leases", ()))
+    if not stuck:
+        return []
+    numbers, counts, errors = zip(*stuck, strict=True)
+    reason = f"the expiry of leases is stuck in {_shards(numbers)} ({sum(counts)} overdue; {errors[0]})"
+    return [Problem("leases", reason, "their keys and locks remain until the shards of these keys accept writes")]
+
+
 def complete(found: Iterable[Problem]) -> bool:
     """Return whether it is safe to stop another node, given the cluster's health problems.
 
-    A full disk or full memory is tolerated. Any other problem, such as a missing replica or node, gives False.
+    A full disk, full memory and overdue leases are tolerated. Any other problem, such as a missing node, gives False.
     """
-    return all(problem.kind.startswith(("disk ", "memory ")) for problem in found)
+    return all(problem.kind.startswith(("disk ", "memory ", "leases")) for problem in found)
 
 
 def separate_clusters(statuses: Mapping[str, Mapping[str, Status]]) -> list[Problem]:
