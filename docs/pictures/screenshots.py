@@ -33,7 +33,7 @@ from gostore.lab.known_bugs import mistakes_of
 from gostore.lab.ui.grade_table import Table
 from gostore.sim.protocol.control import ProtocolControl
 from gostore.viz.assets import script, style
-from gostore.viz.live.controller import TRAITS
+from gostore.viz.live.control.controller import TRAITS
 from gostore.viz.live.page_controller import PageController
 from tests.support.saved_films import frames_in
 

@@ -28,5 +28,5 @@ def serve(post: Callable[[str], None]) -> Callable[[str], None]:
     cluster = start_store()
     cluster.watch_sync(*SEEN, messages_per_s=SEEN_MESSAGES_A_S)
     view = PageController(cluster, lambda update: post(json.dumps(update)), show_values=True)
-    view.play()
+    view.controls.play()
     return lambda message: view.receive(json.loads(message))

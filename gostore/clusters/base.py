@@ -89,7 +89,6 @@ if TYPE_CHECKING:
     from gostore.clusters.network.latency import NetworkModel, RegionLatencies
     from gostore.protocol.layer_views import Hide
     from gostore.public_types import (
-        BoardView,
         ClusterSnapshot,
         ClusterView,
         Diagram,
@@ -777,7 +776,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
         self, graph: GraphSource, *, layout: str | None = ..., dock: bool = ..., update_s: float | None = ...
     ) -> GraphView: ...
     @overload
-    def view(self, graph: GraphList, *, dock: bool = ..., update_s: float | None = ...) -> BoardView: ...
+    def view(self, graph: GraphList, *, dock: bool = ..., update_s: float | None = ...) -> GraphView: ...
     @suggests_keywords
     def view(
         self,
@@ -862,8 +861,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
         if given := [name for name, value in encodings.items() if value is not None]:
             raise BadRequest(f"a graph's view does not take {given[0]}=; let a function set the graph's attributes")
         self._start_for_view()
-        name = "BoardView" if isinstance(graph, list | tuple) else "LiveGraphView"
-        view = load_view(name, "view")(self, graph, layout=layout, dock=dock, update_s=update_s)
+        view = load_view("view_graphs", "view")(self, graph, layout=layout, dock=dock, update_s=update_s)
         return cast("GraphView", view)
 
     def _prepare_for_view(self) -> None:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from gostore.clusters.membership import ClsHandle
     from gostore.common.events import Event
     from gostore.protocol.layer_views import Hide
-    from gostore.public_types import BoardView, ClusterView, DiagramOptions, GraphView, PlotOptions, SpaceTime
+    from gostore.public_types import ClusterView, DiagramOptions, GraphView, PlotOptions, SpaceTime
     from gostore.store.client.nodes import Nodes
 
 
@@ -167,7 +167,7 @@ class Client(StoreClient, MemberHints):
         self, graph: GraphSource, *, layout: str | None = ..., dock: bool = ..., update_s: float | None = ...
     ) -> GraphView: ...
     @overload
-    def view(self, graph: GraphList, *, dock: bool = ..., update_s: float | None = ...) -> BoardView: ...
+    def view(self, graph: GraphList, *, dock: bool = ..., update_s: float | None = ...) -> GraphView: ...
     @suggests_keywords
     def view(
         self,

@@ -19,7 +19,7 @@ import traitlets
 from gostore.common.errors import BadRequest
 from gostore.common.usage_hints import needs_await, suggests_keywords
 from gostore.viz.assets import HOME, build_widget_module
-from gostore.viz.live.cell_tracker import CellTracker
+from gostore.viz.live.control.cell_tracker import CellTracker
 from gostore.viz.static_image import image, live
 from gostore.viz.widget_base import FallbackWidget
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from gostore.viz.assets import script, style
-from gostore.viz.live.controller import TRAITS
+from gostore.viz.live.control.controller import TRAITS
 from tests.browser.controls import Controls, set_window
 
 SYNCED = (*TRAITS, "selected_node")

@@ -125,7 +125,7 @@ def test_a_button_acts_once_on_what_is_shown_also_during_a_cell(lecturer, lab):
 @pytest.mark.slow
 def test_the_past_is_one_moment_or_is_said_to_be_missing(lecturer):
     seen = "await cluster.sleep(5)\nawait cluster.faults.kill('n1')\nawait cluster.sleep(10)"
-    unseen = "import gostore.viz.live.live_graph as graphs\ngraphs.LONG_CELL_S = 600\n" + "\n" * 60
+    unseen = "from gostore.viz.live.control import refresher\nrefresher.LONG_CELL_S = 600\n" + "\n" * 60
     unseen += "await cluster.faults.kill(['n2', 'n5'])\nawait cluster.sleep(20)"
     user = lecturer(START % "6, zones=3", BOARD, seen, "\n" * 60, unseen)
     user.click(".gs-to-beside")

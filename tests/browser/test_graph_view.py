@@ -77,8 +77,8 @@ REWIND = (
     "Object.assign(arguments[0].querySelector('.gs-range'), {value: arguments[1]}).dispatchEvent(new Event('input'))"
 )
 START = """import gostore as gs, networkx as nx
-from gostore.viz.live import live_graph
-live_graph.NEWS_S = float("inf")  # The rumour stays on the screen, however long the photographs take.
+from gostore.viz.live.sources import panes
+panes.NEWS_S = float("inf")  # The rumour stays on the screen, however long the photographs take.
 cluster = await gs.launch({nodes}, timeout_s=120)
 for name in ("data", "essay", "film", "notes/hello.txt", "song"):
     await cluster.fs.write("/" + name, name * 5000)

@@ -23,7 +23,7 @@ from gostore.protocol.groups import groups_of
 from gostore.protocol.recordings.checkpoints import ModuleVariables, checkpoint_app, restore_app
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.view_model import cluster_picture
-from gostore.viz.live.service_watch import watch_of
+from gostore.viz.live.protocol.service_watch import watch_of
 from tests.support.group_members import Bystander, Census, Nested, Owner, Tolerant
 
 CLASSES = {name: cls for name in algorithms.__all__ if isinstance(cls := getattr(algorithms, name), type)}

@@ -23,7 +23,7 @@ from gostore.protocol.node import Failed, Send
 from gostore.protocol.recordings.checkpoints import ModuleVariables, checkpoint_app, restore_app
 from gostore.viz.cluster.networkx_graph import ClusterGraph
 from gostore.viz.cluster.view_model import cluster_picture
-from gostore.viz.live.service_watch import watch_of
+from gostore.viz.live.protocol.service_watch import watch_of
 from tests.support import stacks
 from tests.support.stacks import BestEffort, Counter, Counters, Data, EagerSlots, Fifo, FlatFifo, Reliable, Slots
 

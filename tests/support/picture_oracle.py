@@ -117,11 +117,11 @@ class PictureOracle:
 
     def check_replays(self):
         """Replay the latest transaction, repair and rumour, whatever has happened since."""
-        activity = self.view._index.activity
-        selection = self.view._selection
+        activity = self.view._controller.source.index.activity
+        selection = self.view._controller.source.subject.selection
         for kind in ("transaction", "repair", "rumour"):
             try:
-                self.view._replay_row(kind)
+                self.view._controller.source.replay_row(kind)
             except NotFound:
                 continue
             if kind == "transaction":

@@ -51,7 +51,7 @@ async def read_notebook():
     await cluster.wait_settled()
     view.step(0.2)
     seen.repaired, seen.repaired_ring = view.picture, view.ring
-    seen.pulses = [pulse for frame in view._film.frames for pulse in frame.pulses]
+    seen.pulses = [pulse for frame in view._controller.source.recorder.film.frames for pulse in frame.pulses]
     seen.repaired_chunks = [(await cluster.locate_file(path))["chunks"] for path in FILES]
     await run_cell("cls.members(", names | {"camera": view})
     seen.members = view.picture["table"]

@@ -15,10 +15,8 @@ from gostore.common.errors import NotSupported
 from gostore.common.system.extras import how_to_install
 
 HOMES: Final = {
-    "BoardView": "gostore.viz.live.live_board",
     "ClusterView": "gostore.viz.live.widget",
     "HistoryDiagram": "gostore.viz.history_diagram",
-    "LiveGraphView": "gostore.viz.live.live_graph",
     "Recording": "gostore.viz.live.film_player",
     "Steps": "gostore.viz.debugger.step_player",
     "film_cluster": "gostore.viz.live.widget",
@@ -36,6 +34,7 @@ HOMES: Final = {
     "space_time": "gostore.viz.spacetime.model",
     "store_graph": "gostore.viz.cluster.store_graphs",
     "take_over": "gostore.explore.play.player",
+    "view_graphs": "gostore.viz.live.widget",
     "violation": "gostore.viz.spacetime.violation",
 }
 """The module that defines each class or function that :func:`load_view` can load."""

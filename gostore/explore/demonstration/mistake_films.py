@@ -9,7 +9,7 @@ from gostore.explore.demonstration.rules import ClassicMistake, rules
 from gostore.protocol.values import short
 from gostore.viz.film.captions import CHARACTERS_MAX, PAUSE_S, Caption
 from gostore.viz.film.frames import Film, Frame
-from gostore.viz.live.counterexample_films import FilmColors, film_counterexample
+from gostore.viz.live.protocol.counterexample_films import FilmColors, film_counterexample
 from gostore.viz.protocol_state.encodings import Encodings
 
 if TYPE_CHECKING:

@@ -49,8 +49,8 @@ from gostore.viz.film.captions import CHARACTERS_MAX
 from gostore.viz.film.frames import Film
 from gostore.viz.film.page import write_page
 from gostore.viz.film.playback import player_data, shots_of
-from gostore.viz.live.counterexample_films import FilmColors
 from gostore.viz.live.film_player import FilmPlayer
+from gostore.viz.live.protocol.counterexample_films import FilmColors
 from gostore.viz.live.widget import ClusterView, film_of, for_script
 from gostore.viz.messages.diagram import MessageDiagram, message_diagram, rows_for_player
 from gostore.viz.static_image import can_be_replaced

@@ -25,7 +25,8 @@ from gostore.common.system.progress_line import StatusLine, is_notebook
 from gostore.lab.ui.failed_run import load_failed_run
 from gostore.lab.ui.grade_table import NotebookGrade, Table
 from gostore.viz.assets import build_widget_module
-from gostore.viz.live.steering import OPEN_VIEWS, FailedCheck
+from gostore.viz.live.sources.protocol import protocol_views
+from gostore.viz.live.sources.steering import FailedCheck
 from gostore.viz.static_image import live
 from gostore.viz.widget_base import FallbackWidget
 
@@ -138,8 +139,8 @@ class GradeWatcher(FallbackWidget):
             self._set_notice(reason)
         elif (has_changed or is_redefined or was_renamed or self._has_repaired(result)) and self._abandoned is None:
             self._set_notice("")
-        for view in list(OPEN_VIEWS):
-            view.follow_grade(self._name, self._failed, restart=has_changed and self._source is not None)
+        for view in protocol_views():
+            view.steering.follow_grade(self._name, self._failed, restart=has_changed and self._source is not None)
 
     def _graded_names_in(self, result: ExecutionResult | None) -> list[str]:
         """Return the classes and functions of the graded source that a cell defines."""

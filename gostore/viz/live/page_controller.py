@@ -7,7 +7,8 @@ from typing import Any
 
 from gostore.common.view_arguments import UPDATE_S
 from gostore.viz.live.cluster_interface import ViewSource
-from gostore.viz.live.controller import TRAITS, LiveViewController
+from gostore.viz.live.control.controller import TRAITS, FrontEnd, LiveViewController
+from gostore.viz.live.sources.choice import source_of
 
 
 class PageController(LiveViewController):
@@ -19,22 +20,15 @@ class PageController(LiveViewController):
     def __init__(
         self, source: ViewSource, publish: Callable[[dict[str, Any]], None], *, show_values: bool = False
     ) -> None:
-        self._shows_values = show_values
-        self._publish = publish
-        self._prepare(source, UPDATE_S)
-        self.walkthrough = {}
-        self.picture, self.ring = self._drawn()
-        self._start()
+        def send_traits(*names: str) -> None:
+            if self.refresher.is_running and self.refresher.is_seen:
+                publish({"traits": {name: getattr(self, name) for name in names}})
 
-    def __setattr__(self, name: str, value: Any) -> None:
-        """Set an attribute and, if it holds the live view's drawing data, send the new value to the open browsers."""
-        super().__setattr__(name, value)
-        if name in TRAITS:
-            self.send_state([name])
-
-    def send(self, content: Any, buffers: Any = None) -> None:
-        self._publish({"message": content})
-
-    def send_state(self, key: Any = None) -> None:
-        if self.seen:
-            self._publish({"traits": {name: getattr(self, name) for name in key or TRAITS}})
+        front = FrontEnd(
+            publish=lambda name, _: send_traits(name) if name in TRAITS else None,
+            send=lambda message: publish({"message": message}),
+            send_traits=lambda: send_traits(*TRAITS),
+        )
+        super().__init__(front, lambda view: source_of(view, source, UPDATE_S, {}, shows_values=show_values))
+        self.refresher.start()
+        front.send_traits()

@@ -17,7 +17,7 @@ from aiohttp import web
 from gostore.clusters import SEEN, Testbed
 from gostore.clusters.event_subscriptions import add_subscription
 from gostore.viz.assets import script, style
-from gostore.viz.live.controller import TRAITS
+from gostore.viz.live.control.controller import TRAITS
 from gostore.viz.live.page_controller import PageController
 
 HOST: Final = "127.0.0.1"

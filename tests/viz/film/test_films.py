@@ -171,7 +171,7 @@ def test_films_and_going_back_call_no_timing_function(place):
         before = len(calls)
         with closing(cluster.view()) as view:
             view.pause()
-            assert len(view._film.frames) > 10
+            assert len(view._controller.source.recorder.film.frames) > 10
             assert len(view.film().headlines) > 10
             view.back(5)
             assert len(calls) == before > 0

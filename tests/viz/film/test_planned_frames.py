@@ -6,9 +6,9 @@ import pytest
 import gostore as gs
 from gostore.common.system import progress_line
 from gostore.sim.protocol import intervention_log
-from gostore.viz.live import step_films
-from gostore.viz.live.protocol_watch import ProtocolWatch
-from gostore.viz.live.rerun_watch import RerunWatch
+from gostore.viz.live.protocol import step_films
+from gostore.viz.live.protocol.protocol_watch import ProtocolWatch
+from gostore.viz.live.protocol.rerun_watch import RerunWatch
 
 
 class Pinger:

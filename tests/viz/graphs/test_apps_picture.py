@@ -61,16 +61,16 @@ def test_a_board_gains_a_pane_whose_apps_can_be_selected_for_its_buttons(cluster
     board.refresh()
     assert list(board.graphs) == [*BOARD, "apps"]
     assert ["node", "holder1"] in [target[:2] for target in board.picture["sketches"]["row"]["targets"]]
-    board._receive({"type": "choose", "nodes": ["holder1"], "id": 1})
+    board.receive({"type": "choose", "nodes": ["holder1"], "id": 1})
     for button, state, offered in [("pause", "paused", "resume"), ("kill", "killed", "restart")]:
-        board._receive({"type": "act", "what": button, "nodes": ["holder1"]})
+        board.receive({"type": "act", "what": button, "nodes": ["holder1"]})
         assert (board.picture["chosen"]["state"], board.error) == (state, None)
         assert offered in board.picture["can"]
     reading = Reading(board)
     assert {"killed", "holds the lock printer", "awaits the lock printer"} <= set(reading.words)
     assert "holder1 was killed." in reading.story
     assert "the graph 'apps': 2 running, 1 killed" in repr(board.still())
-    board._receive({"type": "drawing", "vertices": True})
+    board.receive({"type": "drawing", "vertices": True})
     assert board.error is None
     board.close()
 

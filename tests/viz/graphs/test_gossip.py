@@ -18,7 +18,7 @@ from gostore.common.hlc import stamp_wall_ms
 from gostore.common.system.platforms import machine_time_s
 from gostore.viz.graphs.layouts import drawing_of
 from gostore.viz.graphs.sketch import Sketch
-from gostore.viz.live import live_graph
+from gostore.viz.live.sources import panes
 from tests.support.gossip_oracle import TIME, LoopTimes, check_durations, check_gossip, take_timeline
 from tests.support.seeds import in_tiers
 from tests.support.sketch_reader import Reading
@@ -37,7 +37,7 @@ class Watch:
 
     def readings(self):
         """Read the picture alone and as a pane, in each size."""
-        scene = self.view._scene()
+        scene = self.view._controller.source.scene()
         drawing = drawing_of(scene)
         panes = {}
         for size in PANE_SIZES:
@@ -182,7 +182,7 @@ def test_a_duration_that_contains_the_skew_is_caught(watch, monkeypatch):
 
 
 def test_news_ages_and_gives_way_to_the_beliefs_of_both_sides(watch, monkeypatch):
-    monkeypatch.setattr(live_graph, "NEWS_S", 15)
+    monkeypatch.setattr(panes, "NEWS_S", 15)
     one = watch(5)
     master = one.master()
     one.cluster.faults.partition_sync(["n4", "n5"])
@@ -243,7 +243,7 @@ def eventually(check):
 @pytest.mark.slow
 @pytest.mark.processes
 def test_real_nodes_have_true_durations_unless_a_program_has_another_clock(stack, monkeypatch):
-    monkeypatch.setattr(live_graph, "NEWS_S", math.inf)
+    monkeypatch.setattr(panes, "NEWS_S", math.inf)
     one = Watch(stack, gs.launch(5, db={"shards": 1}, timeout_s=120))
     cluster = one.cluster
     local = Watch(stack, nullcontext(stack.enter_context(gs.connect(cluster.path)).cluster))

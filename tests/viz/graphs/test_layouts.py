@@ -12,7 +12,7 @@ from gostore.clusters.index import cluster_index
 from gostore.clusters.index.activity import EVENTS_MAX
 from gostore.common.errors import NotSupported, Unavailable
 from gostore.viz.graphs.wording import fit, wrap_evenly
-from gostore.viz.live import live_graph
+from gostore.viz.live.sources import panes
 from tests.support.sketch_oracle import check_key
 from tests.support.sketch_reader import Reading
 
@@ -118,9 +118,9 @@ def test_following_reaches_a_folded_file_and_a_click_selects(start):
     assert read(replicas).story.startswith("/f29 is on n")
     assert ["file", "/f29"] in [target[:2] for target in replicas.picture["sketches"]["wide"]["targets"]]
     for view, words in ((ring, "n2 owns"), (replicas, "n2 holds"), (gossip, "n2 heard it from")):
-        view._receive({"type": "pick", "kind": "node", "name": "n2"})
+        view.receive({"type": "pick", "kind": "node", "name": "n2"})
         assert view.picture["story"]["head"].startswith(words)
-        view._receive({"type": "pick", "kind": "node", "name": "n2"})
+        view.receive({"type": "pick", "kind": "node", "name": "n2"})
         assert not view.picture["story"]["head"].startswith(words)
         view.follow("n2")
         assert read(view).story.startswith(words)
@@ -161,9 +161,9 @@ def test_a_replay_reveals_one_node_at_each_step_and_an_old_rumour_is_labelled(st
     assert [[row[2], row[3]] for row in told if row[2][0] == "n" and row[3:]] == [
         [step["informed"], number] for number, step in enumerate(steps)
     ]
-    gossip._receive({"type": "drawing", "vertices": True})
+    gossip.receive({"type": "drawing", "vertices": True})
     assert gossip.picture["story"]["head"].startswith("A network partition stops")
-    gossip._receive({"type": "drawing", "vertices": False})
+    gossip.receive({"type": "drawing", "vertices": False})
     gossip.follow_rumour("n5", "online")
     assert gossip.picture["story"]["head"].startswith("In the past: ")
     gossip.show_nothing()
@@ -299,12 +299,12 @@ def test_a_button_switches_to_the_vertices_which_alone_have_a_limit(start, monke
     cluster, ring, replicas, _ = start(3, files=3)
     cluster.add_node_sync()
     ring.refresh()
-    ring._receive({"type": "drawing", "vertices": True})
+    ring.receive({"type": "drawing", "vertices": True})
     assert "sketches" not in ring.picture
     assert {node["id"] for node in ring.picture["nodes"]} == set(ring.graph)
     assert sum(node.get("change") == "new" for node in ring.picture["nodes"]) == 32
-    monkeypatch.setattr(live_graph, "VERTICES_MAX", 5)
-    replicas._receive({"type": "drawing", "vertices": True})
+    monkeypatch.setattr(panes, "VERTICES_MAX", 5)
+    replicas.receive({"type": "drawing", "vertices": True})
     assert ("/f2" in read(replicas).words, "exceed 5" in replicas.picture["note"]) == (True, True)
 
 
@@ -327,7 +327,7 @@ def test_thirty_nodes_need_a_quarter_of_the_bytes_of_their_vertices(start):
     for view in views:
         read(view)
         size = len(json.dumps(view.picture))
-        view._receive({"type": "drawing", "vertices": True})
+        view.receive({"type": "drawing", "vertices": True})
         assert size <= len(json.dumps(view.picture)) / 4
 
 

@@ -72,7 +72,7 @@ def test_a_partition_is_a_wall_and_the_directory_explains_who_can_read(start):
     for subject in ("/photo", "/essay", "n3"):
         view.follow(subject)
         assert "/photo cannot be read" in view.picture["story"]["head"]
-    view._receive({"type": "drawing", "vertices": True})
+    view.receive({"type": "drawing", "vertices": True})
     assert "/photo cannot be read" in view.picture["story"]["head"]
 
 
@@ -217,8 +217,7 @@ def test_a_replica_that_lacks_writes_is_drawn_as_behind(start, policy):
 
 def test_the_copies_that_refill_a_disk_are_new_although_no_picture_has_missed_them(start):
     cluster, view = start(3)
-    view._visibility["page"] = False, 0.0
-    view._on_visibility_change()
+    view.receive({"type": "sight", "view": "page", "seen": False})
     cluster.faults.lose_disk_sync("n3")
     cluster.faults.restart_sync("n3")
     cluster.wait_settled_sync()

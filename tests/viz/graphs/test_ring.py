@@ -54,7 +54,7 @@ class Ring:
         self.view.refresh()
         assert self.view.error is None
         readings = [Reading(self.view, "wide"), Reading(self.view, "narrow")]
-        drawing = RingPicture(self.view._scene())
+        drawing = RingPicture(self.view._controller.source.scene())
         for size in PANES:
             sketch = Sketch(*size, is_pane=True)
             drawing.draw(sketch)
@@ -125,7 +125,7 @@ def test_a_ring_that_is_opened_after_a_crash_marks_the_copies_of_the_latest_one(
     ring.before = before
     assert ring.check().startswith("n5 is down, so ")
     with closing(ring.cluster.view(["ring"])) as board:
-        assert board.picture["pane_answers"] == [f"ring: {RingPicture(ring.view._scene()).answer[0]}"]
+        assert board.picture["pane_answers"] == [f"ring: {RingPicture(ring.view._controller.source.scene()).answer[0]}"]
     ring.begin_episode()
     ring.cluster.add_node_sync()
     assert ring.check(1).startswith("n7 has joined, so ")

@@ -118,7 +118,9 @@ class LevelScene:
             if not self.running and (label in self.files or not self.files):
                 assert crossed == stored, f"missing cross: {label}"
             if not self.files:
-                cut_off = {name for name in self.running if self.board._moment.states[name] == "cut off"}
+                cut_off = {
+                    name for name in self.running if self.board._controller.source.moment.states[name] == "cut off"
+                }
                 assert stored & cut_off <= tiled, f"a cut-off replica of {label} is not drawn"
             self.counts["crosses"] += len(crossed)
 

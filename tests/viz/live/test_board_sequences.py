@@ -21,7 +21,7 @@ PATIENCE_S = 2
 @pytest.fixture(autouse=True)
 def always_in_sight(monkeypatch):
     """No page reports on these boards, so they would pause after a real time that a slow machine can reach."""
-    monkeypatch.setattr("gostore.viz.live.controller.SIGHT_S", math.inf)
+    monkeypatch.setattr("gostore.viz.live.control.refresher.SIGHT_S", math.inf)
 
 
 class Lecture:
@@ -81,13 +81,13 @@ class Lecture:
     def select(self):
         targets = self.board.picture["sketches"][self.rng.choice(["row", "narrow"])]["targets"]
         kind, name, *_ = self.rng.choice([*targets, ("", "")])
-        self.board._receive({"type": "pick", "kind": kind, "name": name})
+        self.board.receive({"type": "pick", "kind": kind, "name": name})
 
     def rewind(self):
         """The page rewinds by itself, through the frames that it gets from the kernel."""
-        frames = self.board._film.frames
+        frames = self.board._controller.source.recorder.film.frames
         assert len(rewind_data(frames[-2:])) == len(frames[-2:])
-        assert "<svg" in self.rng.choice(shots_of(self.board._film)).svg()
+        assert "<svg" in self.rng.choice(shots_of(self.board._controller.source.recorder.film)).svg()
 
     def play(self):
         steps = {self.kill: 3, self.outage: 1, self.restart: 7, self.pause: 2, self.join: 1, self.remove: 1}
@@ -113,15 +113,15 @@ class Lecture:
             self.begin(self.cluster.faults.restart(name))
         with suppress(gs.GoStoreError):
             self.cluster.wait_settled_sync(15)
-        self.board._receive({"type": "pick", "kind": "", "name": ""})
+        self.board.receive({"type": "pick", "kind": "", "name": ""})
         self.look()
 
 
 def open_board(cluster):
     """Return a board that changes only when the test refreshes it."""
     board = cluster.view(["ring", "replicas", "gossip"], update_s=3600)
-    board._stop_threads()
-    board._moments.close()
+    board._controller.refresher.stop_threads()
+    board._controller.source.moments.close()
     return closing(board)
 
 
@@ -134,9 +134,13 @@ def present_of(board):
         )
         for title, graph in board.graphs.items()
     }
-    for changes in (board._changes, *(source.changes for source in board._sources.values())):
+    for changes in (
+        board._controller.source._changes,
+        *(source.changes for source in board._controller.source.panes.values()),
+    ):
         changes._before = None  # as at the beginning of an episode
-    board._reader.last_tokens = {}  # Only a board that has seen a ring can draw the nodes' last places.
+    # Only a board that has seen a ring can draw the nodes' last places.
+    board._controller.source._reader.last_tokens = {}
     board.refresh()
     picture = board.picture
     return graphs, picture["story"], picture["status"], picture["can"], Reading(board, "row").words

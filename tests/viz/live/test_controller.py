@@ -11,11 +11,11 @@ import pytest
 
 import gostore as gs
 from gostore.common.errors import BadRequest, NotSupported
-from gostore.viz.live import simulation_clock
+from gostore.viz.live.control import simulation_clock
+from gostore.viz.live.control.simulation_clock import SimulationClock
 from gostore.viz.live.event_downsampling import Sampler
 from gostore.viz.live.journal_film import film_of_journal
 from gostore.viz.live.key_markers import file_mark, shown_mark
-from gostore.viz.live.simulation_clock import SimulationClock
 
 
 @pytest.fixture

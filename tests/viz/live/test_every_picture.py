@@ -10,7 +10,7 @@ import gostore as gs
 from gostore.clusters.index import history, read_paths
 from gostore.clusters.index.records import Access
 from gostore.store.fs.namespace import lookup, sharding
-from gostore.viz.live import simulated_moments
+from gostore.viz.live.control import simulated_moments
 from tests.support.picture_oracle import READ_S, PictureOracle
 from tests.support.seeds import then_sweep
 from tests.support.store_oracle import POLICIES
@@ -65,7 +65,8 @@ def audit(seed, policy, faults=None):
             cluster.fs.write_sync(path, content, via="n1")
         cluster.wait_settled_sync()
         with closing(cluster.view()) as view:
-            view._snapshots.stop()  # Pictures start trial reads, so they must not depend on real time.
+            # Pictures start trial reads, so they must not depend on real time.
+            view._controller.refresher.snapshots.stop()
             oracle = PictureOracle(cluster, view, CONTENTS)
             oracle.followed = "bank", ["bob"]
             view.open_row = "members"

@@ -38,8 +38,8 @@ def show():
 
     def open_view(cluster, graphs=KINDS):
         view = views.enter_context(closing(cluster.view(graphs, update_s=3600)))
-        view._ticks.stop()
-        view._snapshots.stop()
+        view._controller.refresher.ticks.stop()
+        view._controller.refresher.snapshots.stop()
         return view
 
     with ExitStack() as views:
@@ -47,13 +47,13 @@ def show():
 
 
 def pick(view, name, kind="node", **more):
-    view._receive({"type": "pick", "kind": kind, "name": name, **more})
+    view.receive({"type": "pick", "kind": kind, "name": name, **more})
 
 
 def press(view, what):
     assert what in view.picture["can"]
     names = view.picture["chosen"]["names"] if view.picture["chosen"] else []
-    view._receive({"type": "act", "what": what, "nodes": names})
+    view.receive({"type": "act", "what": what, "nodes": names})
 
 
 def words(view, layout="row"):
@@ -206,7 +206,7 @@ def test_the_buttons_work_for_a_protocol_on_a_graph(labels, shown, show):
 
 def test_several_selected_nodes_are_isolated_as_one_side(cluster, show):
     view = show(cluster)
-    view._receive({"type": "choose", "nodes": ["n5", "n2"], "id": 1})
+    view.receive({"type": "choose", "nodes": ["n5", "n2"], "id": 1})
     assert set(view.picture["can"]) == {"cut", "add"}
     press(view, "cut")
     (fault,) = cluster.faults.active
@@ -256,7 +256,7 @@ def test_a_chosen_rumour_is_shown_until_there_is_news(cluster, show):
 
 def test_the_graph_button_draws_the_vertices_of_the_stores_graphs(cluster, show):
     view = show(cluster)
-    view._receive({"type": "drawing", "vertices": True})
+    view.receive({"type": "drawing", "vertices": True})
     assert "160 vertices, 160 edges." in words(view)
     assert {name: Reading(view, name).illegible() for name in LAYOUTS} == {name: [] for name in LAYOUTS}
 
@@ -347,7 +347,7 @@ def test_a_second_crash_brings_back_no_cross_for_a_copy_that_was_replaced(cluste
     cluster.faults.kill_sync(second)
     for board in (view, show(cluster)):
         board.refresh()
-        rows = ReplicaRows(board._scene_of("replicas", *board._episode_of("replicas"))).files
+        rows = ReplicaRows(board._controller.source.scene_of(board._controller.source.panes["replicas"])).files
         assert [row.nodes_with("down") for row in rows if row.name == "/map"] == [[second]]
 
 
@@ -361,7 +361,7 @@ def test_a_partition_brings_back_no_cross_for_a_copy_that_was_replaced(cluster, 
     for _ in range(8):
         cluster.sleep_sync(1)
         view.refresh()
-        rows = ReplicaRows(view._scene_of("replicas", *view._episode_of("replicas"))).files
+        rows = ReplicaRows(view._controller.source.scene_of(view._controller.source.panes["replicas"])).files
         assert [row.nodes_with("down") for row in rows if row.name == "/map"] == [[]]
 
 
@@ -435,9 +435,9 @@ def test_a_still_is_saved_and_a_printed_page_has_the_latest_board(cluster, show,
 
 def test_an_update_that_changes_no_pane_reuses_the_layouts(cluster, show):
     view = show(cluster)
-    before = view._marked[0]["sketches"]
+    before = view._controller.source._laid_out[0]["sketches"]
     view.refresh()
-    assert all(view._marked[0]["sketches"][name] is before[name] for name in LAYOUTS)
+    assert all(view._controller.source._laid_out[0]["sketches"][name] is before[name] for name in LAYOUTS)
     cluster.fs.write_sync("/new", "text")
     view.refresh()
     assert all("/new" in " ".join(words(view, name)) for name in LAYOUTS)
@@ -447,7 +447,7 @@ def test_a_board_keeps_its_last_picture_when_the_cluster_stops(show):
     with gs.simulate(3, seed=1, db={"shards": 1}) as cluster:
         view = show(cluster)
         before = words(view)
-    view._refresh()
+    view._controller.source.refresh()
     assert (view.picture["status"], view.picture["can"], view.error) == ("stopped", [], None)
     assert words(view) == before
 
@@ -462,7 +462,7 @@ def test_a_connected_client_is_offered_only_network_faults(show):
             pick(view, "n3")
         assert set(owner.picture["can"]) == {"kill", "stop", "pause", "cut", "add"}
         assert guest.picture["can"] == ["cut"]
-        guest._inject("cut", ["n3"])
+        guest._controller.controls.inject("cut", ["n3"])
         guest.refresh()
         assert (guest.picture["can"], guest.error) == (["heal"], None)
         assert guest.picture["story"]["head"].startswith("Network partition")

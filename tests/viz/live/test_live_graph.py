@@ -14,7 +14,8 @@ import traitlets
 import gostore as gs
 from gostore.common.errors import BadRequest, ConfigError, NotSupported
 from gostore.viz.cluster.store_graphs import KINDS
-from gostore.viz.live import live_graph, simulation_clock
+from gostore.viz.live.control import simulation_clock
+from gostore.viz.live.sources import panes
 from gostore.viz.palette import GONE, OKABE_ITO, VIRIDIS
 from tests.support.apps import Registrant
 from tests.support.view_gallery import Echo
@@ -42,8 +43,8 @@ def show():
 
     def open_view(cluster, graph, **options):
         view = views.enter_context(closing(cluster.view(graph, **options)))
-        view._ticks.stop()
-        view._snapshots.stop()
+        view._controller.refresher.ticks.stop()
+        view._controller.refresher.snapshots.stop()
         return view
 
     with ExitStack() as views:
@@ -52,9 +53,9 @@ def show():
 
 def update(view):
     """Do what the view's two threads do, once it has rested."""
-    view._rested_s = -math.inf
-    view._tick()
-    view._refresh()
+    view._controller.source._rested_s = -math.inf
+    view._controller.source.tick()
+    view._controller.source.refresh()
 
 
 def places_of(view):
@@ -120,14 +121,14 @@ def test_nothing_is_read_at_rest_while_hidden_or_after_the_end(cluster, show):
     calls = []
     view = show(cluster, lambda cluster: calls.append(cluster.time_s) or nx.Graph())
     update(view)
-    view._receive({"type": "sight", "view": "page", "seen": False})
-    view._cells.running = True
+    view.receive({"type": "sight", "view": "page", "seen": False})
+    view._controller.refresher.cells.running = True
     cluster.faults.kill_sync("n2")
     cluster.sleep_sync(1)
     assert not cluster._sim_runner.observers
     update(view)
     assert (len(calls), view.picture["status"]) == (1, "paused while out of sight")
-    view._receive({"type": "sight", "view": "page", "seen": True})
+    view.receive({"type": "sight", "view": "page", "seen": True})
     update(view)
     assert (len(calls), view.picture["status"]) == (2, "paused")
     cluster.stop_sync()
@@ -275,7 +276,7 @@ def test_the_marks_and_sentences_of_a_repair_and_a_join_agree_with_the_graphs(sh
         column = [places_of(replicas)[name][1] for name in cluster.nodes]
         assert [b - a for a, b in pairwise(column)] == pytest.approx([0.4] * 4)
         healths = [
-            dict(node["facts"]).get("health") for frame in replicas._film.frames for node in frame.picture["nodes"]
+            dict(node["facts"]).get("health") for frame in replicas._past_frames() for node in frame.picture["nodes"]
         ]
         assert "under-replicated" in healths, "the time bar has the moments between the crash and its repair"
 
@@ -395,19 +396,19 @@ def test_the_views_of_a_simulation_share_one_clock(show, monkeypatch, arguments)
     now = SimpleNamespace(monotonic=lambda: now.time_s, time_s=0.0)
     monkeypatch.setattr(simulation_clock, "time", now)
     with gs.simulate(*arguments, seed=1) as cluster, gs.simulate(3, seed=1) as other, closing(cluster.view()) as main:
-        main._ticks.stop()
+        main._controller.refresher.ticks.stop()
         views = [main, *(show(cluster, lambda _: nx.Graph()) for _ in range(3))]
         elsewhere = show(other, "ring")
-        views[1]._receive({"type": "sight", "view": "page", "seen": False})
+        views[1].receive({"type": "sight", "view": "page", "seen": False})
         begun_s = cluster.sim.now
         views[2].play(2)
         for view in [*views, elsewhere] * 2:
             now.time_s += 0.02
-            view._tick()
+            view._controller.source.tick()
         assert cluster.sim.now - begun_s == pytest.approx(2 * 0.18)
         assert not elsewhere.picture["clock"]["playing"]
         main.pause()
-        views[3]._tick()
+        views[3]._controller.source.tick()
         assert views[3].picture["status"] == "paused"
 
 
@@ -421,11 +422,11 @@ def test_a_protocols_graph_gets_the_moments_within_one_call(show):
 
 def test_a_slow_function_gets_a_bounded_share_of_the_time(cluster, show, monkeypatch):
     calls = []
-    monkeypatch.setattr(live_graph, "_cpu_time", lambda: 1000.0 * len(calls))
+    monkeypatch.setattr(panes, "_cpu_time", lambda: 1000.0 * len(calls))
     view = show(cluster, lambda _: calls.append(1) or nx.Graph())
     cluster.faults.kill_sync("n2")
     cluster.wait_settled_sync()
-    view._refresh()
+    view._controller.source.refresh()
     assert len(calls) == 1
     view.refresh()
     assert len(calls) == 2
@@ -505,7 +506,7 @@ def test_an_interval_for_which_no_thread_can_wait_is_refused(cluster, graph):
 
 def test_a_page_can_draw_the_state_with_which_the_widget_opens(cluster, show, monkeypatch):
     states = []
-    monkeypatch.setattr(live_graph.LiveGraphView, "open", lambda view: states.append((view.picture, view.ring)))
+    monkeypatch.setattr(gs.GraphView, "open", lambda view: states.append((view.picture, view.ring)))
     show(cluster, "ring")
     assert [(picture["title"], "arcs" in ring) for picture, ring in states] == [("ring", True)]
 

@@ -13,8 +13,8 @@ import gostore as gs
 from gostore.common.errors import BadRequest, NotSupported
 from gostore.sim.machines.errors import BrokenInvariant
 from gostore.viz.debugger.widget import Debugger
-from gostore.viz.live.protocol_watch import ProtocolWatch
-from gostore.viz.live.steering import parse_request
+from gostore.viz.live.protocol.protocol_watch import ProtocolWatch
+from gostore.viz.live.sources.steering import parse_request
 from tests.support.references import reference
 from tests.support.view_controls import Copy, flights, labels, lines, roles, use, viewed
 
@@ -132,7 +132,7 @@ def test_a_reliable_channel_shows_its_messages_and_loses_none(channels):
 def test_slow_motion_shows_every_message_in_flight():
     cluster = gs.simulate(3, protocol=ELECTION, seed=1)
     with viewed(cluster) as view:
-        control, seen = view._control(), set()
+        control, seen = view._controller.source.control(), set()
         while cluster.sim.now < 1.2:
             control.advance_in_slow_motion(0.1)
             seen |= {(one.sender, one.number) for one in control.in_flight()}
@@ -155,7 +155,9 @@ def test_an_invariant_is_an_indicator_and_the_debugger_opens_at_the_moment():
         with pytest.raises(BrokenInvariant):
             view.next_event()
         assert view.picture["invariants"] == [["values_are_small", "violated", "n2 is too large"]]
-        now, before = (view._debugger_at(time_s, "").document()["start"] for time_s in (None, 0.5))
+        now, before = (
+            view._controller.source.steering.debugger_at(time_s, "").document()["start"] for time_s in (None, 0.5)
+        )
         rows = cluster.space_time().whole_run().rows
         assert (rows[now].node, rows[now].kind, rows[before].time_s < 0.5) == ("n2", "recv", True)
         assert use(view, type="debug", time_s=None) == ""

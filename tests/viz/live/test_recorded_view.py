@@ -15,7 +15,7 @@ from nbclient import NotebookClient
 
 import gostore as gs
 from gostore.clusters import last_looks
-from gostore.viz.live import controller, live_graph, simulated_moments
+from gostore.viz.live.control import refresher, simulated_moments
 from gostore.viz.live.recorded_view import LATER
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
@@ -277,7 +277,7 @@ def test_a_suspended_view_ends_with_its_cluster(notebook):
         thread.join(60)
     old = notebook.shell.user_ns["Out"][1]
     assert old.picture["status"] == "stopped"
-    assert old._cells._end not in notebook.shell.events.callbacks["post_run_cell"]
+    assert old._controller.refresher.cells._end not in notebook.shell.events.callbacks["post_run_cell"]
 
 
 def test_a_view_goes_on_while_another_output_or_a_page_shows_it(notebook):
@@ -293,7 +293,7 @@ def test_a_view_goes_on_while_another_output_or_a_page_shows_it(notebook):
 
 
 def test_a_view_counts_as_seen_for_as_long_as_the_cell_that_opened_it_runs(notebook, monkeypatch):
-    monkeypatch.setattr(controller, "SIGHT_S", 0.0)
+    monkeypatch.setattr(refresher, "SIGHT_S", 0.0)
     notebook.run("view = cluster.view(); assert view.seen")
     assert not notebook.shell.user_ns["view"].seen
 
@@ -301,10 +301,10 @@ def test_a_view_counts_as_seen_for_as_long_as_the_cell_that_opened_it_runs(noteb
 def test_a_graph_out_of_sight_records_each_cell_and_updates_during_a_long_one(notebook, monkeypatch):
     notebook.run("names = [7001]; view = cluster.view(lambda _: nx.path_graph(names)); view")
     notebook.shell.user_ns["view"].receive({"type": "sight", "view": "page", "seen": False})
-    monkeypatch.setattr(live_graph, "LONG_CELL_S", 600.0)
+    monkeypatch.setattr(refresher, "LONG_CELL_S", 600.0)
     notebook.run("names = [7002]; assert not view.seen")
     assert "7002" in parts(notebook.outputs[0])[1]
-    monkeypatch.setattr(live_graph, "LONG_CELL_S", -1.0)
+    monkeypatch.setattr(refresher, "LONG_CELL_S", -1.0)
     notebook.run("assert view.seen")
 
 

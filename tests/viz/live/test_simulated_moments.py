@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 import gostore as gs
-from gostore.viz.live import simulated_moments
+from gostore.viz.live.control import simulated_moments
 from gostore.viz.live.key_markers import file_mark, key_mark
 
 PATH = "/notes/a.txt"
@@ -16,7 +16,7 @@ def updated_mark(cluster, view):
     """Update the marker as the view's thread does, and assert that this takes no virtual time."""
     before_s = cluster.sim.now
     view.pause()
-    mark = view._mark
+    mark = view._controller.source.subject.mark
     assert cluster.sim.now == before_s
     return mark
 
@@ -95,7 +95,7 @@ def test_each_write_to_a_followed_key_has_a_picture_until_the_budget_is_spent(st
     monkeypatch.setitem(simulated_moments.RESERVES, "write", simulated_moments.TOKENS_MAX - 30)
     cluster, view, pictures = store
     view.follow("x")
-    view._snapshots.stop()
+    view._controller.refresher.snapshots.stop()
     pictures.clear()
     cluster.run(write(5))
     assert len(pictures) == 5

@@ -13,7 +13,7 @@ import pytest
 import gostore as gs
 from gostore.common.errors import BadRequest, NotSupported, Unavailable
 from gostore.sim.machines.errors import BrokenInvariant
-from gostore.viz.live.steering import FailedCheck
+from gostore.viz.live.sources.steering import FailedCheck
 from tests.support.view_controls import Copy, flights, labels, notices, use, viewed
 
 
@@ -124,7 +124,11 @@ def test_the_view_and_the_debugger_share_the_cursor():
         cluster.faults.restart_sync("n2")
         view.step(0.2)
         view.go_to(12)
-        row = cluster.space_time().whole_run().rows[view._debugger_at(None, "").document()["start"]]
+        row = (
+            cluster.space_time()
+            .whole_run()
+            .rows[view._controller.source.steering.debugger_at(None, "").document()["start"]]
+        )
         assert (row.step, row.time_s) == (12, view.cluster.sim.now)
         use(view, type="debugged", step=7)
         assert view.picture["cursor"]["step"] == 7
@@ -162,16 +166,18 @@ def test_a_redefined_class_is_reported_and_restarted(start, monkeypatch):
     cluster = start({"copy": gs.role(Copy, 2)})
     with viewed(cluster) as view:
         monkeypatch.setattr(sys.modules[Copy.__module__], "Copy", Chatter)
-        view._on_cell()
-        view._show_now()
+        view._controller.refresher._on_cell()
+        view._controller.source.show_now()
         assert notices(view) == ["outdated"]
         view.restart()
         restarted = view.cluster
         assert (notices(view), view.picture["columns"]) == (["other"], ["digest"])
         cluster.ask_sync("copy1", "write", 1)
-        view._tick()
+        view._controller.source.tick()
         assert view.cluster is cluster, "the view follows the cluster that the user's code drives"
-        with view._exclusive():  # If the view's own thread has ticked first, it may still be stopping the restart.
+        with (
+            view._controller.source.exclusive()
+        ):  # If the view's own thread has ticked first, it may still be stopping the restart.
             assert not restarted.snapshot_sync()["running"]
 
 
@@ -179,7 +185,9 @@ def test_a_failed_check_that_does_not_repeat_opens_in_the_debugger():
     cluster = gs.simulate(Copy, 2)
     with viewed(cluster) as view:
         cluster.ask_sync("n1", "write", 1)
-        view.follow_grade("Copy", FailedCheck("copies", lambda: (None, cluster.space_time().debugger)), restart=False)
+        view._controller.source.steering.follow_grade(
+            "Copy", FailedCheck("copies", lambda: (None, cluster.space_time().debugger)), restart=False
+        )
         assert notices(view) == ["check"]
         assert use(view, type="check") == ""
         assert "debugger" in [message["type"] for message in view.sent]

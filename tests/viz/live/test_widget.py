@@ -124,7 +124,7 @@ def test_a_cells_output_is_a_picture_that_needs_no_kernel_and_is_written_anew(
     assert b"n5" in base64.b64decode(encoded)
     assert not update
     cluster.found = feed.snapshot(5, gone=("n4",), time_s=140.0)
-    view._snapshots.nudge()
+    view._controller.refresher.snapshots.nudge()
     Watch(view).until(lambda: len(shown) > 2)
     assert shown[2][1], "it replaces the first"
     monkeypatch.setenv("VSCODE_CWD", "/home/user")  # all that is set over SSH
@@ -144,7 +144,7 @@ def test_the_ticker_begins_with_what_happened_before(cluster: Cluster, feed: Mod
     assert [line["text"] for line in view.picture["ticker"]] == ["n1 is ready to serve"]
     # The same event, delivered as well, is the same line.
     cluster.publish(cluster.past[0])
-    assert len(view._sampler.ticker.lines()) == 1
+    assert len(view._controller.events.ticker.lines()) == 1
     view.close()
 
 
@@ -219,12 +219,12 @@ def test_when_the_cluster_stops_the_view_says_so_and_lets_go(
     assert cluster.subscribers
     cluster.found = feed.snapshot(5, running=False, time_s=150.0)
     watch.until(lambda: view.picture["status"] == "stopped")
-    view._snapshots._thread.join(WAIT_S)
-    view._ticks._thread.join(WAIT_S)
+    view._controller.refresher.snapshots._thread.join(WAIT_S)
+    view._controller.refresher.ticks._thread.join(WAIT_S)
     assert not view.live
     assert not cluster.subscribers
-    assert not view._ticks._thread.is_alive()
-    assert not view._snapshots._thread.is_alive()
+    assert not view._controller.refresher.ticks._thread.is_alive()
+    assert not view._controller.refresher.snapshots._thread.is_alive()
 
 
 def test_what_happened_just_before_the_end_is_told(cluster: Cluster, feed: ModuleType) -> None:
@@ -233,7 +233,7 @@ def test_what_happened_just_before_the_end_is_told(cluster: Cluster, feed: Modul
     cluster.publish(feed.Feed().event("n1", "reply", operation=1, name="enter", value="None", ok=True))
     assert watch.messages == []
     cluster.found = feed.snapshot(5, running=False, time_s=150.0)
-    view._snapshots.nudge()
+    view._controller.refresher.snapshots.nudge()
     watch.until(lambda: [line["text"] for m in watch.messages for line in m["lines"]] == ["n1 acquires the lock"])
     view.close()
 
@@ -265,8 +265,8 @@ def test_closing_ends_threads_and_subscription_and_may_be_done_twice(cluster: Cl
     view.close()
     view.close()
     assert not cluster.subscribers
-    assert not view._ticks._thread.is_alive()
-    assert not view._snapshots._thread.is_alive()
+    assert not view._controller.refresher.ticks._thread.is_alive()
+    assert not view._controller.refresher.snapshots._thread.is_alive()
 
 
 def test_a_key_and_its_replicas(view: ClusterView) -> None:

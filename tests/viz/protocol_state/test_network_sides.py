@@ -6,7 +6,7 @@ import networkx as nx
 import pytest
 
 import gostore as gs
-from gostore.viz.live.protocol_watch import ProtocolWatch
+from gostore.viz.live.protocol.protocol_watch import ProtocolWatch
 from tests.support.view_controls import Copy, viewed
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.common.errors import BadRequest, GoStoreError
 from gostore.store.api.values import check_value
-from gostore.viz.live.steering import parse_request
+from gostore.viz.live.sources.steering import parse_request
 from gostore.viz.status.headline import names_of
 
 if TYPE_CHECKING:

@@ -17,8 +17,8 @@ from gostore.protocol.values import short
 from gostore.viz.cluster.view_model import Picture, title_of
 from gostore.viz.film.captions import Position
 from gostore.viz.film.frames import Film
-from gostore.viz.live.protocol_watch import FLIGHTS_MAX, ProtocolWatch
-from gostore.viz.live.step_films import Camera
+from gostore.viz.live.protocol.protocol_watch import FLIGHTS_MAX, ProtocolWatch
+from gostore.viz.live.protocol.step_films import Camera
 from gostore.viz.protocol_state.encodings import Encodings
 from gostore.viz.protocol_state.step_narrator import Step, tell_step
 from gostore.viz.spacetime.labels import describe_diagram_event, label_of

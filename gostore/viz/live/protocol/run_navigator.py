@@ -14,7 +14,7 @@ from gostore.clusters.user_code_cluster import UserCodeCluster
 from gostore.common.errors import NotSupported
 from gostore.sim.protocol.cluster import SimProtocolCluster
 from gostore.sim.protocol.rerun import Rerun, StepIndex, can_rerun, discard
-from gostore.viz.live.class_changes import ClassChanges
+from gostore.viz.live.protocol.class_changes import ClassChanges
 from gostore.viz.status.headline import names_of
 
 LISTED_STEPS: Final = 20

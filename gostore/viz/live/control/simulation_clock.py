@@ -68,6 +68,10 @@ class SimulationClock:
     def playing(self) -> bool:
         return self.state.playing
 
+    @property
+    def has_slow_motion(self) -> bool:
+        return self._slow_motion is not None
+
     def play(self, speed: float | str | None = None) -> None:
         """Let virtual time pass from the next update on. Raises :class:`BadRequest` for an invalid speed."""
         if speed is not None:
@@ -135,7 +139,7 @@ class SimulationClock:
             "held": self._is_held(),
             "speed": AUTO if self.state.is_auto else self.state.speed,
             "speeds": [*automatic, *sorted({*SPEEDS, self.state.speed})],
-            "steps_by_event": self._slow_motion is not None,
+            "steps_by_event": self.has_slow_motion,
             "step_s": round(STEP_S * self.state.speed, 9),
             "error": self.state.error,
         }

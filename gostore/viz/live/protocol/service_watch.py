@@ -11,7 +11,7 @@ from gostore.common.errors import BadRequest
 from gostore.protocol.state_outline import Outline
 from gostore.viz.cluster.headline_rule import choose_story
 from gostore.viz.cluster.view_model import Picture
-from gostore.viz.live.protocol_watch import ProtocolWatch
+from gostore.viz.live.protocol.protocol_watch import ProtocolWatch
 from gostore.viz.protocol_state.encodings import Encodings, refuse_encodings
 
 

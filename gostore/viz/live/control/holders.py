@@ -6,7 +6,7 @@ import builtins
 import gc
 import sys
 from collections.abc import Callable
-from types import CellType, FrameType, FunctionType, MethodType
+from types import FrameType, MethodType
 from typing import Any
 
 from gostore.common.notebook_markup import running_shell
@@ -21,59 +21,42 @@ def is_in_variable(widget: object) -> bool:
 
 def is_observed(widget: Any) -> bool:
     """Return whether the program has registered an observer of a widget's traits, or a link to one."""
-    if not hasattr(widget, "observe"):  # The controller of a plain web page has no traits.
-        return False
-    from traitlets import EventHandler  # Such a page also runs without the notebook's packages.
+    from traitlets import EventHandler  # A web page runs without the notebook's packages.
 
     handlers = [one for by_type in widget._trait_notifiers.values() for some in by_type.values() for one in some]
     return not all(isinstance(handler, EventHandler) for handler in handlers)  # These belong to the widget's class.
 
 
-def is_held(widget: Any, registry: object) -> bool:
+def is_held(widget: Any) -> bool:
     """Return whether a container, an object, or the program's closure or bound method refers to a widget.
 
-    IPython's history of results does not count. Nor do ipywidgets' own table and the ``registry``.
+    IPython's history of results does not count. Nor does ipywidgets' own table.
     """
-    known = [registry, vars(builtins)]
-    ignored: Any = MethodType | CellType | FrameType
+    known = [vars(builtins)]
+    ignored: Any = MethodType | FrameType
     if (shell := running_shell()) is not None:
         known += shell.user_ns, shell.user_ns_hidden, shell.user_ns.get("_oh"), vars(shell.displayhook)
         ignored |= type(shell.last_execution_result)
-    holders = gc.get_referrers(widget)  # after vars(), which creates the dictionary that it returns
-    if any(isinstance(holder, MethodType) and _is_public(holder) for holder in holders):
-        return True
-    if any(not _is_own(closure) for closure in _closures_among(holders)):
-        return True
-    return not all(
-        isinstance(holder, ignored)
-        or any(holder is one for one in known)
-        or (type(holder) is dict and holder.get(widget.model_id) is widget)
-        for holder in holders
-    )
+    # This follows vars(), which creates the dictionary that it returns. No closure here may refer to the widget.
+    for holder in gc.get_referrers(widget):
+        if isinstance(holder, MethodType) and _is_public(holder):
+            return True
+        is_table = type(holder) is dict and holder.get(widget.model_id) is widget
+        if not (is_table or isinstance(holder, ignored) or id(holder) in map(id, known)):
+            return True
+    return False
 
 
 def is_in_function(reference: Callable[[], object]) -> bool:
-    """Return whether a running function, or a closure that is not a view's own, refers to a weakly referenced object.
+    """Return whether a running function refers to a weakly referenced object.
 
     The garbage collector does not see a running function's variables, so they are the references that it cannot count.
     """
     holders = gc.get_referrers(reference())
-    cells = [holder for holder in holders if isinstance(holder, CellType)]
-    own = {id(cell) for closure in filter(_is_own, _closures_among(holders)) for cell in closure.__closure__ or ()}
     counted = sum(one is reference() for one in gc.get_referents(*holders))
-    return any(id(cell) not in own for cell in cells) or sys.getrefcount(reference()) > counted + 1  # its argument
+    return sys.getrefcount(reference()) > counted + 1  # its argument
 
 
 def _is_public(method: MethodType) -> bool:
     """Return whether a bound method is part of its widget's interface. A view's own callbacks are all private."""
     return not method.__name__.startswith("_") and hasattr(type(method.__self__), method.__name__)
-
-
-def _closures_among(holders: list[object]) -> list[FunctionType]:
-    """Return the functions that refer to an object through its ``holders``, which include their cells."""
-    cells = [holder for holder in holders if isinstance(holder, CellType)]
-    return [one for one in gc.get_referrers(*gc.get_referrers(*cells)) if isinstance(one, FunctionType)]
-
-
-def _is_own(closure: FunctionType) -> bool:
-    return closure.__globals__.get("__package__") == __package__

@@ -1,4 +1,4 @@
-"""The part of the live view's controller that follows a write, a read or a rumour."""
+"""Replays a write, a read or a rumour in slow motion, as a *walkthrough* (:mod:`gostore.viz.live.walkthrough`)."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ from gostore.viz.status.recent_events import EVENTS_MAX
 if TYPE_CHECKING:
     from gostore.clusters.journal.followed_write import FollowedRead, FollowedWrite
     from gostore.clusters.journal.rumour import Rumour
-    from gostore.viz.film.frames import Film
-    from gostore.viz.live.cluster_interface import ViewSource
+    from gostore.viz.live.control.source import Source
 
 SAMPLE_PATH: Final = "/sample.txt"
 """The file whose write is followed if the user names none."""
@@ -23,15 +22,12 @@ SAMPLE_PATH: Final = "/sample.txt"
 _ids: Final = itertools.count(1)
 
 
-class Following:
-    """A mixin that sets the attribute ``walkthrough`` (:mod:`gostore.viz.live.walkthrough`); ``{}`` shows none."""
+class Replays:
+    """Builds the walkthroughs of a source. ``rumour`` is the one that is shown, if any."""
 
-    walkthrough: Any
-    picture: Any
-    _source: ViewSource
-    _drawing: contextlib.AbstractContextManager[Any]
-    _film: Film
-    _rumour: Rumour | None = None
+    def __init__(self, source: Source) -> None:
+        self._source = source
+        self.rumour: Rumour | None = None
 
     def follow_write(self, target: str = SAMPLE_PATH, *value: object, **options: object) -> FollowedWrite:
         """Perform one write, play its hops in slow motion, and return them.
@@ -45,8 +41,8 @@ class Following:
             BadRequest: An argument is invalid.
             NotSupported: The cluster does not run the store.
         """
-        write: FollowedWrite = self._store_method("follow_write_sync")(target, *value, **options)
-        self._show_replay(write_walkthrough(write, 0))
+        write: FollowedWrite = self._store().follow_write_sync(target, *value, **options)
+        self.play(write_walkthrough(write, 0))
         return write
 
     def follow_read(self, target: str, **options: object) -> FollowedRead:
@@ -60,8 +56,8 @@ class Following:
             BadRequest: An argument is invalid.
             NotSupported: The cluster does not run the store.
         """
-        read: FollowedRead = self._store_method("follow_read_sync")(target, **options)
-        self._show_replay(write_walkthrough(read, 0))
+        read: FollowedRead = self._store().follow_read_sync(target, **options)
+        self.play(write_walkthrough(read, 0))
         return read
 
     def follow_rumour(self, node: str | None = None, state: str | None = None, *, epoch: int | None = None) -> Rumour:
@@ -76,45 +72,43 @@ class Following:
             NotFound: The cluster's events have no such change.
             NotSupported: The cluster does not run the store.
         """
-        rumour: Rumour = self._store_method("follow_rumour")(node, state, epoch=epoch)
-        self._show_rumour(rumour)
+        rumour: Rumour = self._store().follow_rumour(node, state, epoch=epoch)
+        self._source.show_rumour(rumour)
         return rumour
 
-    def _show_replay(self, replay: Walkthrough) -> None:
-        self._rumour = None
-        self._show_walkthrough(replay | {"id": next(_ids)})
+    def play(self, replay: Walkthrough) -> None:
+        self.rumour = None
+        self._source.show_walkthrough(replay | {"id": next(_ids)})
 
-    def _close_walkthrough(self) -> None:
-        self._rumour = None
-        self.walkthrough = {}
+    def play_rumour(self, rumour: Rumour, number: int | None = None) -> None:
+        """Play a rumour from its start or, with the ``number`` of the walkthrough that shows it, extend that."""
+        self.rumour = rumour
+        changes = self._source.cluster.journal.recent(EVENTS_MAX, kinds=["member"])
+        nodes = [node["id"] for node in self._source.view.picture["nodes"]]
+        self._source.show_walkthrough(rumour_walkthrough(rumour, number or next(_ids), changes, nodes))
 
-    def _extend_rumour(self) -> None:
+    def extend_rumour(self) -> None:
         """Add the nodes that the displayed rumour has reached since it was traced."""
-        shown = self._rumour
-        number = self.walkthrough.get("id")
+        shown = self.rumour
+        number = self._source.view.walkthrough.get("id")
         if shown is not None and number is not None:
             with contextlib.suppress(NotFound):  # the journal has dropped its events
-                rumour = self._store_method("follow_rumour")(shown.member, epoch=shown.epoch)
-                if self._rumour is shown:
-                    self._show_rumour(rumour, number)
+                rumour = self._store().follow_rumour(shown.member, epoch=shown.epoch)
+                if self.rumour is shown:
+                    self.play_rumour(rumour, number)
 
-    def _show_rumour(self, rumour: Rumour, number: int | None = None) -> None:
-        """Play a rumour from its start or, with the ``number`` of the walkthrough that shows it, extend that."""
-        self._rumour = rumour
-        changes = self._source.journal.recent(EVENTS_MAX, kinds=["member"])
-        nodes = [node["id"] for node in self.picture["nodes"]]
-        self._show_walkthrough(rumour_walkthrough(rumour, number or next(_ids), changes, nodes))
-
-    def _show_walkthrough(self, walkthrough: Walkthrough) -> None:
-        if not clock_of(self._source.journal, None).has_durations:
+    def publish(self, walkthrough: Walkthrough) -> None:
+        source = self._source
+        if not clock_of(source.cluster.journal, None).has_durations:
             walkthrough = without_durations(walkthrough)
-        self.walkthrough = walkthrough
-        with self._drawing:
-            self._film.add_walkthrough(walkthrough)
+        source.view.publish("walkthrough", walkthrough)
+        with source.view.drawing:
+            source.recorder.film.add_walkthrough(walkthrough)
 
-    def _store_method(self, name: str) -> Any:
-        if not hasattr(self._source, name):
+    def _store(self) -> Any:
+        self._source.view.check_open()
+        if not hasattr(self._source.cluster, "follow_rumour"):
             raise NotSupported(
                 "only a cluster that runs the store has writes and gossip to follow; use cluster.space_time()"
             )
-        return getattr(self._source, name)
+        return self._source.cluster

@@ -12,7 +12,7 @@ from gostore.protocol.driver import Driver
 from gostore.protocol.state_outline import Field, Outline, outline_of
 from gostore.sim.protocol.control import ProtocolControl
 from gostore.sim.protocol.rerun import Rerun
-from gostore.viz.live.protocol_watch import ProtocolWatch
+from gostore.viz.live.protocol.protocol_watch import ProtocolWatch
 from gostore.viz.protocol_state.step_narrator import Step
 
 

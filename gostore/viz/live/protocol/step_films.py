@@ -32,8 +32,8 @@ from gostore.viz.film.frames import Film, FilmedStep, Frame, frames_max_for, nex
 from gostore.viz.film.waves import CROWD_NODES, ends_of_waves
 from gostore.viz.live.cluster_interface import with_process_states
 from gostore.viz.live.event_ticker import Ticker
-from gostore.viz.live.protocol_watch import ProtocolWatch
-from gostore.viz.live.rerun_watch import RerunWatch
+from gostore.viz.live.protocol.protocol_watch import ProtocolWatch
+from gostore.viz.live.protocol.rerun_watch import RerunWatch
 from gostore.viz.protocol_state.step_narrator import Step, describe_actions, is_routine, tell_step
 from gostore.viz.status.recent_events import KINDS, RecentEvents, format_clock
 
