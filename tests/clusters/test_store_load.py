@@ -486,7 +486,6 @@ def test_a_check_of_the_files_sends_each_header_once(monkeypatch: pytest.MonkeyP
         assert cluster.totals_sync()["bytes"] - before < 1.3 * 300 * 2000
 
 
-@pytest.mark.slow
 def test_a_load_neither_waits_for_a_silent_node_nor_counts_its_past(monkeypatch: pytest.MonkeyPatch) -> None:
     silent = {"n2"}
     with gs.launch(2, db={"shards": 2}) as cluster:

@@ -38,7 +38,6 @@ class Broken(EverythingOnTheFirst):
         return self.nothing  # type: ignore[attr-defined, no-any-return]
 
 
-@pytest.mark.slow
 def test_kill_settle_restart(cluster: Testbed) -> None:
     files = {f"/f/{number}": bytes([number]) * 20_000 for number in range(12)}
     cluster.fs.write_many_sync(files.items())

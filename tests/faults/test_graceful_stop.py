@@ -41,13 +41,11 @@ def test_a_simulated_node_stops_and_restarts(routing: Any) -> None:
         assert not cluster._connected().has_failed_node()
 
 
-@pytest.mark.slow
 def test_a_process_stops_and_restarts() -> None:
     with gs.launch(3) as cluster:
         stop_and_restart(cluster)
 
 
-@pytest.mark.slow
 def test_the_command_stops_a_process_and_a_connected_program_cannot() -> None:
     with gs.launch(3) as cluster:
         at = ["--at", str(cluster.path)]
@@ -73,7 +71,7 @@ def test_no_shard_waits_for_an_election_although_another_voter_is_down() -> None
         assert set(leaders(cluster)) <= {"n3", "n4", "n5"}
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("launch-1")
 @pytest.mark.parametrize(("routing", "seed"), [("launch", 1), ("connect", 2), ("any", 3)])
 def test_stopping_the_leaders_zone_under_load_fails_and_delays_no_call(routing: str, seed: int) -> None:
     found = disturb("stop", seed, routing=routing)
@@ -82,7 +80,6 @@ def test_stopping_the_leaders_zone_under_load_fails_and_delays_no_call(routing: 
     assert found.slowest_s <= 0.3
 
 
-@pytest.mark.slow
 def test_killing_the_leaders_zone_delays_calls() -> None:
     assert disturb("kill", 1, seconds=3, routing="connect").slow
 
@@ -127,7 +124,6 @@ def test_schedules_stop_nodes_and_restart_them() -> None:
         assert {node.state for node in cluster.nodes.values()} == {"online"}
 
 
-@pytest.mark.slow
 def test_gostore_sim_checks_the_store_under_stops() -> None:
     result = CliRunner().invoke(main, ["sim", "--faults", "stop,loss", "--seeds", "1", "--seconds", "8"])
     assert result.exit_code == 0, result.output

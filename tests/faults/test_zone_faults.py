@@ -120,7 +120,6 @@ def test_the_fault_is_refused_without_zones(system):
         gs.search_faults(system, nothing, faults=["zone"], seeds=1)
 
 
-@pytest.mark.slow
 def test_a_run_with_zone_faults_holds_and_is_replayed():
     run = run_seed(1, nodes=6, seconds=6, faults="full,zone", zones=["a", "b", "c"], **ONE_SHARD)
     assert run.fine

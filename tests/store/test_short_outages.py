@@ -32,12 +32,10 @@ def test_short_outages_copy_no_shard_and_no_older_chunk(seed):
     assert values == {}
 
 
-@pytest.mark.slow
 def test_a_long_outage_is_repaired_promptly():
     assert median_repair_times_s(45) == pytest.approx(REPAIR_TIMES_S, rel=0.1)
 
 
-@pytest.mark.slow
 def test_a_short_outage_neither_delays_the_repair_of_a_long_one_nor_loses_data():
     times_s = []
     for seed in range(18):

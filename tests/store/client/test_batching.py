@@ -140,7 +140,7 @@ def test_a_deposed_leader_answers_no_read_of_a_batch(cluster):
     cluster.run(scenario())
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("seed", range(2))
 def test_batched_counters_lose_and_repeat_nothing_through_faults(seed):
     async def count(container, key, until_s):

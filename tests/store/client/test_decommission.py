@@ -460,7 +460,6 @@ def test_a_crashed_node_is_removed_under_a_class_that_wraps_raft():
         assert cluster.fs.read_sync("/a") == b"1"
 
 
-@pytest.mark.slow
 def test_the_command_line_has_the_same_guard(tmp_path):
     with gs.launch(3, path=tmp_path, **ONE_COPY) as cluster:
         node = node_with_only_chunks(cluster)

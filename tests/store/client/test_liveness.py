@@ -28,7 +28,7 @@ def test_every_call_keeps_its_bound_and_takes_effect_once(fault, nodes, seconds)
     assert load.took_s.keys() >= set(CALLS)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("kill")
 @pytest.mark.parametrize("fault", ["kill", "isolate", "link"])
 def test_every_call_fails_over_on_real_processes(fault):
     """Other tests share the machine, so the bound is five times that of ``liveness --real``."""
@@ -36,7 +36,6 @@ def test_every_call_fails_over_on_real_processes(fault):
     assert load.errors + load.wrong_effects + liveness.too_slow(load, 5 * liveness.FAULTS[fault][0]) == []
 
 
-@pytest.mark.slow
 def test_the_counters_notice_a_shard_that_does_not_deduplicate(monkeypatch):
     async def lose_replies(run):
         for name in ("n1", "n3"):
@@ -215,7 +214,7 @@ def test_file_calls_go_to_the_leader_of_their_directory(sent):
             assert {to for _, to, function in sent if function in ("store", "read", "list", "delete")} == {leader}
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("4194304")
 @pytest.mark.parametrize("size_bytes", [4 << 20, 900_000])
 def test_uploads_leave_a_node_with_a_slow_uplink(size_bytes):
     bandwidth = dict.fromkeys(("n1", "n2", "n4", "n5"), 1e8) | {"n3": 1e5}

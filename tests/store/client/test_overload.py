@@ -104,7 +104,7 @@ def test_a_burst_of_files_from_many_connections_succeeds_on_slow_nodes():
         assert cluster.run(scenario()) == 300
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("any")
 @pytest.mark.parametrize("routing", ["any", "launch"])
 def test_dead_shards_block_no_others_and_fail_within_the_timeout(routing):
     async def scenario():

@@ -104,7 +104,6 @@ def test_scans_of_the_chunks_move_to_a_node_without_a_cut_link(cluster):
     assert cluster.time_s - began_s < 3, "of virtual time"
 
 
-@pytest.mark.slow
 def test_calls_time_out_while_all_nodes_are_cut_off_and_only_a_named_node_refuses():
     async def fail(call, after_s):
         await asyncio.sleep(after_s)
@@ -240,7 +239,6 @@ def test_a_block_leaves_a_node_that_has_failed_unannounced(cluster, fault):
     assert cluster.db.get_sync("t", "a/free") == 2
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_a_block_leaves_a_leader_that_another_client_has_just_isolated(tmp_path):
     with gs.launch(3, path=tmp_path / "store", db={"shards": 1}) as cluster, gs.connect(tmp_path / "store") as other:

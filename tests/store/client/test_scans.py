@@ -84,7 +84,6 @@ def test_scans_beside_transfers_have_the_right_sum(cluster: SimCluster, streams:
     assert cluster.run(sums_beside_transfers(cluster.db, 30, streams, scanners)) == {TOTAL}
 
 
-@pytest.mark.slow
 def test_a_scan_does_not_starve_on_a_slow_network() -> None:
     with gs.simulate(3, seed=2, latency=0.08, db={"shards": 4}) as cluster:
         open_bank(cluster)

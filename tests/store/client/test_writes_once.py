@@ -110,7 +110,6 @@ def test_an_attempt_that_cannot_be_made_tells_whether_another_was(size: int, ans
         cluster.run(scenario())
 
 
-@pytest.mark.slow
 @settings(max_examples=12)
 @given(
     st.integers(0, 1000), st.sampled_from(list(REQUESTS)), st.sampled_from(FAULTS), st.sampled_from(list(CHANGES)),

@@ -60,7 +60,6 @@ def test_all_survivors_agree_soon_that_one_is_gone(crashes: int) -> None:
         assert sorted(took_s)[int(0.99 * (crashes - 1))] <= AGREED_S_MAX
 
 
-@pytest.mark.slow
 def test_nobody_is_expelled_wrongly() -> None:
     with World(1) as world:
         cluster = lossy_cluster(world, names(8), "lan")

@@ -261,7 +261,6 @@ def test_all_nodes_converge_on_one_view_after_any_faults(seed: int) -> None:
     assert run(seed).forks == 0
 
 
-@pytest.mark.slow
 def test_without_majorities_every_partition_forks(monkeypatch: pytest.MonkeyPatch) -> None:
     """The classical mistake: whoever says that he leads does."""
     monkeypatch.setattr(

@@ -103,7 +103,6 @@ def test_init_founds_one_cluster_and_the_permission_is_gone_afterwards(tmp_path)
     assert node.returncode == 0
 
 
-@pytest.mark.slow
 @pytest.mark.processes
 def test_a_first_node_without_its_disk_waits_until_its_cluster_is_back(tmp_path) -> None:
     with gs.launch(3, path=tmp_path, secret=SECRET, db={"shards": 1}) as cluster:

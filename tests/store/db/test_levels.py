@@ -133,7 +133,7 @@ def missed_writes(policy: str, write: str, read: str, seed: int) -> tuple[int, i
     return sum(outcomes), len(outcomes)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("one-one-quorum")
 @pytest.mark.parametrize("policy", POLICIES)
 @pytest.mark.parametrize(("write", "read"), PAIRS)
 def test_overlapping_levels_miss_no_completed_write_under_faults(policy: str, write: str, read: str) -> None:

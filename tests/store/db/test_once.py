@@ -150,7 +150,7 @@ def test_the_log_of_the_first_version_is_replayed_as_it_was() -> None:
     assert log.count() == before + 1
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("seed", [0, 1])
 def test_a_paused_node_executes_no_request_twice_when_it_resumes(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """It reads requests from its socket which others have served meanwhile; and much has been done since."""

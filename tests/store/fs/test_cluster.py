@@ -141,7 +141,6 @@ async def havoc(cluster: Any, rng: random.Random) -> None:
         await cluster.wait_ready(timeout_s=120)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", then_sweep(range(1), 3))
 def test_nothing_acknowledged_is_lost_and_nothing_deleted_comes_back(seed: int) -> None:
     async def main(cluster: Any) -> int:

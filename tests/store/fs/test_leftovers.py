@@ -613,7 +613,7 @@ def test_a_slow_transfer_restarts_the_wait_for_a_put_that_was_abandoned_meanwhil
     kit.run(main)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("1")
 @pytest.mark.parametrize("deleted", [1, 5])
 def test_files_deleted_before_a_long_outage_are_collected_after_it(deleted: int) -> None:
     """Nobody is expelled, and nobody comes back: no change of the view asks for a collection."""

@@ -131,7 +131,6 @@ def storm(seed: int) -> tuple[Counter[str], str]:
         return done, world.trace.sha256
 
 
-@pytest.mark.slow
 def test_storms() -> None:
     total: Counter[str] = Counter()
     for seed in range(6):

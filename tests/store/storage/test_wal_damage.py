@@ -85,7 +85,6 @@ async def workload(driver: Driver, seed: int, steps: int = 60) -> None:
     await driver.sync()
 
 
-@pytest.mark.slow
 def test_a_crash_at_every_boundary(kit: Any) -> None:
     """The power goes before or after each write, sync, rename, removal; the log opens and goes on."""
 
@@ -339,7 +338,6 @@ class LogMachine(RuleBasedStateMachine):
             self.loop.close()
 
 
-@pytest.mark.slow
 def test_any_history(kit: Any) -> None:
     LogMachine.kit = kit
     LogMachine.coverage = Counter()

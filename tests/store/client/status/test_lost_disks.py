@@ -39,7 +39,7 @@ def test_a_zone_is_vital_if_the_outgoing_masters_need_it() -> None:
     assert sorted(find_vital_zones(zones, NODES, masters, [])) == ["z2", "z3"]
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("0")
 @pytest.mark.parametrize("seed", range(3))
 def test_any_zone_may_be_lost_as_soon_as_the_health_says_so(seed: int) -> None:
     with gs.simulate(3, seed=seed, zones=3, latency=0.03, db={"shards": 4}) as cluster:

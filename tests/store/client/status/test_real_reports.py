@@ -16,7 +16,7 @@ import pytest
 import gostore as gs
 from tests.support.store_oracle import intact_chunks
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.processes
 
 CONTENTS = {f"/{number}": b"page %d " % number * 2000 for number in range(40)}
 SMALL = b"<the content of a small file>"

@@ -105,7 +105,6 @@ def test_a_node_that_copies_a_tree_for_http_reaches_the_other_files(cluster):
     assert stored(cluster, "/http") == OTHERS
 
 
-@pytest.mark.slow
 def test_a_file_with_two_offline_copies_is_skipped_but_a_shard_that_is_down_ends_the_call(tmp_path):
     with gs.simulate(5, seed=3, hashed=False, latency=0.1, db={"shards": 1}) as cluster:
         fs = cluster.fs

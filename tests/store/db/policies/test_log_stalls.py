@@ -55,7 +55,6 @@ def test_the_first_error_and_the_view_name_the_class(stall, tmp_path):
             assert any(store.sleep_sync(0.5) or "Stuck makes no progress" in headline(store) for _ in range(20))
 
 
-@pytest.mark.slow
 def test_a_node_without_a_replica_passes_the_report_on(tmp_path):
     with simulate(planted(STALLS["replaces no leader"], tmp_path), 5) as store:
         store.fs.write_sync("/before", b"1")

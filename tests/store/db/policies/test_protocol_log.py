@@ -52,7 +52,7 @@ def restart_all(store):
         store.faults.restart_sync(node)
 
 
-@pytest.mark.slow
+@pytest.mark.slow_except("reference-1-2")
 @pytest.mark.parametrize(
     "seeds",
     [SEEDS[:2], *(pytest.param(seeds, marks=pytest.mark.sweep) for seeds in (SEEDS[2:10], SEEDS[10:]))],

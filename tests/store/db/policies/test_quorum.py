@@ -408,7 +408,6 @@ def alone(records: list[Any] | None = None, incarnation: int = 1) -> tuple[Quoru
     return Quorum(group), machine
 
 
-@pytest.mark.slow
 def test_a_former_owner_gives_up_its_copy_during_a_steady_load() -> None:
     async def scenario(cluster: SimCluster) -> None:
         async def write(writer: int) -> None:
