@@ -11,7 +11,6 @@ import ast
 import linecache
 import re
 import sys
-import threading
 import traceback
 import weakref
 from collections import deque
@@ -119,8 +118,9 @@ def _is_shown_by_cell() -> bool:
     """Return whether the running cell ends by showing the present call's result, and not a number that equals it."""
     if (shell := running_shell()) is None:
         return True
-    frames = traceback.walk_stack(sys._current_frames()[threading.main_thread().ident or 0])
-    places = [(frame.f_code, line) for frame, line in frames if frame.f_globals is shell.user_global_ns]
+    frames = (one for top in sys._current_frames().values() for one in traceback.walk_stack(top))
+    of_notebook = ((frame.f_code, line) for frame, line in frames if frame.f_globals is shell.user_global_ns)
+    places = [(code, line) for code, line in of_notebook if code.co_name == "<module>"]
     if not places:
         return False
     code, line = places[-1]
