@@ -38,11 +38,13 @@ class MembershipFollower:
         pause_s = FOLLOW_S
         while True:
             self._has_news.clear()
+            known = len(self._connection.members)
             try:
                 await self._look()
                 pause_s = FOLLOW_S
             except GoStoreError:  # The cluster may have ended, and other programs may have its ports.
-                pause_s = min(2 * pause_s, SHUN_S[1])
+                has_new_contacts = len(self._connection.members) > known
+                pause_s = 2 * PROBE_S if has_new_contacts else min(2 * max(pause_s, FOLLOW_S), SHUN_S[1])
             await asyncio.sleep(PROBE_S)  # A join has several epochs in quick succession.
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._has_news.wait(), pause_s - PROBE_S)

@@ -121,17 +121,40 @@ def test_an_idle_client_or_app_costs_less_than_a_request_per_second():
         assert 0 < requests() - before <= 2 * (20 / FOLLOW_S + 1)
 
 
+@pytest.mark.parametrize("ending", ["remove", "kill"])
+def test_a_call_leaves_the_only_known_node_once_the_directory_has_led_to_others(ending):
+    async def order(db):
+        await asyncio.sleep(2)
+        await db.set("orders", "tea", "open")
+
+    with gs.simulate(1, **SMALL) as cluster:
+        cluster.db.create_container_sync("orders")
+        client = cluster.run_connected("shop", order)
+        cluster.sleep_sync(1)
+        cluster.sim.pause("shop")
+        cluster.add_node_sync()
+        cluster.add_node_sync()
+        cluster.wait_settled_sync()
+        (cluster.remove_node_sync if ending == "remove" else cluster.faults.kill_sync)("n1")
+        cluster.sleep_sync(10)
+        cluster.sim.resume("shop")
+        cluster.sleep_sync(10)
+        client.result()
+        assert cluster.db.get_sync("orders", "tea") == "open"
+
+
 @pytest.mark.slow
 @pytest.mark.processes
-def test_a_client_that_has_missed_the_replacement_of_all_nodes_reads_the_directory_again(monkeypatch):
+def test_a_client_that_has_missed_the_replacement_of_all_nodes_reads_the_directory_again():
     async def scenario():
         async with gs.launch(1, db={"shards": 1}) as cluster, gs.connect(cluster) as client:
             await client.db.create_container("orders")
+            client._connected().follower._look = lambda: asyncio.sleep(0)
             await cluster.add_node()
             await cluster.remove_node("n1")
             assert list(client._connected().members) == ["n1"]
+            del client._connected().follower._look
             await client.db.set("orders", "tea", "open")
             assert list(client._connected().members) == ["n2"]
 
-    monkeypatch.setattr(MembershipFollower, "_look", lambda follower: asyncio.sleep(0))
     asyncio.run(scenario())
