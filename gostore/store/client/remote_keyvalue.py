@@ -117,11 +117,13 @@ class RemoteKeyValue:
     ) -> Page:
         """Return the next page of a scan outside a transaction; see :mod:`gostore.store.client.range_scans`."""
         connection = self._connection()
+        needs_leader = consistency not in (STALE, ONE)
         first = None
         if self.via is None and connection.routes.is_one_shard(container, prefix):
-            first = connection.first_node(container, prefix, needs_leader=consistency not in (STALE, ONE))
+            first = connection.first_node(container, prefix, needs_leader=needs_leader)
         args = (container, prefix, start, end, limit, list(snapshot.items()), consistency)
-        reply = await _read(connection.call("db", "scan_range", *args, via=self.via, first=first))
+        request = Request("db", "scan_range", args, via=self.via, first=first, lane=(container, needs_leader))
+        reply = await _read(connection.send(request))
         return Page.from_wire(*reply.value)
 
     @observed("kv.commit", is_read=False)

@@ -118,3 +118,24 @@ def test_nodes_that_name_no_replicas_are_asked_in_turn(monkeypatch):
 
     with simulate(4, "quorum") as cluster:
         cluster.run(scenario())
+
+
+@pytest.mark.parametrize("level", ["stale", pytest.param("one", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("call", ["get", "get_many", "scan"])
+def test_a_read_at_one_replica_does_not_wait_behind_reads_that_need_a_majority(call, level):
+    def read(consistency):
+        key = [KEYS[0]] if call == "get_many" else KEYS[0]
+        return getattr(cluster.db, call)("c", key, consistency=consistency, via="n1")
+
+    async def scenario():
+        await fill(cluster)
+        await cluster.faults.kill(["n2", "n3"])
+        stuck = asyncio.gather(*(read("linearizable") for _ in range(200)), return_exceptions=True)
+        for _ in range(8):
+            await asyncio.sleep(0.33)
+            async with asyncio.timeout(LATENCY_S):
+                await asyncio.gather(*(read(level) for _ in range(4)))
+        assert not stuck.done()
+
+    with simulate(3) as cluster:
+        cluster.run(scenario())
