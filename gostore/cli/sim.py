@@ -33,7 +33,8 @@ from gostore.common.verdict import EXIT_STATUS
     show_default=True,
     help="The fault profile: none, crash, network, promised (only faults that never make a live node seem failed), "
     "swarm (random kinds of faults for each seed), disks (lost and copied disks), busy (nodes starved of CPU), "
-    "full (swarm with power failures, failed syncs and flipped bits) "
+    "full (swarm with power failures, failed syncs and flipped bits), "
+    "harsh (full, with more partitions and power failures) "
     "or admin (nodes are added, removed and replaced during faults). "
     "A list of kinds, such as kill,loss, works too; the kind stop is a graceful stop. "
     "With --zones, the kind zone strikes whole zones, as in full,zone.",
@@ -53,6 +54,10 @@ from gostore.common.verdict import EXIT_STATUS
 @click.option(
     "--failover", is_flag=True, help="Add a consumer that restarts from stored positions, and leaders that step down."
 )
+@click.option(
+    "--stale-reads/--no-stale-reads", default=True, show_default=True,
+    help="Add clients that write a new key through one node, and at once read it through all others.",
+)  # fmt: skip
 @click.option(
     "--jobs", default=1, show_default=True, type=click.IntRange(min=0), help="Number of processes; 0: one per CPU core."
 )
@@ -76,7 +81,7 @@ from gostore.common.verdict import EXIT_STATUS
 def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
     tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None, leases: bool,
-    failover: bool, zones: int | tuple[str, ...] | None = None,
+    failover: bool, stale_reads: bool, zones: int | tuple[str, ...] | None = None,
 ) -> None:  # fmt: skip
     """Run deterministic simulations with faults and all checks.
 
@@ -94,7 +99,7 @@ def sim(
         flag = "--leases" if leases else "--failover"
         raise BadRequest(f"{flag} needs --replication raft, not {replication}")
     else:
-        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover, zones)
+        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover, zones, stale_reads)
         summary = sim_command.run_seeds(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 @overload
-def replay(token: str | Token, protocol: None = None, *, anyway: bool = ...) -> Replay: ...
+def replay(token: str | Token, protocol: None = None, *, anyway: bool = ..., **options: Any) -> Replay: ...
 @overload
 def replay(
     token: str,
@@ -131,6 +131,7 @@ def replay(
         consistency: The consistency model of the requests, such as ``"linearizable"`` (the default), ``"sequential"``
             or ``"causal"``. The description of ``gs.check`` lists all of them.
         **options: For a token of ``gs.search_faults``, its further arguments, such as ``services`` and ``setup``.
+            For a token of ``gs.check_store``, those of its arguments that are code, such as ``policies``.
 
     Returns:
         A :class:`~gostore.explore.replay.result.ReplayResult`, which is true only if the whole run was reproduced and
@@ -146,8 +147,8 @@ def replay(
         if anyway or initial is not FROM_HISTORY or any(value is not None for value in unused):
             raise BadRequest("this token is from gs.search_faults on the store; pass only the arguments of that search")
         return _replay_search(cast(str, token), protocol, check, options)
-    if options:
-        keyword = next(iter(options))
+    accepted = _settings_in(cast(str, token)) if options and kind is TokenKind.SIMULATION else ()
+    if keyword := next((name for name in options if name not in accepted), None):
         *known, _ = inspect.signature(replay).parameters
         meant = meant_keyword(keyword, known)
         remedy = f"did you mean {meant!r}?" if meant else f"its arguments are {', '.join(known)}"
@@ -168,7 +169,10 @@ def replay(
 
         return replay_steps(cast(str, token), spec)
     if protocol is not None:
-        raise BadRequest("this token is from `gostore sim`, which runs no class of yours; call just gs.replay(token)")
+        raise BadRequest(
+            "this token is from `gostore sim`, which runs no class of yours; call just gs.replay(token), or for a "
+            "token of gs.check_store, gs.replay(token, policies=...)"
+        )
     has_options = any(value is not None for value in (others, byzantine, kinds, consistency))
     if initial is not FROM_HISTORY or spec.has_property or has_options:
         raise BadRequest(
@@ -176,7 +180,15 @@ def replay(
         )
     from gostore.experiments.replay import replay_simulation
 
-    return replay_simulation(cast("str | Token", token), anyway=anyway)
+    return replay_simulation(cast("str | Token", token), anyway=anyway, **options)
+
+
+def _settings_in(token: str) -> list[str]:
+    """Return the names of the settings with which the run of a token of the store was started."""
+    from gostore.experiments.replay import OMITTED, Token
+
+    settings = Token.parse(token).settings
+    return [*settings.pop(OMITTED, ()), *settings]
 
 
 def _replay_search(token: str, workload: Any, check: Any, options: dict[str, Any]) -> FaultSearchResult:

@@ -3,34 +3,42 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final
+from textwrap import indent
+from typing import TYPE_CHECKING, Any, Final, Unpack
 
 from gostore.common.errors import BadRequest
 from gostore.common.plural import plural
 from gostore.common.verdict import HOLDS, CheckCoverage, CheckOutcome, Verdict, outcome_of, verdict_line
 from gostore.experiments.failure_report import Explanation, explain
-from gostore.experiments.replay import Token, replay_simulation
+from gostore.experiments.replay import Replay, Token, replay_simulation
 from gostore.experiments.resumable import total_of
 from gostore.experiments.simulation import coverage_of_runs
 from gostore.experiments.soak import SoakPlan, soak, tallies
+
+if TYPE_CHECKING:
+    from gostore.public_types import Diagram, DiagramOptions
 
 VIOLATIONS_SHOWN_MAX: Final = 10
 
 Say = Callable[[str], None]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, repr=False)
 class SeedsVerdict(Verdict):
-    """The combined outcome of the runs of several seeds. ``token`` replays the first run that did not hold."""
+    """The result of :func:`gostore.check_store`: the combined outcome of the runs of several seeds."""
 
     outcome: CheckOutcome
     checked: CheckCoverage
     reason: str
     violation: str = ""
     token: str = ""
+    """The text with which ``gs.replay`` repeats the first run that did not hold, or "" if all runs held."""
+    story: str = ""
+    """The faults of that run, and what went wrong."""
+    _options: Mapping[str, Any] = field(default_factory=dict)
 
     @property
     def summary(self) -> str:
@@ -39,34 +47,55 @@ class SeedsVerdict(Verdict):
             return verdict_line(HOLDS, self.checked.properties, f"({plural(self.checked.bounds['seeds'], 'seed')})")
         return verdict_line(self.outcome, "the guarantees of the store", self.violation or self.reason)
 
-    def __str__(self) -> str:
-        return self.summary
+    def __repr__(self) -> str:
+        return f"{self.summary}\n{self.story}".rstrip()
 
-    def space_time(self, **options: Any) -> Any:
-        """Replay the first run that did not hold, and draw it. Raises :class:`BadRequest` if all runs held."""
+    def replay(self) -> Replay:
+        """Return the first run that did not hold, whose ``events`` and states ``at`` any step can be inspected.
+
+        Raises:
+            BadRequest: All runs held.
+        """
         if not self.token:
-            raise BadRequest("no run failed, so there is no diagram; simulate one seed with gs.simulate to see a run")
-        with replay_simulation(self.token) as again:
+            raise BadRequest("no run failed, so there is none to show; simulate one seed with gs.simulate to see a run")
+        return replay_simulation(self.token, **self._options)
+
+    def space_time(self, **options: Unpack[DiagramOptions]) -> Diagram:
+        """Replay the first run that did not hold, and draw the causes of its violation.
+
+        Args:
+            **options: Options of the diagram, which :func:`gostore.viz.space_time` describes.
+
+        Raises:
+            BadRequest: All runs held.
+        """
+        with self.replay() as again:
             return again.space_time(**options)
 
 
-def _verdict_of(rows: Sequence[dict[str, Any]], plan: SoakPlan) -> SeedsVerdict:
+def verdict_of(rows: Sequence[dict[str, Any]], plan: SoakPlan) -> SeedsVerdict:
     """Combine the results of the runs: a violation in any of them takes precedence over an inconclusive check."""
     checked = coverage_of_runs(
         total_of(row["coverage"] for row in rows), sum(row["events"] for row in rows), seeds=len(rows),
         nodes=plan.nodes, seconds=plan.seconds, faults=plan.profile,
     )  # fmt: skip
-    failed = next((row for row in rows if row["violations"]), None)
-    violation = reason = token = ""
-    if failed:
-        violation = f"seed {failed['seed']}: {failed['violations'][0]}"
-        token = failed["token"]
-    elif undecided := next((row for row in rows if row["unknown"]), None):
-        reason = f"seed {undecided['seed']}: {undecided['unknown'][0]}"
-        token = undecided["token"]
-    elif not checked.seen["operations"]:
-        reason = "no operation completed"
-    return SeedsVerdict(outcome_of(violation, reason), checked, reason, violation, token)
+    row = next((row for kind in ("violations", "unknown") for row in rows if row[kind]), None)
+    if row is None:
+        reason = "" if checked.seen["operations"] else "no operation completed"
+        return SeedsVerdict(outcome_of("", reason), checked, reason)
+    findings = [*row["violations"], *row["unknown"]]
+    first = f"seed {row['seed']}: {findings[0]}"
+    violation, reason = (first, "") if row["violations"] else ("", first)
+    story = _story_of(row["schedule"], findings)
+    return SeedsVerdict(outcome_of(violation, reason), checked, reason, violation, row["token"], story, plan.options)
+
+
+def _story_of(schedule: Sequence[str], findings: Sequence[str]) -> str:
+    shown = list(findings[:VIOLATIONS_SHOWN_MAX])
+    if len(findings) > len(shown):
+        shown.append(f"and {len(findings) - len(shown):,} more")
+    parts = {"Faults, timed from the start of the load:": schedule or ["none"], "Findings:": shown}
+    return "\n".join(f"{title}\n{indent('\n'.join(lines), '    ')}" for title, lines in parts.items())
 
 
 def run_seeds(
@@ -98,7 +127,7 @@ def run_seeds(
     if tally is not None:
         for summary in tallies(rows):
             say(summary.text())
-    verdict = _verdict_of(rows, plan)
+    verdict = verdict_of(rows, plan)
     say(verdict.summary)
     statistics: dict[str, Any] = {
         "seeds": len(rows), "virtual_s": round(sum(r["virtual_s"] for r in rows), 3),

@@ -61,7 +61,8 @@ def test_a_schedule_is_a_function_of_its_seed_and_ends_in_time() -> None:
         for schedule in schedules:
             for step in schedule:
                 assert 0.0 <= step.at_s <= step.until_s <= 30.0
-            for step in schedule if profile != "full" else ():  # tests/faults/test_storage_episodes.py has its rules
+            # tests/faults/test_storage_episodes.py has the rules of the episodes.
+            for step in schedule if profile not in ("full", "harsh") else ():
                 down = [s.arguments["node"] for s in schedule if s.word in ("kill", "power_cut", "pause")
                         and s.at_s <= step.at_s < s.until_s]  # fmt: skip
                 assert len(down) == len(set(down)) <= 2, "a minority at most, and no node twice"

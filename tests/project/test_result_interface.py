@@ -12,7 +12,7 @@ import gostore as gs
 from gostore.common.errors import BadRequest
 from gostore.common.verdict import CheckCoverage, Verdict
 from gostore.experiments.replay import Token
-from gostore.experiments.sim_command import _verdict_of
+from gostore.experiments.sim_command import verdict_of
 from gostore.experiments.simulation import run_seed
 from gostore.experiments.soak import SoakPlan
 from gostore.lab import grade, load_lab
@@ -86,9 +86,9 @@ def store_run():
 
 def seeds(outcome):
     run = store_run()
-    row = run.to_dict() | {"token": str(Token.of(run, drawn=True))}
+    row = run.to_dict() | {"token": str(Token.of(run, drawn=True)), "schedule": []}
     row["violations" if outcome == "violated" else "unknown"] += ["a planted finding"] * (outcome != "holds")
-    return _verdict_of([row], SoakPlan(1, 0.5, "none", "raft", 1))
+    return verdict_of([row], SoakPlan(1, 0.5, "none", "raft", 1))
 
 
 ALL = tuple(REQUESTS)
@@ -135,8 +135,7 @@ def test_a_result_has_the_common_interface(engine, outcome):
     assert (result.violation or result.reason).partition("\n")[0].rstrip(":.") in result.summary
     assert isinstance(result.checked, CheckCoverage)
     assert json.loads(json.dumps(result.verdict_fields()))["summary"] == result.summary
-    if engine != "seeds":  # only the command line sees that result
-        assert undocumented_completions(result) == set()
+    assert undocumented_completions(result) == set()
     try:
         assert result.space_time().svg().startswith("<svg")
     except BadRequest:
