@@ -26,7 +26,6 @@ from gostore.check.function_syntax import syntax_of
 from gostore.check.predicates import name_of
 from gostore.check.reachable_code import (
     CODE,
-    CONTAINERS,
     ReachableCode,
     Variable,
     VariableKey,
@@ -39,12 +38,14 @@ from gostore.check.value_contents import Path, Step, contents_of, has_content, i
 from gostore.check.variable_uses import WHOLE, Access, Use, discarded_writes, lies_in, looks_at_run, uses_of
 from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.runtime.loader import ROLE
+from gostore.common.usercode.value_kinds import CONTAINERS, FROZEN_DICTS, SCALARS
 from gostore.protocol.roles import Role
 
 EARLY_LOOKS: Final = 32
-"""The first steps of a run, after each of which every watched variable is compared."""
+"""The first steps of a run, after each of which every small watched variable is compared."""
+SMALL_PARTS_MAX: Final = 1000
 
-_IMMUTABLE: Final = (*ATOMS, tuple, frozenset, enum.Enum)
+_IMMUTABLE: Final = (*SCALARS, *FROZEN_DICTS, tuple, frozenset, enum.Enum)
 
 _OF_NODES: Final = (
     "the nodes' changes, because each node has its own copy of such a variable; keep the data in an attribute of the "
@@ -266,9 +267,12 @@ class NodeGlobals:
     def _due(self, *, is_last: bool) -> list[VariableKey]:
         """Return the variables to compare now. A likely constant is compared ever more rarely, because that is slow."""
         self._looks += 1
-        is_thorough = is_last or self._looks <= EARLY_LOOKS or self._looks.bit_count() == 1
+        is_thorough = is_last or self._looks.bit_count() == 1
         return [
-            key for key, one in self._watched.items() if (is_thorough or one.is_written) and key not in self._changed
+            key
+            for key, one in self._watched.items()
+            if key not in self._changed
+            if is_thorough or one.is_written or (self._looks <= EARLY_LOOKS and len(one.before) <= SMALL_PARTS_MAX)
         ]
 
     def _has_changed(self, copies: Copies, key: VariableKey) -> bool:
@@ -283,7 +287,7 @@ class NodeGlobals:
         if contents != self._first_seen.setdefault((copies, key), contents):
             return True
         # A node evaluates the source again, so its copy of `{"started": time.time()}` differs from the start.
-        if watched.is_written or not is_a(value, (*CONTAINERS, *ATOMS)):
+        if watched.is_written or not is_a(value, (*CONTAINERS, *SCALARS)):
             return contents != watched.before
         return watched.paths == [WHOLE] and is_a(value, CONTAINERS) and contents[0] != watched.before[0]
 

@@ -21,6 +21,7 @@ from gostore.check.run_records import recorded
 from gostore.check.shrinking import minimal_failing_subset
 from gostore.check.witnesses import Unmet, note_witness, with_witness
 from gostore.common.errors import BadRequest, ConfigError
+from gostore.common.user_arguments import read_signature
 from gostore.common.usercode.copied_names import refuse_copied_names
 from gostore.common.usercode.runtime.class_links import link_copies
 from gostore.protocol.state_graph import with_graph
@@ -162,7 +163,7 @@ def reads_messages(function: Callable[..., object]) -> bool:
     A parameter with a default, as in ``lambda nodes, limit=3``, counts only if it is empty and named like ``messages``.
     """
     try:
-        parameters = inspect.signature(function).parameters.values()
+        parameters = read_signature(function).parameters.values()
     except TypeError, ValueError:  # a built-in function
         return False
     positional = [one for one in parameters if one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD)]

@@ -9,7 +9,6 @@ import dis
 import functools
 import itertools
 import types
-from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
@@ -18,8 +17,8 @@ from gostore.check.user_properties import Replied
 from gostore.common.system.bytecode_self_tests import self_test
 from gostore.common.usercode.free_names import codes_in, names_in
 from gostore.common.usercode.protocol_code import is_foreign
+from gostore.common.usercode.value_kinds import CONTAINERS, resolve_lazy_imports
 
-CONTAINERS: Final = (dict, list, tuple, deque, set, frozenset, bytearray)
 _METHODS: Final = (types.MethodType, types.BuiltinMethodType)
 CODE: Final = (type, types.FunctionType, *_METHODS, classmethod, staticmethod, property, functools.partial)
 
@@ -195,6 +194,7 @@ def _named_by(function: types.FunctionType, names: list[str]) -> Iterator[tuple[
 
 
 def _in_namespace(namespace: dict[str, Any], names: list[str]) -> list[tuple[str, Variable]]:
+    resolve_lazy_imports(namespace, names)
     return [(name, Variable(namespace, name)) for name in names if name in namespace]
 
 

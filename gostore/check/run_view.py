@@ -23,6 +23,7 @@ from gostore.check.run_records import (
 )
 from gostore.common.errors import ConfigError, NotSupported
 from gostore.common.system.available_memory import free_bytes
+from gostore.common.user_arguments import read_signature
 from gostore.protocol.roles import Role, nodes_of
 from gostore.protocol.solving_layers import serving_nodes, solver_of
 
@@ -374,6 +375,6 @@ def parameters_of(protocol: Any) -> dict[str, Any]:
     defaults: dict[str, Any] = {}
     for base in reversed(getattr(cls, "__mro__", ())):
         if inspect.isfunction(initialize := vars(base).get("__init__")):
-            parameters = inspect.signature(initialize).parameters.values()
+            parameters = read_signature(initialize).parameters.values()
             defaults |= {one.name: one.default for one in parameters if one.default is not one.empty}
     return {**defaults, **given}

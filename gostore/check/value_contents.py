@@ -17,15 +17,15 @@ import types
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from itertools import islice
 from typing import Any, Final
 
-from gostore.check.reachable_code import CODE, CONTAINERS, UNSET, is_a, is_users_class
+from gostore.check.reachable_code import CODE, UNSET, is_a, is_users_class
 from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import is_third_party
+from gostore.common.usercode.value_kinds import CONTAINERS, DICTS, HOLDERS, is_fixed, is_scalar
 
-COMPARED_PARTS_MAX: Final = 1000
-"""How many parts of a value are compared."""
+_EXACT: Final = frozenset({str, int, bool, bytes, type(None)})
+"""The types whose values are their own description."""
 
 
 class Step(enum.Enum):
@@ -57,22 +57,32 @@ def _itself(value: object) -> object:
 
 
 def contents_of(value: object, paths: Iterable[Path], copy_of: CopyOf = _itself) -> list[object]:
-    """Return a description that changes with the first parts of ``value`` at the ``paths``.
+    """Return a description that changes with the parts of ``value`` at the ``paths``.
 
     For a whole container, it begins with the length.
     """
     parts: list[Any] = [part for path in paths for part in parts_at(value, path, copy_of)]
     description: list[object] = []
+    opened: dict[int, object] = {}
     for part in map(copy_of, parts):  # The list grows.
         members: Iterable[object] = ()
         kind = type(part)
         if kind in ATOMS:
             description.append(repr(part) if kind in (float, complex) else part)  # NaN differs from itself.
-        elif is_a(part, CONTAINERS):
+            continue
+        if id(part) in opened and not is_fixed(part):  # It may contain itself.
+            continue
+        opened[id(part)] = part
+        if is_a(part, CONTAINERS):
             description.append(_length_of(part))
-            members = _members_of(part, dict.items)
+            members = [*_members_of(part, "keys"), *(_members_of(part, "values") if is_a(part, DICTS) else ())]
+            if _EXACT.issuperset(map(type, members)):  # as in a large table
+                description += members
+                continue
         elif is_a(part, (enum.Enum,)):
             description.append(object.__getattribute__(part, "_name_"))
+        elif is_scalar(part):
+            description.append(kind.__name__ if kind is object else repr(part))
         elif kind in (io.StringIO, io.BytesIO):
             description.append(_text_of(part))
         elif is_a(part, _SIGNALS):
@@ -81,7 +91,7 @@ def contents_of(value: object, paths: Iterable[Path], copy_of: CopyOf = _itself)
             description.append(digest)
         elif _has_plain_attributes(part):
             members = _attributes_of(part)
-        parts += islice(members, max(0, COMPARED_PARTS_MAX - len(parts)))
+        parts += members
     return description
 
 
@@ -104,12 +114,12 @@ def parts_at(value: object, path: Path, copy_of: CopyOf = _itself) -> list[objec
     if step is Step.LENGTH:
         return [_length_of(value)]
     if step is Step.ITERATED:
-        inner = _members_of(value, dict.keys)
-    elif step is Step.ANY_ITEM or not is_a(value, (dict,)):
-        inner = _members_of(value, dict.values)
+        inner = _members_of(value, "keys")
+    elif step is Step.ANY_ITEM or not is_a(value, DICTS):
+        inner = _members_of(value, "values")
     else:
-        inner = [dict.get(value, step, UNSET)]  # type: ignore[call-overload]
-    return [part for member in islice(inner, COMPARED_PARTS_MAX) for part in parts_at(member, path[1:], copy_of)]
+        inner = [_base_of(value).get(value, step, UNSET)]
+    return [part for member in inner for part in parts_at(member, path[1:], copy_of)]
 
 
 def is_graph(value: object) -> bool:
@@ -119,9 +129,9 @@ def is_graph(value: object) -> bool:
 
 
 def _table_of(graph: object, view: str) -> dict[object, object]:
-    """Return the first "nodes" or "edges" of a graph with their attributes, without filling its cache of views."""
+    """Return the "nodes" or "edges" of a graph with their attributes, without filling its cache of views."""
     maker = next(vars(cls)[view] for cls in type(graph).__mro__ if view in vars(cls) and not is_users_class(cls))
-    return dict(islice(maker.func(graph).items(), COMPARED_PARTS_MAX))
+    return dict(maker.func(graph).items())
 
 
 def is_input(value: object, path: Path) -> bool:
@@ -135,9 +145,11 @@ def is_input(value: object, path: Path) -> bool:
 def has_content(value: object) -> bool:
     """Return whether a value holds data. Flags, zeros and empty containers rather wait for data."""
     parts = [value]
+    opened: set[int] = set()
     for part in parts:  # The list grows.
         if is_a(part, CONTAINERS):
-            parts += islice(_members_of(part, dict.values), COMPARED_PARTS_MAX - len(parts))
+            parts += () if id(part) in opened else _members_of(part, "values")
+            opened.add(id(part))
         elif part is not UNSET and (type(part) not in ATOMS or (part and part is not True)):
             return True
     return False
@@ -145,7 +157,7 @@ def has_content(value: object) -> bool:
 
 def _has_plain_attributes(value: object) -> bool:
     kind = type(value)
-    is_data = is_users_class(kind) or kind is types.SimpleNamespace or is_third_party(kind.__module__)
+    is_data = is_users_class(kind) or issubclass(kind, HOLDERS) or is_third_party(kind.__module__)
     return is_data and not is_a(value, CODE)
 
 
@@ -156,7 +168,7 @@ def _text_of(buffer: Any) -> object:
 def _digest_of(value: Any) -> object:
     """Return a hash of an array, or of a library's object that defines its own state, as a DataFrame does; or None."""
     with suppress(TypeError, ValueError):  # Only an array has a buffer.
-        buffer = memoryview(value)[:COMPARED_PARTS_MAX]
+        buffer = memoryview(value)
         return "O" in buffer.format or hash(buffer.tobytes())  # "O" stands for addresses.
     kind: Any = type(value)
     if is_third_party(kind.__module__) and kind.__getstate__ is not object.__getstate__:
@@ -171,17 +183,22 @@ def _digest_of(value: Any) -> object:
 
 def _length_of(container: Any) -> int:
     if is_a(container, (defaultdict,)):
-        return sum(1 for _ in _members_of(container, dict.keys))
-    length: int = next(kind for kind in CONTAINERS if is_a(container, (kind,))).__len__(container)
+        return sum(1 for _ in _members_of(container, "keys"))
+    length: int = _base_of(container).__len__(container)
     return length
 
 
-def _members_of(container: Any, of_dict: Callable[[Any], Iterable[object]]) -> Iterable[object]:
-    """Return the members of a built-in container. ``of_dict`` lists a dictionary's."""
+def _base_of(container: object) -> Any:
+    return next(kind for kind in CONTAINERS if is_a(container, (kind,)))
+
+
+def _members_of(container: Any, view: str) -> Iterable[object]:
+    """Return the members of a built-in container. Of a dictionary, return the ``view`` "keys" or "values"."""
     if is_a(container, (defaultdict,)):  # Looking up a key adds a blank value, which is no change.
-        return of_dict({key: value for key, value in dict.items(container) if not _is_blank(value)})
-    kind: Any = next(kind for kind in CONTAINERS if is_a(container, (kind,)))
-    return of_dict(container) if kind is dict else kind.__iter__(container)
+        container = {key: value for key, value in dict.items(container) if not _is_blank(value)}
+    kind = _base_of(container)
+    members: Iterable[object] = getattr(kind, view if kind in DICTS else "__iter__")(container)
+    return members
 
 
 def _is_blank(value: object) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import sys
 import weakref
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -15,6 +14,7 @@ from gostore.check.history import History
 from gostore.check.request_mapping import MODEL
 from gostore.clusters.run_records import RequestRecorder, copy_for_history
 from gostore.common.errors import PolicyError
+from gostore.common.user_arguments import read_signature
 from gostore.common.usercode.remote_code import ServiceFactory, factories_among
 from gostore.protocol.attribute_values import unpack_attributes
 from gostore.protocol.class_discovery import value_classes_in
@@ -110,7 +110,7 @@ class ServiceClient:
         keywords = remote_keywords(keywords)
         method = getattr(self._given.get(service), function, None)  # None if this program lacks the class
         if client is not None and method:
-            unfilled = list(inspect.signature(method).parameters)[1 + len(args) :]  # those after self and args
+            unfilled = list(read_signature(method).parameters)[1 + len(args) :]  # those after self and args
             if "client" in unfilled:
                 keywords["client"] = client  # Otherwise the function would silently use its default.
         rpc = encode_call(function, args, keywords, self.classes)
@@ -124,7 +124,7 @@ class ServiceClient:
         """Return a call's arguments for the history. Keywords without a known position come last, as a dictionary."""
         if keywords and (method := getattr(self._given.get(service), function, None)) is not None:
             with suppress(TypeError):  # The node will refuse the call.
-                bound = inspect.signature(method).bind(None, *args, **keywords)
+                bound = read_signature(method).bind(None, *args, **keywords)
                 args = bound.args[1:]  # without the None that stands for self
                 keywords = bound.kwargs
         return [*args, dict(keywords)] if keywords else list(args)

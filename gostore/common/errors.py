@@ -35,6 +35,11 @@ class ErrorWithGlossary(Exception):
         return render(self)
 
 
+def encodable(text: str) -> str:
+    """Return a text with escapes for its lone surrogates, as in an undecodable file name. UTF-8 cannot encode them."""
+    return text.encode(errors="backslashreplace").decode()
+
+
 class ReadReceipt:
     """Records whether anybody has read the message of an error that reports a node's failure."""
 
@@ -82,7 +87,7 @@ class GoStoreError(ErrorWithGlossary):
 
     def to_wire(self) -> list[Any]:
         """Serialize the error as a list for msgpack. :func:`error_from_wire` is the inverse."""
-        return [self.code, self.message, self.definite, self.details]
+        return [self.code, encodable(self.message), self.definite, self.details]
 
 
 class MeasurementWarning(RuntimeWarning):

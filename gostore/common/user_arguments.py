@@ -15,6 +15,7 @@ checks inline, which saves a function call.
 
 from __future__ import annotations
 
+import annotationlib
 import inspect
 from collections.abc import Callable, Collection
 from typing import Any, Final, TypeGuard
@@ -61,6 +62,14 @@ def check_jobs(jobs: object) -> None:
         raise ConfigError(f"jobs = {jobs!r:.60}: expected a number of processes, from 1 to {JOBS_MAX:,}")
 
 
+def read_signature(function: Callable[..., Any]) -> inspect.Signature:
+    """Return the signature of a user's function or class. Raises like ``inspect.signature``.
+
+    The annotations are strings, and are not evaluated: they may name what only a type checker imports.
+    """
+    return inspect.signature(function, annotation_format=annotationlib.Format.STRING)
+
+
 def accepted_arguments(function: Callable[..., Any], offered: Collection[str], what: str) -> tuple[str, ...]:
     """Return the names in ``offered`` that ``function`` accepts as keyword arguments.
 
@@ -68,7 +77,7 @@ def accepted_arguments(function: Callable[..., Any], offered: Collection[str], w
     have any name. ``what`` names the function in the error message.
     """
     try:
-        parameters = inspect.signature(function).parameters.values()
+        parameters = read_signature(function).parameters.values()
     except TypeError, ValueError:  # some built-in functions have no signature
         raise BadRequest(f"{what} = {function!r:.80}: its signature cannot be read; wrap it in a lambda") from None
     if any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters):

@@ -19,6 +19,7 @@ from gostore.common.errors import (
     NotSupported,
     PolicyError,
 )
+from gostore.common.exception_groups import main_error
 from gostore.common.policy_slots import PolicySource
 from gostore.common.usercode.runtime.error_reports import describe_user_error, line_below, line_of
 from gostore.common.verdict import VIOLATED
@@ -187,9 +188,7 @@ class ServiceSubject(Subject):
             try:
                 return await step(cluster)
             except Exception as raised:
-                error: BaseException = raised
-                while isinstance(error, BaseExceptionGroup):
-                    error = error.exceptions[0]
+                error = main_error(raised)
                 if not self._is_caused_by_student(error):
                     raise error from None
                 raise self._explain(error) from None

@@ -6,7 +6,6 @@ invariants here turn such a fault into a finite counterexample, with the help of
 
 from __future__ import annotations
 
-import inspect
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -21,6 +20,7 @@ from gostore.check.run_view import ObservedRequest, RunView
 from gostore.check.specification import Specification
 from gostore.check.witnesses import Unmet
 from gostore.common.errors import ConfigError
+from gostore.common.user_arguments import read_signature
 from gostore.problems.cost import evaluate_expression
 from gostore.problems.problem import GOAL, SAFETY, Problem
 from gostore.problems.scenarios import first_view, problem_is_solved, problem_is_solved_in_time
@@ -70,7 +70,7 @@ def seconds_in(view: RunView, parameter: str, formula: object, *, may_be_zero: b
 def knows_parameters(spec: Specification) -> bool:
     """Return whether the class names all parameters of its bases. If not, it may fix them at unknown values."""
     cls: Any = getattr(spec.protocol, "protocol", spec.protocol)
-    own = inspect.signature(cls.__init__).parameters
+    own = read_signature(cls.__init__).parameters
     return own.keys() >= first_view(spec).parameters.keys()
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import inspect
 from dataclasses import replace
 from random import Random
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from gostore.common.errors import ConfigError
+from gostore.common.user_arguments import read_signature
 from gostore.common.usercode.runtime.resource_limits import ResourceLimits
 from gostore.problems.problem import Problem
 from gostore.protocol.actions import Failed
@@ -45,7 +45,7 @@ def with_tested_parameters(problem: Problem, protocol: Any, rng: Random) -> Any:
 
 
 def _names_parameter(cls: Any, name: str) -> bool:
-    return name in inspect.signature(cls.__init__).parameters
+    return name in read_signature(cls.__init__).parameters
 
 
 def _accepts_parameters(cls: type, role: Role) -> bool:

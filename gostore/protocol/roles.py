@@ -7,6 +7,7 @@ node that is added later, therefore needs only the names of the roles.
 from __future__ import annotations
 
 from gostore.common.system.lazy import OWN_MODULES
+from gostore.common.user_arguments import read_signature
 
 __lazy_modules__ = OWN_MODULES
 
@@ -135,7 +136,7 @@ def keywords_of(cls: type) -> tuple[list[str], bool]:
         constructor = vars(base).get("__init__")
         if not inspect.isfunction(constructor):
             continue
-        parameters = list(inspect.signature(constructor).parameters.values())
+        parameters = list(read_signature(constructor).parameters.values())
         by_position = [one.name for one in parameters if one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD)]
         names |= dict.fromkeys([*by_position[2:], *(one.name for one in parameters if one.kind is one.KEYWORD_ONLY)])
         takes_all = any(one.kind is one.VAR_KEYWORD for one in parameters)

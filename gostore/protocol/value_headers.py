@@ -30,6 +30,7 @@ MIXED_ENUM: Final = 8
 """The extension code for members that equal a plain value, as those of an ``IntEnum`` do."""
 WIDE_INTEGER: Final = 9
 ARRAY: Final = 10
+FROZENDICT: Final = 11
 
 ENUM_BASES: Final = (int, str, float, bytes, tuple)
 

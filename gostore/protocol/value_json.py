@@ -10,6 +10,7 @@ import math
 from itertools import chain
 from typing import Any, Final
 
+from gostore.common.usercode.value_kinds import FROZEN_DICTS
 from gostore.protocol.stand_ins import EnumStandIn
 from gostore.protocol.value_classes import fields_of
 from gostore.protocol.value_numbers import has_decimal_text, is_array
@@ -83,7 +84,7 @@ def as_plain_json(value: Any) -> Any:
             return list, part.tolist()
         if isinstance(part, tuple):
             return tuple, list(part)
-        fields = fields_of(part)
+        fields = dict(part) if isinstance(part, FROZEN_DICTS) else fields_of(part)
         return expand_collection(part if fields is None else fields)
 
     if is_plain_value(value):

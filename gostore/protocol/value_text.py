@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any, Final
 
+from gostore.common.usercode.value_kinds import FROZEN_DICTS
 from gostore.protocol.stand_ins import StandIn
 from gostore.protocol.value_classes import fields_of
 from gostore.protocol.value_headers import name_of
@@ -71,6 +72,8 @@ def _pieces(value: Any, characters: int, sets: int) -> Iterator[str | list[Any]]
         for index, (key, item) in enumerate(value.items()):
             yield from (", " if index else "", [key], ": ", [item])
         yield "}"
+    elif kind in FROZEN_DICTS and value:
+        yield from ("frozendict(", [dict(value)], ")")
     elif kind in _BRACKETS and value:
         opening, closing = _BRACKETS[kind]
         yield opening

@@ -9,6 +9,7 @@ from itertools import chain, filterfalse
 from operator import itemgetter
 from typing import Any, Final
 
+from gostore.common.usercode.value_kinds import DICTS
 from gostore.protocol.value_classes import fields_of
 
 DEPTH_MAX: Final = 500
@@ -98,7 +99,7 @@ def _parts_of(value: Any) -> Iterable[Any] | None:
         return None
     if isinstance(value, list | tuple | set | frozenset):
         return value
-    if isinstance(value, dict):
+    if isinstance(value, DICTS):
         return chain(value, value.values())
     fields = fields_of(value)
     return None if fields is None else fields.values()

@@ -25,6 +25,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import gc
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
@@ -34,6 +35,7 @@ from typing import Any, Final
 import msgpack
 
 from gostore.common.usercode.runtime.new_sets import NEW_SETS
+from gostore.common.usercode.value_kinds import DICTS, FROZEN_DICTS
 from gostore.protocol.peer_names import OtherNodes
 from gostore.protocol.value_classes import NO_CLASSES, ClassTable, Encoded, UnsupportedValue, without_attributes
 from gostore.protocol.value_headers import (
@@ -41,6 +43,7 @@ from gostore.protocol.value_headers import (
     DATACLASS,
     EMBEDDED,
     ENUM,
+    FROZENDICT,
     FROZENSET,
     MIXED_ENUM,
     NAMED_TUPLE,
@@ -75,6 +78,9 @@ _NO_CONTAINER: Final = bytes(
     sorted(set(range(256)) - {*range(0x80, 0xA0), *range(0xC7, 0xCA), *range(0xD4, 0xD9), *range(0xDC, 0xE0)})
 )
 """The bytes with which no array, map or extension of MessagePack begins."""
+
+_NO_MAP: Final = bytes(sorted(set(range(256)) - {*range(0x80, 0x90), 0xDE, 0xDF}))
+"""The bytes with which no map begins."""
 
 _DATACLASS_HEADS: Final[list[bytes]] = [
     msgpack.packb(msgpack.ExtType(DATACLASS, bytes(size))).removesuffix(bytes(size)) for size in range(256)
@@ -113,15 +119,19 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
             encoder = classes.encoders.get(type(value))
             if encoder is None:
                 data: bytes = _packer.pack(value)
+                if data.translate(None, _NO_MAP) and _has_frozendict([value]):
+                    raise RecursionError
             else:  # a typed message, which msgpack would only hand back through its hook
                 code, parts = encoder(value)
                 data = _pack_fields(parts)
+                if data.translate(None, _NO_MAP) and _has_frozendict(parts):
+                    raise RecursionError
                 # The head of a small dataclass is in a table. It is within the limits of size and depth.
                 if code == DATACLASS and (size := len(data)) < 256:
                     return _DATACLASS_HEADS[size] + data
                 _has_converted[0] = True  # tells _check_limits that the value has other than built-in types
                 data = _packer.pack(_new_tuple(_ExtType, (code, _limited(data))))
-        except RecursionError:  # too deep for the hooks, so start again without recursion
+        except RecursionError:  # It is too deep for the hooks, or has a part that bypasses them: start again.
             _reset_packers()
             data = bytes(_bytes_of(fold(value, _expand_value)))
     except BaseException as error:
@@ -134,6 +144,15 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
     if len(data) > DEPTH_MAX:  # each level takes at least one byte, so a shorter value is neither too deep nor large
         _check_limits(value, data)
     return data
+
+
+def _has_frozendict(level: list[Any]) -> bool:
+    """Return whether values, or their lists and dictionaries, have a ``frozendict``. msgpack writes it as a map."""
+    while not ATOMS.issuperset(kinds := set(map(type, level))):
+        if not kinds.isdisjoint(FROZEN_DICTS):
+            return True
+        level = gc.get_referents(*[part for part in level if isinstance(part, (list, dict))])
+    return False
 
 
 def printed_length(value: object) -> float:
@@ -324,7 +343,7 @@ def _new_converter(depth: int, packer: msgpack.Packer) -> Callable[[Any], Any]:
     def convert(value: Any) -> Any:
         if type(value) is tuple:
             code = TUPLE
-            data = pack_parts([*value])
+            data = pack_parts(parts := [*value])
         elif encoder := _sender[0].encoders.get(type(value)):
             _has_converted[0] = True
             code, parts = encoder(value)
@@ -333,6 +352,8 @@ def _new_converter(depth: int, packer: msgpack.Packer) -> Callable[[Any], Any]:
             return _other(depth, value)
         if len(data) > VALUE_SIZE_BYTES_MAX:
             raise _too_large(data)
+        if data.translate(None, _NO_MAP) and _has_frozendict(parts):
+            raise RecursionError
         return _new_tuple(_ExtType, (code, data))
 
     return convert
@@ -346,9 +367,9 @@ def _other(depth: int, value: Any) -> Any:
     encoded = _encoded(value)
     if encoded is None:
         return _plain(value)
-    if depth == _RECURSION_MAX:
-        raise RecursionError  # pack() starts again without recursion
     code, parts = encoded
+    if depth == _RECURSION_MAX or _has_frozendict(parts):
+        raise RecursionError  # pack() starts again without recursion
     packer = _packers[depth + 1]
     if code in _SET_CODES:  # the members are serialized one by one, so that they can be sorted
         return _new_tuple(_ExtType, (code, _list_of(code, map(packer.pack, parts), len(parts))))
@@ -373,6 +394,8 @@ def _encoded(value: Any) -> Encoded | None:
         if isinstance(value, set | frozenset):
             code = SET if isinstance(value, set) else FROZENSET
             return code, list(without_attributes(value, set))
+        if isinstance(value, FROZEN_DICTS):
+            return FROZENDICT, [dict(without_attributes(value, dict))]
         if isinstance(value, int) and int.__int__(value) not in NATIVE_INTEGERS:
             return WIDE_INTEGER, integer_to_parts(_plain(value))
         if is_array(value):
@@ -588,6 +611,7 @@ _COLLECTIONS: Final[dict[int, Callable[[list[Any]], Any]]] = {
     TUPLE: tuple,
     SET: lambda members: NEW_SETS.received(set(members)),
     FROZENSET: lambda members: NEW_SETS.received(frozenset(members)),
+    FROZENDICT: lambda parts: DICTS[-1](*parts),  # The browser's Python has only `dict`.
     WIDE_INTEGER: integer_from_parts,
     ARRAY: array_from_parts,
 }

@@ -8,6 +8,7 @@ import json
 import logging
 import os
 import socket
+import sys
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -15,6 +16,7 @@ from typing import Any, Final
 
 from gostore.common.env_interfaces import Clock
 from gostore.common.errors import GoStoreError
+from gostore.common.policy_slots import SERVICE_PREFIX
 from gostore.common.system import event_loop
 from gostore.common.system.env import LOG_FORMAT, Env, real_env
 from gostore.common.system.files.git_exclusion import exclude_directory
@@ -61,6 +63,25 @@ def run_forked(serve: Callable[[Callable[[Figures], None]], Coroutine[Any, Any, 
         return EXIT_CONFIG
 
 
+_SERVICE_MODULE: Final = """\
+from gostore.common.policy_slots import PolicySource
+from gostore.common.usercode.runtime.loader import load_in_child
+
+load_in_child(PolicySource.from_wire({!a}))
+"""
+
+
+def _publish_services(config: NodeConfig) -> None:
+    """Make the modules of the user's services importable, as the workers of a process pool need them to be."""
+    sources = [wire for slot, wire in config.policies.items() if slot.startswith(SERVICE_PREFIX)]
+    if sources:
+        folder = Path(config.data_dir, "service_code").resolve()
+        folder.mkdir(exist_ok=True)
+        for wire in sources:
+            (folder / f"policy_{wire['name']}.py").write_text(_SERVICE_MODULE.format(dict(wire)), encoding="ascii")
+        sys.path.append(str(folder))
+
+
 @asynccontextmanager
 async def open_real_node[N: StoppableNode](
     make: Callable[[NodeConfig, Env], N], config: NodeConfig, sockets: dict[str, socket.socket],
@@ -74,6 +95,10 @@ async def open_real_node[N: StoppableNode](
         exclude_directory(Path(config.data_dir))
     except OSError as error:  # A node must also start on a full disk.
         env.log.warning("git may not ignore %s: %s", config.data_dir, error.strerror)
+    try:
+        _publish_services(config)
+    except OSError as error:
+        env.log.warning("the process pools of services cannot import their functions: %s", error.strerror)
     node = make(config, env)
     on_stop_request(node.request_stop)
     try:

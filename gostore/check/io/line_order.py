@@ -12,13 +12,13 @@ and they can disagree in two ways:
 from __future__ import annotations
 
 import functools
-import inspect
 import math
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final, NamedTuple, cast
 
 from gostore.check.history import History
 from gostore.common.errors import BadRequest
+from gostore.common.user_arguments import read_signature
 from gostore.common.verdict import Verdict
 
 BY_LINES: Final = "lines"
@@ -35,7 +35,7 @@ def in_both_orders[**P, V: Verdict](checker: Callable[P, V]) -> Callable[P, V]:
 
     It then checks the order of the times too, and raises :class:`BadRequest` unless the outcomes are equal.
     """
-    first = next(iter(inspect.signature(checker).parameters))
+    first = next(iter(read_signature(checker).parameters))
 
     @functools.wraps(checker)
     def check(*args: P.args, **options: P.kwargs) -> V:

@@ -85,6 +85,11 @@ def refusal_delay_s(loop: asyncio.AbstractEventLoop) -> float:
     return getattr(loop, "refusal_delay_s", 0.0)
 
 
+def contains_exit(loop: object, error: BaseException) -> bool:
+    """Return whether a loop goes on after ``error`` has left a callback, because its ``on_exit`` has reported that."""
+    return isinstance(error, SystemExit) and hasattr(loop, "on_exit") and bool(loop.on_exit(error))
+
+
 def new_loop() -> asyncio.AbstractEventLoop:
     """Create an event loop: uvloop with timers that never fire early, or a :class:`PortableLoop` without uvloop."""
     try:
@@ -111,7 +116,13 @@ def run[T](main: Coroutine[Any, Any, T]) -> T:
         if sys.platform == "win32":
             wake_on_signals(runner.get_loop())
             _request_precise_timers()
-        return runner.run(main)
+        task = runner.get_loop().create_task(main)
+        while True:
+            try:
+                return runner.run(task)
+            except SystemExit as error:
+                if task.done() or not contains_exit(runner.get_loop(), error):
+                    raise
 
 
 if sys.platform == "win32":

@@ -27,6 +27,7 @@ from gostore.common.usercode.runtime.class_links import link_copies
 from gostore.common.usercode.runtime.module_isolation import modules_of
 from gostore.common.usercode.runtime.original_classes import compares_with
 from gostore.common.usercode.shared_classes import with_nested
+from gostore.common.usercode.value_kinds import DICTS, is_sentinel, resolve_lazy_imports
 
 VALUES_MAX: Final = 10_000
 """The number of values that are examined for one invariant."""
@@ -207,7 +208,7 @@ def _is_assigned(cls: type, attribute: str, methods: Iterable[types.FunctionType
 
 def _origin_of(value: object) -> object:
     """Return the user's class or sentinel on which comparisons with ``value`` depend, or None."""
-    if type(value) is object:  # a sentinel
+    if is_sentinel(value):
         return value
     cls = value if isinstance(value, type) else type(value)
     return None if is_foreign(cls.__module__) else cls
@@ -217,7 +218,7 @@ def _is_copy(path: str, other: object, name: str, original: object) -> bool:
     """Return whether a node's definition at ``path`` stands for ``original``, which the invariant calls ``name``."""
     if isinstance(original, type):
         return isinstance(other, type) and other.__name__ == original.__name__
-    return type(other) is object and path.rpartition(".")[2] == name.rpartition(".")[2]
+    return is_sentinel(other) and path.rpartition(".")[2] == name.rpartition(".")[2]
 
 
 def definitions_seen_by(cls: type) -> Iterator[tuple[str, Any]]:
@@ -260,7 +261,7 @@ class _Uses:
         cls = value if isinstance(value, type) else type(value)
         equality: Any = cls.__eq__
         names_instances = issubclass(cls, enum.Enum) or value is not cls
-        if type(value) is object or (names_instances and self._tests_identity):
+        if is_sentinel(value) or (names_instances and self._tests_identity):
             return True
         if value is cls and (self._tests_exact_types or (self.tests_subtypes and not issubclass(copy, cls))):
             return True
@@ -276,8 +277,8 @@ class _Uses:
             return [(value.__func__, name), *_attributes_of(value.__self__)]
         if isinstance(value, functools.partial):
             return [(part, _name_of(part, name)) for part in (value.func, *value.args, *value.keywords.values())]
-        if isinstance(value, tuple | list | set | frozenset | dict):
-            parts = [*value, *value.values()] if isinstance(value, dict) else value
+        if isinstance(value, (tuple, list, set, frozenset, *DICTS)):
+            parts = [*value, *value.values()] if isinstance(value, DICTS) else value
             return [(part, _name_of(part, name)) for part in parts]
         return [(type(value).__call__, name), *_attributes_of(value)] if _is_function(value) else []
 
@@ -289,6 +290,7 @@ class _Uses:
             return
         for value in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
             yield value, _name_of(value, "a default argument")
+        resolve_lazy_imports(function.__globals__, _names_in(function))
         for code in codes_in(function.__code__):
             self._note_bare_values(code, {**function.__globals__, **closure})
             yield from self._loaded_by(code, function.__globals__, closure)
@@ -333,7 +335,7 @@ class _Uses:
                 value = getattr(value, argument, NOTHING)
                 name = f"{name}.{argument}"
             elif operation != "EXTENDED_ARG":
-                is_used = operation not in _ATTRIBUTES or isinstance(value, dict | tuple | list)
+                is_used = operation not in _ATTRIBUTES or isinstance(value, (tuple, list, *DICTS))
                 if value is not NOTHING and is_used:
                     yield value, name
                 variables = closure if operation == "LOAD_DEREF" else scope

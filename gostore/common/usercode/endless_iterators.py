@@ -1,4 +1,4 @@
-"""Lets ``pickle`` and ``copy`` handle ``itertools.count`` and ``itertools.cycle``, which Python itself refuses.
+"""Lets GoStore's picklers handle ``itertools.count`` and ``itertools.cycle``, which Python itself refuses.
 
 Programs keep them in global variables and class attributes, to number or rotate things. Such a variable must reach the
 nodes and the workers of a sweep at its present position.
@@ -12,13 +12,8 @@ import copyreg
 import gc
 import itertools
 import operator
-from typing import Any
-
-
-def register() -> None:
-    """Register the reductions, for the whole process."""
-    copyreg.pickle(itertools.count, _reduce_count)
-    copyreg.pickle(itertools.cycle, _reduce_cycle)
+from collections import ChainMap
+from typing import Any, Final
 
 
 def _reduce_count(counter: itertools.count[Any]) -> tuple[Any, ...]:
@@ -37,3 +32,14 @@ def _reduce_cycle(cycle: itertools.cycle[Any]) -> tuple[Any, ...]:
     if operator.length_hint(sources[0], -1) < 0:
         raise TypeError("cannot pickle a cycle over an iterator of unknown length")
     return itertools.cycle, ([*copy.copy(sources[0]), *yielded],)
+
+
+REDUCERS: Final[dict[type, Any]] = {itertools.count: _reduce_count, itertools.cycle: _reduce_cycle}
+DISPATCH_TABLE: Final[ChainMap[type, Any]] = ChainMap(REDUCERS, copyreg.dispatch_table)
+"""The reductions of one pickler. Those of the process stay as its program has registered them."""
+
+
+def copy_iterator(iterator: Any) -> Any:
+    """Return a counter or a cycle that goes on where ``iterator`` stands."""
+    make, arguments = REDUCERS[type(iterator)](iterator)
+    return make(*arguments)

@@ -6,6 +6,7 @@ import ast
 import functools
 import itertools
 import re
+import symtable
 import types
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -42,13 +43,18 @@ def global_names(node: ast.stmt, *, annotations: bool = True) -> frozenset[str]:
         names.update(
             name
             for name, symbol in ((symbol.get_name(), symbol) for symbol in scope.get_symbols())
-            if (symbol.is_referenced() or name in counted) and (outermost or symbol.is_global())
+            if (symbol.is_referenced() or name in counted) and (outermost or _is_global(symbol))
         )
         scopes += scope.get_children()
     for part in all_nodes(node):
         if isinstance(part, ast.ClassDef):
             names |= _outer_names(part)
     return frozenset(names)
+
+
+def _is_global(symbol: symtable.Symbol) -> bool:
+    # `symtable` takes a function named "top" for the module, and calls its variables both local and global.
+    return symbol.is_declared_global() or (symbol.is_global() and not symbol.is_local())
 
 
 def _markers_in(node: ast.ClassDef) -> set[str]:
@@ -131,6 +137,17 @@ def bound_in(node: ast.AST) -> Iterator[str]:
 def names_read(node: ast.AST) -> set[str]:
     """Return all names that an expression or statement reads, in any scope."""
     return {part.id for part in all_nodes(node) if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load)}
+
+
+@functools.lru_cache(maxsize=500)
+def annotations_in(definition: ast.AST) -> tuple[ast.expr, ...]:
+    """Return the annotations of a definition and of its members. Those in a function's body are never evaluated."""
+    if isinstance(definition, ast.ClassDef):
+        return tuple(one for member in statements(definition, inside=False) for one in annotations_in(member))
+    if isinstance(definition, ast.FunctionDef | ast.AsyncFunctionDef):
+        arguments = (part.annotation for part in all_nodes(definition.args) if isinstance(part, ast.arg))
+        return tuple(filter(None, (*arguments, definition.returns)))
+    return (definition.annotation,) if isinstance(definition, ast.AnnAssign) else ()
 
 
 def variables_of(function: ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda) -> frozenset[str]:

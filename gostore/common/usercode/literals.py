@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import enum
 import math
 from typing import Any, Final
 
@@ -28,13 +27,6 @@ def is_plain(value: Any) -> bool:
     if kind is dict:
         return all(map(is_plain, value)) and all(map(is_plain, value.values()))
     return all(map(is_plain, value)) if kind in _COLLECTIONS else kind in _ATOM_SET
-
-
-def is_fixed(value: object) -> bool:
-    """Return whether a value is deeply immutable: a scalar, an enum member, or a tuple or frozen set of these."""
-    if isinstance(value, tuple | frozenset):
-        return all(map(is_fixed, value))
-    return type(value) in ATOMS or isinstance(value, enum.Enum)
 
 
 def format_literal(value: Any) -> str:

@@ -118,9 +118,9 @@ class _Finder:
 _finder: Final = _Finder()
 
 
-def is_shipped(file: str) -> bool:
-    """Return whether ``file`` belongs to a user's module that another process sent here as source text."""
-    return any(module.file == file for module in _finder.arrived.values())
+def shipped_text(file: str) -> str | None:
+    """Return the text that another process has sent for the ``file`` of a user's module, or None."""
+    return next((module.text for module in _finder.arrived.values() if module.file == file), None)
 
 
 def install(source: str) -> None:

@@ -23,10 +23,11 @@ from typing import Any, Final
 from gostore.common.system.bytecode_self_tests import self_test
 from gostore.common.usercode.assigned_names import AssignedNames, assigned_in_module, assigned_in_source
 from gostore.common.usercode.free_names import codes_in, names_in
-from gostore.common.usercode.literals import ATOMS, is_fixed
+from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import home_of, is_replaced_on_node
 from gostore.common.usercode.protocol_code import is_foreign, is_protocol_class, is_protocol_code
 from gostore.common.usercode.runtime.original_classes import share_sentinel
+from gostore.common.usercode.value_kinds import frozen_parts, is_fixed, is_scalar, is_sentinel, resolve_lazy_imports
 
 _REPLACED_BUILTINS: Final = frozenset(
     {"print", "display", "open", "input", "breakpoint", "help", "globals", "eval", "exec"}
@@ -53,7 +54,7 @@ def shared_in_source(definitions: Mapping[str, object], protocol: type, source: 
     classes = {cls: path for path, cls in found.items() if isinstance(cls, type) and cls not in protocol.__mro__}
     shared: set[object] = set()
     for path, value in found.items():
-        if type(value) is object:
+        if is_sentinel(value):
             share_sentinel(value, path)
             shared.add(value)
     for cls in filter(_is_class_of_values, classes):
@@ -122,7 +123,7 @@ def _items_of(table: Any) -> tuple[Any, ...]:
 def with_nested(members: Iterable[tuple[str, Any]], prefix: str = "") -> Iterator[tuple[str, Any]]:
     """Yield the classes and sentinels among ``members``, and those in the bodies of these classes, by dotted path."""
     for name, member in members:
-        if type(member) is object or isinstance(member, type):
+        if is_sentinel(member) or isinstance(member, type):
             yield prefix + name, member
         if isinstance(member, type) and prefix.count(".") < _NESTING_MAX:
             inner = [(key, value) for key, value in vars(member).items() if _is_nested(member, key, value)]
@@ -131,7 +132,7 @@ def with_nested(members: Iterable[tuple[str, Any]], prefix: str = "") -> Iterato
 
 def _is_nested(cls: type, name: str, value: Any) -> bool:
     is_class = isinstance(value, type) and value is not cls
-    return value.__qualname__ in (f"{cls.__qualname__}.{name}", name) if is_class else type(value) is object
+    return value.__qualname__ in (f"{cls.__qualname__}.{name}", name) if is_class else is_sentinel(value)
 
 
 def _is_class_of_values(cls: type) -> bool:
@@ -183,16 +184,16 @@ class _Traversal:
 
     def _data(self, value: Any) -> None:
         kind = type(value)
-        if kind is object:
+        if is_sentinel(value):
             share_sentinel(value, "constant")
         elif isinstance(value, enum.Enum):
             self.value(kind)
-        elif isinstance(value, tuple | frozenset):
-            for part in (kind, *value):
+        elif (parts := frozen_parts(value)) is not None:
+            for part in (kind, *parts):
                 self.value(part)
         elif getattr(getattr(kind, "__dataclass_params__", None), "frozen", False):
             self.value((kind, *(getattr(value, field.name, None) for field in dataclasses.fields(value))))
-        else:
+        elif not is_scalar(value):
             raise _NotShareable
 
     def _class(self, cls: type) -> None:
@@ -261,6 +262,7 @@ def _variables_of(function: types.FunctionType) -> Iterator[tuple[str, Any]]:
             raise _NotShareable
         if operation in ("LOAD_GLOBAL", "LOAD_NAME"):
             if name in function.__globals__:
+                resolve_lazy_imports(function.__globals__, [name])
                 yield name, function.__globals__[name]
             elif name in _REPLACED_BUILTINS or not hasattr(builtins, name):
                 raise _NotShareable

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 from gostore.check.history import History, Operation, Outcome
 from gostore.common.default_seed import choose_seed
 from gostore.common.errors import BadRequest, GoStoreError, RequestFailed, Timeout, Unavailable
+from gostore.common.exception_groups import main_error
 from gostore.common.usage_hints import suggests_keywords
 from gostore.common.user_arguments import from_numpy_scalar, is_exact_int, is_number
 from gostore.common.verdict import HOLDS, INCONCLUSIVE, VIOLATED, CheckCoverage, outcome_of
@@ -225,10 +226,7 @@ def _perform(cluster: Any, kind: type[Workload], plan: WorkloadPlan) -> Result:
         cluster.start_sync()
         cluster.run(run.main())
     except* (GoStoreError, SimulationError) as errors:
-        error: BaseException = errors
-        while isinstance(error, BaseExceptionGroup):
-            error = error.exceptions[0]
-        broken = str(error)
+        broken = str(main_error(errors))
     finally:
         if cluster.drivers():  # it has started
             totals = cluster.totals_sync()

@@ -30,7 +30,7 @@ from gostore.common.system.files.local_paths import expand_home
 from gostore.common.system.process_pool import LostJob, Pool
 from gostore.common.system.procfs import processors
 from gostore.common.system.progress_line import is_notebook
-from gostore.common.user_arguments import from_numpy_scalar
+from gostore.common.user_arguments import from_numpy_scalar, read_signature
 from gostore.common.usercode.capture.pickled_function import PickledFunction
 from gostore.common.usercode.capture.value_identity import DIGITS
 from gostore.experiments.resumable import Row
@@ -210,7 +210,7 @@ def collect_tables(tables: list[Any]) -> Iterator[None]:
 
 def _takes(function: Callable[..., Any], keyword: str) -> bool:
     try:
-        inspect.signature(function).bind_partial(**{keyword: None})
+        read_signature(function).bind_partial(**{keyword: None})
     except TypeError, ValueError:
         return False
     return True
@@ -379,10 +379,10 @@ def _seeds(seeds: Any) -> Sequence[int]:
 def _check_arguments(function: Callable[..., Any], settings: Mapping[str, Any]) -> None:
     """Raise :class:`ConfigError` if ``function`` does not accept the settings, instead of letting every row fail."""
     try:
-        signature = inspect.signature(function)
+        signature = read_signature(function)
     except TypeError, ValueError:  # a built-in function without a signature
         return
-    sweep_parameters = set(inspect.signature(sweep).parameters) - {"function", "settings", "seeds"}
+    sweep_parameters = set(read_signature(sweep).parameters) - {"function", "settings", "seeds"}
     clash = [name for name in signature.parameters if name in sweep_parameters and name not in settings]
     if clash:
         raise ConfigError(f"the function takes {clash[0]!r}, an argument of gs.sweep itself: rename that parameter")

@@ -30,7 +30,7 @@ from gostore.common.system.notices import each_notice_once
 from gostore.common.usercode.capture.module_objects import open_with_modules
 from gostore.common.usercode.capture.pickled_function import PickledFunction
 from gostore.common.usercode.capture.value_identity import LiveState, find_definition
-from gostore.common.usercode.module_bundle import is_shipped
+from gostore.common.usercode.module_bundle import shipped_text
 from gostore.common.usercode.module_origin import is_own
 from gostore.common.usercode.runtime.error_reports import collecting
 from gostore.experiments.sweeps.columns import is_missing
@@ -127,7 +127,7 @@ class _JobRunner:
         own = sorted(filter(is_own, new))
         self._own_modules += own
         for name in own:
-            if (file := getattr(sys.modules[name], "__file__", None)) and not is_shipped(file):
+            if (file := getattr(sys.modules[name], "__file__", None)) and shipped_text(file) is None:
                 self._recorder.add_path("file", file)
         return bool(own)
 

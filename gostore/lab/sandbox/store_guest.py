@@ -32,8 +32,9 @@ from types import FrameType, SimpleNamespace
 from typing import Any, Final, NamedTuple, NoReturn
 from weakref import WeakKeyDictionary
 
-from gostore.common.errors import NotSupported, PolicyError
+from gostore.common.errors import NotSupported, PolicyError, encodable
 from gostore.common.policy_slots import SLOTS
+from gostore.common.user_arguments import read_signature
 from gostore.common.usercode.module_origin import SYNCHRONIZATION, imported
 from gostore.common.usercode.runtime.bounded_iterators import EndlessLoop
 from gostore.common.usercode.runtime.class_contract import instantiate
@@ -43,7 +44,7 @@ from gostore.common.usercode.runtime.output_capture import NodeOutput
 from gostore.common.usercode.runtime.output_interface import NOTE_CHARACTERS
 from gostore.common.usercode.runtime.step_limit import STEPS_MAX
 from gostore.common.usercode.runtime.virtual_time import Clock
-from gostore.lab.sandbox.store_values import ValueCodec, describe_error, printable, rebuild_error
+from gostore.lab.sandbox.store_values import ValueCodec, describe_error, rebuild_error
 from gostore.protocol.class_discovery import value_classes_in
 from gostore.protocol.class_loading import Program
 from gostore.protocol.value_classes import NodeClasses
@@ -230,7 +231,7 @@ class Guest:
         cls = self._definition(name)
         SLOTS[SLOT].check(cls, parameters)
         functions = {
-            function: [_describe_parameter(one) for one in inspect.signature(method).parameters.values()]
+            function: [_describe_parameter(one) for one in read_signature(method).parameters.values()]
             for function, method in functions_of(cls).items()
         }
         return name_of(cls), functions, [callback for callback in CALLBACKS if hasattr(cls, callback)]
@@ -283,7 +284,7 @@ class Guest:
     def _note(self, text: str) -> None:
         self._notes += 1
         if self._notes <= NOTES_MAX:
-            self._outbox.append(["print", printable(text[:NOTE_CHARACTERS])])
+            self._outbox.append(["print", encodable(text[:NOTE_CHARACTERS])])
         elif self._notes == NOTES_MAX + 1:
             self._outbox.append(["print", f"(the output after {NOTES_MAX:,} lines is left out)"])
 
@@ -295,7 +296,7 @@ class Guest:
         """Keep the first exception that must end the check, whether or not the program catches it."""
         is_endless = self._environment.steps.exhausted
         if not self._fatal and (is_endless or isinstance(error, SystemExit | KeyboardInterrupt)):
-            reason = _ENDLESS if is_endless else printable(describe_user_error(error))
+            reason = _ENDLESS if is_endless else describe_user_error(error)
             self._fatal = [reason, line_of(error, self._program.source)[0]]
 
     def end(self) -> None:
@@ -318,7 +319,7 @@ class Guest:
         self._loop.set_task_factory(self._create_task)
         self._loop.set_exception_handler(lambda loop, context: None)
         app = type("App", (), {"__module__": self._globals["__name__"]})()
-        life: Any = SimpleNamespace(app=app, output=self._output, report=self._report)
+        life: Any = SimpleNamespace(app=app, output=self._output, report=self._report, adopt=lambda task, creator: None)
         watch_failures(self._loop, [life])
 
     def _report(self, where: str, error: BaseException) -> None:
@@ -476,6 +477,6 @@ class _Redirection(BaseException):
 
 
 def _describe_parameter(parameter: inspect.Parameter) -> list[Any]:
-    annotation = "" if parameter.annotation is parameter.empty else parameter.annotation  # It is postponed, so a text.
+    annotation = "" if parameter.annotation is parameter.empty else parameter.annotation
     is_keyword = parameter.kind is parameter.KEYWORD_ONLY
     return [parameter.name, is_keyword, parameter.default is not parameter.empty, str(annotation)]

@@ -15,12 +15,13 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.common.errors import encodable
 from gostore.common.usercode.remote_code import RemoteLine
 from gostore.common.usercode.runtime.output_interface import NOTE_CHARACTERS
 from gostore.lab.sandbox.reply_decoding import StudentError
 from gostore.lab.sandbox.store_guest import CALL_FUNCTION, CALL_METHOD, CREATE, LINES_MAX
 from gostore.lab.sandbox.store_handles import Members, check_target, members_of
-from gostore.lab.sandbox.store_values import ValueCodec, describe_error, printable, rebuild_error
+from gostore.lab.sandbox.store_values import ValueCodec, describe_error, rebuild_error
 from gostore.protocol.value_classes import NO_CLASSES
 from gostore.store.user_services.node_api import Forward
 
@@ -329,4 +330,4 @@ def _refuse(value: object) -> list[Any]:
 
 
 def _lines_in(lines: Any) -> list[RemoteLine]:
-    return [RemoteLine(printable(function), max(0, min(int(line), 1 << 30))) for function, line in lines[:LINES_MAX]]
+    return [RemoteLine(encodable(function), max(0, min(int(line), 1 << 30))) for function, line in lines[:LINES_MAX]]

@@ -102,17 +102,12 @@ class ValueCodec:
         return msgpack.unpackb(data, ext_hook=convert, strict_map_key=False)
 
 
-def printable(text: str) -> str:
-    """Return a text without the lone surrogates that cannot be sent."""
-    return text.encode(errors="backslashreplace").decode()
-
-
 def describe_error(error: BaseException) -> list[Any]:
     """Return the arguments of :func:`rebuild_error`. The members of a group remain exceptions."""
     base = next(cls for cls in type(error).__mro__ if cls.__module__ in ("builtins", "asyncio.exceptions"))
     wire = [*error.to_wire(), "definite" in vars(error)] if isinstance(error, errors.GoStoreError) else None
     members = list(error.exceptions) if isinstance(error, BaseExceptionGroup) else []
-    return [type(error).__name__, base.__name__, printable(str(error)), wire, members]
+    return [type(error).__name__, base.__name__, errors.encodable(str(error)), wire, members]
 
 
 def rebuild_error(name: str, base_name: str, text: str, wire: list[Any] | None, members: list[Any]) -> BaseException:

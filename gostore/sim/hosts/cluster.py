@@ -16,6 +16,7 @@ from gostore.clusters.base import weak_callback
 from gostore.common.default_seed import choose_seed
 from gostore.common.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
 from gostore.common.events import Event, Events
+from gostore.common.exception_groups import main_error
 from gostore.common.sync_wrappers import sync_twin
 from gostore.common.usage_hints import suggests_keywords
 from gostore.common.usercode.literals import ATOMS
@@ -434,8 +435,7 @@ def _on_exit(record: _HostRecord, node: SimNode, error: BaseException | None) ->
 
 def _failure_facts(error: BaseException) -> dict[str, Any]:
     """Return the fields of a ``node_failed`` event, which point to the innermost line of the user's own code."""
-    while isinstance(error, BaseExceptionGroup):
-        error = error.exceptions[0]
+    error = main_error(error)
     modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]
     frames = traceback.extract_tb(error.__traceback__)
     user_frames = [frame for frame, module in zip(frames, modules, strict=True) if not is_library(module)]

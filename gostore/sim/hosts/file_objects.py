@@ -28,7 +28,7 @@ OF_PATHS: Final = (
 """The functions of ``os`` that :class:`HostFiles` replaces for any argument."""
 
 _WRITING: Final = "write pwrite writev pwritev posix_fallocate"
-OF_DESCRIPTORS: Final = f"{_WRITING} close dup read pread readv preadv lseek ftruncate fsync fdatasync"
+OF_DESCRIPTORS: Final = f"{_WRITING} close dup read readinto pread readv preadv lseek ftruncate fsync fdatasync"
 """The functions of ``os`` that take a descriptor. Those that :class:`HostFiles` lacks are refused."""
 
 _CREATION: Final = {"r": 0, "w": os.O_CREAT | os.O_TRUNC, "x": os.O_CREAT | os.O_EXCL, "a": os.O_CREAT | os.O_APPEND}
@@ -63,10 +63,7 @@ class _RawFile(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        view = memoryview(buffer).cast("B")
-        data = self._files.read(self._fd, len(view))
-        view[: len(data)] = data
-        return len(data)
+        return self._files.readinto(self._fd, buffer)
 
     def write(self, data: Any) -> int:
         return self._files.write(self._fd, data)

@@ -398,6 +398,12 @@ class HostFiles:
         descriptor.position += len(data)
         return data
 
+    def readinto(self, fd: int, buffer: Any) -> int:
+        view = memoryview(buffer).cast("B")
+        data = self.read(fd, len(view))
+        view[: len(data)] = data
+        return len(data)
+
     def pwrite(self, fd: int, data: Any, offset: int | None) -> int:
         """Write at ``offset``, or with None at the descriptor's position, which then advances."""
         descriptor = self._descriptor(fd)

@@ -5,7 +5,7 @@ Only the values of their variables are exchanged whenever another process runs: 
 variables, default arguments and attributes of functions. The arguments of a ``partial`` and the object of a bound
 method are copied too. A module that the process imports anew needs none of this (:mod:`gostore.sim.hosts.modules`).
 
-An object of an installed package is copied if it only holds data, as a graph does. A web application also holds the
+An object of a library is copied if it only holds data, as a graph does. A web application also holds the
 user's functions, which cannot be copied, so all processes use the one object. Those of its attributes that the user's
 code names, such as ``app.state``, are then variables like any other.
 """
@@ -13,22 +13,15 @@ code names, such as ``app.state``, are then variables like any other.
 from __future__ import annotations
 
 import argparse
-import array
 import asyncio
-import collections
 import copy
-import datetime
 import enum
 import functools
 import gc
 import importlib.util
 import io
-import itertools
-import numbers
-import os
 import queue
 import random
-import re
 import sys
 import threading
 import types
@@ -37,30 +30,23 @@ from typing import Any, Final
 
 from gostore.check.reachable_code import UNSET, Variable, assigned_in
 from gostore.common.errors import ConfigError
-from gostore.common.system.original_functions import find_original
-from gostore.common.usercode import endless_iterators
+from gostore.common.usercode.endless_iterators import REDUCERS, copy_iterator
 from gostore.common.usercode.free_names import codes_in, names_in
 from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import is_library, is_standard_library, is_third_party
+from gostore.common.usercode.value_kinds import CONTAINERS, HOLDERS, SCALARS, is_sentinel, resolve_lazy_imports
 from gostore.sim.hosts.large_values import LargeValues
 
-endless_iterators.register()
-
 _DATA: Final = (
-    dict, list, tuple, set, frozenset, bytearray, collections.deque, collections.ChainMap, collections.UserDict,
-    collections.UserList, array.array, types.SimpleNamespace, argparse.Namespace, io.StringIO, io.BytesIO,
+    *CONTAINERS, *HOLDERS, argparse.Namespace, io.StringIO, io.BytesIO,
     functools.partial, types.MethodType, asyncio.Queue, asyncio.Lock, asyncio.Event, asyncio.Semaphore,
 )  # fmt: skip
 """The types of the standard library whose values ``copy.deepcopy`` copies, together with their parts."""
 
-_CONSTANTS: Final = (
-    type, enum.Enum, types.FunctionType, types.BuiltinFunctionType, types.ModuleType, range, slice, re.Pattern,
-    find_original(datetime, "date"), datetime.time, datetime.timedelta, datetime.tzinfo, numbers.Number, os.PathLike,
-)  # fmt: skip
+_CONSTANTS: Final = (*SCALARS, type, enum.Enum, types.FunctionType, types.BuiltinFunctionType, types.ModuleType)
 
 _MAKERS: Final[dict[type, Callable[[Any], object]]] = {
-    itertools.count: copy.copy,
-    itertools.cycle: copy.copy,
+    **dict.fromkeys(REDUCERS, copy_iterator),
     random.Random: copy.copy,
     type(threading.Lock()): lambda lock: threading.Lock(),
     type(threading.RLock()): lambda lock: threading.RLock(),
@@ -206,6 +192,8 @@ class OwnVariables:
 
     def _add(self, home: Any, names: Iterable[str]) -> None:
         for name in names:
+            if type(home) is dict:
+                resolve_lazy_imports(home, [name])
             if (id(home), name) not in self._variables:
                 variable = self._variables[id(home), name] = Variable(home, name)
                 self._waiting.append(variable.get())
@@ -253,8 +241,8 @@ class OwnVariables:
                     self._add(vars(value), [name for name, one in vars(value).items() if type(one) is dict])
 
     def _is_data_of_library(self, value: object) -> bool:
-        """Return whether an object of an installed package holds nothing but data, such as a graph or a DataFrame."""
-        if not _has_own_state(value):
+        """Return whether an object of a library holds nothing but data, such as a graph or a DataFrame."""
+        if not (_has_own_state(value) or _is_standard_data(value)):
             return False
         parts = [value]
         seen = {id(value)}
@@ -264,7 +252,7 @@ class OwnVariables:
                 return False
             if _is_constant(part) or kind in _MAKERS or self._large_values.includes(part):
                 continue
-            if not (_is_data(kind) or is_third_party(kind.__module__)):
+            if not (_is_data(kind) or is_third_party(kind.__module__) or _is_standard_data(part)):
                 return False
             new = {id(one): one for one in gc.get_referents(part) if type(one) not in ATOMS and id(one) not in seen}
             seen |= new.keys()
@@ -313,6 +301,18 @@ def _has_own_state(value: object) -> bool:
     return not any(one is value for one in vars(sys.modules[kind.__module__]).values())
 
 
+def _is_standard_data(value: object) -> bool:
+    """Return whether a value is an object of the standard library that can be copied, and none of its globals."""
+    home = type(value).__module__
+    if _is_constant(value) or not is_standard_library(home) or home.partition(".")[0] in _OPAQUE_PACKAGES:
+        return False
+    try:
+        is_copyable = isinstance(value.__reduce_ex__(4), tuple)
+    except Exception:  # Each type refuses in its own way.
+        return False
+    return is_copyable and not any(one is value for one in vars(sys.modules.get(home, sys)).values())
+
+
 def _answers_any_name(kind: type) -> bool:
     """Return whether a plain class has ``__getattr__``, which ``copy.deepcopy`` would call on an empty object."""
     members = {name for cls in kind.__mro__[:-1] for name in vars(cls)}
@@ -322,7 +322,7 @@ def _answers_any_name(kind: type) -> bool:
 
 def _is_constant(value: object) -> bool:
     """Return whether a value is code, or of one of the standard library's immutable types."""
-    return issubclass(type(value), _CONSTANTS) or type(value) is object
+    return issubclass(type(value), _CONSTANTS) or is_sentinel(value)
 
 
 def _is_code(value: object) -> bool:

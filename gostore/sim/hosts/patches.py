@@ -148,6 +148,8 @@ def _library_patches(name: str, library: ModuleType) -> list[Patch]:
         return [assignment(library, attribute, new) for _, attribute, new in determinism_guard._TAKEN]
     if name == "concurrent.futures.process":
         return _compile(process_pool.replacements(library))
+    if name == "concurrent.futures.interpreter":
+        return _compile(process_pool.interpreter_replacements(library))
     if name == "numpy.random":
         return [_numpy_generator(library)]
     if name == "uvloop":

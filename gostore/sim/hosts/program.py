@@ -17,6 +17,7 @@ from typing import Any, Final
 from gostore.common.errors import ConfigError
 from gostore.common.system.bytecode_self_tests import self_test
 from gostore.common.usage_hints import suggests_keywords
+from gostore.common.user_arguments import read_signature
 from gostore.common.usercode.module_origin import home_of, is_library
 
 Program = Callable[[], Any]
@@ -75,7 +76,7 @@ class Host:
 def check_function(owner: str, function: Any) -> None:
     """Raise :class:`ConfigError` unless ``function`` can be called without arguments."""
     try:
-        inspect.signature(function).bind()
+        read_signature(function).bind()
     except TypeError, ValueError:
         if inspect.iscoroutine(function):
             function.close()

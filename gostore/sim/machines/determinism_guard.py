@@ -235,6 +235,9 @@ def _new_socket(cls: Any, *args: Any, **keywords: Any) -> Any:
 def _seed(self: random.Random, a: Any = None, version: int = 2) -> None:
     if a is None and (world := _worlds.get(get_ident())) is not None:
         if world.user_random is None:
+            callers = (frame.f_globals.get("__package__") for frame, _ in traceback.walk_stack(None))
+            if "multiprocessing" in callers:  # It names a temporary file before it starts a process.
+                forbid(PROCESSES)
             forbid(f"random.Random() without a seed takes one from the operating system; {_SEEDED}")
         a = world.library_random.getrandbits(128)
     _real_seed(self, a, version)
@@ -248,7 +251,7 @@ _UUID_EPOCH = 0x01B21DD213814000  # the Unix epoch in a time-based UUID
 _SEEDED = "draw from a seeded generator, such as random.Random(1), or env.rng in a part of the store"
 _ENTROPY = f"simulated code cannot use the operating system's entropy (os.urandom, secrets, uuid); {_SEEDED}"
 _THREADS = "simulated code cannot start a thread, because its timing cannot be replayed; use a task"
-_PROCESSES = "simulated code cannot start another process"
+PROCESSES = "simulated code cannot start another process; call the function directly, or use gs.launch"
 
 
 def _patches() -> list[tuple[Any, str, Any]]:
@@ -282,8 +285,8 @@ def _patches() -> list[tuple[Any, str, Any]]:
     patch(uuid, "uuid1", _forbidden, _ENTROPY, _seeded_uuid1)
     patch(find_original(threading, "Thread"), "start", _forbidden, _THREADS)
     patch(_thread, "start_new_thread", _forbidden, _THREADS)
-    patch(find_original(subprocess, "Popen"), "__init__", _forbidden, _PROCESSES)
-    for name, what in (("getrandom", _ENTROPY), ("fork", _PROCESSES), ("posix_spawn", _PROCESSES)):
+    patch(find_original(subprocess, "Popen"), "__init__", _forbidden, PROCESSES)
+    for name, what in (("getrandom", _ENTROPY), ("fork", PROCESSES), ("posix_spawn", PROCESSES)):
         patch(os, name, _forbidden, what)
     for name in ("socketpair", "fromfd", "getaddrinfo", "gethostbyname", "gethostbyaddr", "getnameinfo"):
         patch(socket, name, _forbidden, f"socket.{name} calls the operating system; use the event loop's methods")

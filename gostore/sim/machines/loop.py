@@ -44,6 +44,7 @@ from dataclasses import dataclass
 from heapq import heappush
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from gostore.common.system.event_loop import contains_exit
 from gostore.sim.machines import determinism_guard
 from gostore.sim.machines.clock import SimClock
 from gostore.sim.machines.handles import PlainHandle, SimHandle, SimTimer
@@ -342,9 +343,10 @@ class SimLoop(asyncio.AbstractEventLoop):
                         self._enter()
                     try:
                         handle._context.run(*handle.call)
-                    except SystemExit, KeyboardInterrupt:
-                        self._rearm_after_interrupt(now + callback_s)
-                        raise
+                    except (SystemExit, KeyboardInterrupt) as error:
+                        if not handle._context.run(contains_exit, self, error):
+                            self._rearm_after_interrupt(now + callback_s)
+                            raise
                     except BaseException as error:  # the loop's exception handler reports it, as with any asyncio loop
                         self._callback_failed(handle, error)
                     free_at = now + callback_s
@@ -574,6 +576,11 @@ class SimLoop(asyncio.AbstractEventLoop):
         determinism_guard.forbid(
             f"run_in_executor({getattr(func, '__qualname__', func)}): a thread's timing cannot be replayed"
         )
+
+    def subprocess_exec(self, *_: Any, **__: Any) -> NoReturn:  # type: ignore[override]
+        determinism_guard.forbid(determinism_guard.PROCESSES)
+
+    subprocess_shell = subprocess_exec
 
     # -- the network
 

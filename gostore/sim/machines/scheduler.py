@@ -94,6 +94,7 @@ class Scheduler:
         "halted",
         "heap",
         "loops",
+        "module_templates",
         "now",
         "on_cancel",
         "on_collect",
@@ -119,6 +120,7 @@ class Scheduler:
         self.break_at = sys.maxsize  # drive raises Stopped before the callback with this index
         self.trace = trace if trace is not None else Trace()
         self.loops: list[SimLoop] = []
+        self.module_templates: dict[str, dict[str, Any]] = {}  # see ServiceEnvironment
         self.current: SimLoop | None = None
         self.entered: SimLoop | None = None  # asyncio's running loop; see SimHandle.plain
         self.running = False

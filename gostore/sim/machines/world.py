@@ -167,7 +167,8 @@ class SimNode:
 
     def _python(self) -> dict[str, Any]:
         clock = Clock(lambda: self.clock.wall_s() - EPOCH_S, lambda: self._scheduler.now)
-        return ServiceEnvironment(self._scheduler.rng(f"services:{self.name}:{self.incarnation}"), clock).builtins()
+        rng = self._scheduler.rng(f"services:{self.name}:{self.incarnation}")
+        return ServiceEnvironment(rng, clock, self._scheduler.module_templates).builtins()
 
     def be_busy(self, wait_s: float) -> None:
         """Simulate CPU contention: the process waits ``wait_s`` seconds on average for each time slice. 0 ends it."""

@@ -70,7 +70,7 @@ def error_answer(error: GoStoreError) -> Answer:
     try:
         body = wire.pack(error.to_wire())
     except TypeError, ValueError, OverflowError:
-        body = wire.pack([error.code, error.message, error.definite, {}])
+        body = wire.pack([*error.to_wire()[:-1], {}])
     return Answer(ERROR, body)
 
 

@@ -12,7 +12,8 @@ from contextlib import suppress
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.common.errors import OUTAGE_ERRORS, Timeout, Unavailable
+from gostore.common.errors import Timeout, Unavailable, encodable
+from gostore.common.exception_groups import is_outage, main_error
 from gostore.common.policy_slots import SERVICE_PREFIX, PolicySource
 from gostore.common.system.env import Env
 from gostore.common.usercode.runtime.error_reports import describe_failure, describe_user_error
@@ -71,6 +72,7 @@ class LifeCycle:
         self._source = source
         self._view_changed = asyncio.Event()
         self._has_explained_start = False
+        self._exit: SystemExit | None = None
         self.is_stopping = False
         self._tasks: dict[asyncio.Task[Any], asyncio.Task[Any] | None] = {}
         """The tasks that run the user's code, each with the task that may be waiting for it."""
@@ -87,17 +89,22 @@ class LifeCycle:
 
     def report(self, where: str, error: BaseException) -> None:
         """Publish an exception that no caller receives, for ``cluster.node_failures()``."""
+        if error is self._exit:  # It leaves the event loop, and also reaches whoever awaits its task.
+            return
+        if isinstance(error, SystemExit):
+            self._exit = error
         self.on_failure(error)
         self._count_failure(where, error)
         self._env.log.error("%s.%s failed", self.name, where, exc_info=error)
         text = self.describe(error)[:REPORT_CHARACTERS]
-        if isinstance(error, OUTAGE_ERRORS):
+        if is_outage(error):
             text += "\nTo try again after such an error, run this work with node.start(function, restart=True)."
         self._env.events.publish("task_failed", task=f"{SERVICE_PREFIX}{self.name}.{where}", error=text)
 
     def _count_failure(self, where: str, error: BaseException) -> None:
         self.failures += 1
-        self.last_failure = f"{where}: {type(error).__name__}: {error}"[:NOTE_CHARACTERS]
+        error = main_error(error)
+        self.last_failure = encodable(f"{where}: {type(error).__name__}: {error}")[:NOTE_CHARACTERS]
 
     def explain_unanswered(self, peer: str, error: BaseException) -> None:
         """Say once why a call from ``on_start`` to this service has failed, since the caller may catch the error."""
@@ -119,8 +126,7 @@ class LifeCycle:
         _is_in_start.set(is_start)
         failure = None
         try:
-            if inspect.isawaitable(result := function(*args)):
-                await result
+            await _result_of(function(*args))
         except (Exception, SystemExit) as error:
             self.report(where, failure := error)
         self.output.flush()
@@ -178,13 +184,13 @@ class LifeCycle:
                 result = function()
                 if inspect.iscoroutine(result):
                     where = result.__name__
-                return await result if inspect.isawaitable(result) else result
+                return await _result_of(result)
             except (Exception, SystemExit) as error:
-                if _is_transient(error) or type(error) in reported:
+                if is_outage(error) or type(main_error(error)) in reported:
                     self._count_failure(where, error)
                     self._env.log.warning("%s restarts %s", self.name, self.last_failure)
                 else:
-                    reported.add(type(error))
+                    reported.add(type(main_error(error)))
                     self.report(where, error)
             finally:
                 self.output.flush()
@@ -259,10 +265,15 @@ class LifeCycle:
             raise Unavailable(f"{where} has failed in on_start; restart the node: {self.start_failure}")
 
 
-def _is_transient(error: BaseException) -> bool:
-    if isinstance(error, BaseExceptionGroup):
-        return all(map(_is_transient, error.exceptions))
-    return isinstance(error, OUTAGE_ERRORS)
+async def _result_of(result: Any) -> Any:
+    """Await what a user's function has returned, if necessary. Only a cancellation of this task passes as one."""
+    try:
+        return await result if inspect.isawaitable(result) else result
+    except asyncio.CancelledError as error:
+        if (task := asyncio.current_task()) is None or task.cancelling():
+            raise
+        text = "it awaited a task that was cancelled; catch asyncio.CancelledError around that await"
+        raise RuntimeError(text).with_traceback(error.__traceback__) from None
 
 
 async def _wait(event: asyncio.Event, timeout_s: float) -> bool:

@@ -13,6 +13,7 @@ from typing import Any, Final, Literal, Protocol, overload
 
 from gostore.common.errors import BadRequest, GoStoreError, Unavailable
 from gostore.common.system.env import Env
+from gostore.common.user_arguments import read_signature
 from gostore.protocol.saved_value import SavedValue
 from gostore.protocol.value_classes import ClassTable
 from gostore.protocol.values import pack, unpack
@@ -290,7 +291,7 @@ class ServiceNode:
 
     @cached_property
     def _signatures(self) -> dict[str, inspect.Signature]:
-        return {name: inspect.signature(one) for name, one in functions_of(type(self._life.app)).items()}
+        return {name: read_signature(one) for name, one in functions_of(type(self._life.app)).items()}
 
     def redirect(self, to: str) -> None:
         """Forward the current call to the member ``to``, which replies directly to the caller.

@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import inspect
 import traceback
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from typing import Any, Final
 
 from gostore.common.errors import BadRequest, GoStoreError, PolicyError, UnknownFunction, error_from_wire
+from gostore.common.exception_groups import main_error
+from gostore.common.user_arguments import read_signature
 from gostore.common.usercode.runtime.error_reports import assertion_types
 from gostore.common.usercode.runtime.output_capture import current_output
 from gostore.protocol.value_classes import ClassTable, is_standard
@@ -46,7 +48,7 @@ class RemoteFunctions:
         self._directory = directory
         self._classes = classes
         self._functions = {name: getattr(life.app, name) for name in functions_of(type(life.app))}
-        self._signatures = {name: inspect.signature(function) for name, function in self._functions.items()}
+        self._signatures = {name: read_signature(function) for name, function in self._functions.items()}
 
     def rpc_service(self) -> object:
         """Return the object to register with the node's endpoint."""
@@ -96,9 +98,7 @@ class RemoteFunctions:
         for key, value in bound.arguments.items():
             if value is signature.parameters[key].default:
                 continue
-            # Annotations are strings if the module postpones their evaluation, as all classes sent to nodes do.
-            annotation = signature.parameters[key].annotation
-            kind = _SENDABLE.get(getattr(annotation, "__name__", annotation))
+            kind = _SENDABLE.get(signature.parameters[key].annotation)
             if kind is not None and type(value) is not kind and (kind, type(value)) != (float, int):
                 raise BadRequest(f"{title}: {key} = {value!r:.100} is {type(value).__name__}; expected {kind.__name__}")
         return args, keywords
@@ -109,7 +109,7 @@ class RemoteFunctions:
         try:
             for _ in range(REROUTES_MAX):
                 try:
-                    result = await self._functions[name](*args, **keywords)
+                    result = await _without_group(self._functions[name](*args, **keywords))
                     if isinstance(result, Reply):
                         return result
                     if not call.is_one_way and isinstance(result, dict | list | tuple):
@@ -140,6 +140,15 @@ class RemoteFunctions:
             return owner
 
         return await route_to_owner(self._directory, forward.key, choose, timeout_s, may_repeat=False)
+
+
+async def _without_group(call: Awaitable[Any]) -> Any:
+    """Await a user's function, and raise the error of its task group as ``asyncio.gather`` would."""
+    try:
+        return await call
+    except BaseExceptionGroup as group:
+        error = main_error(group)
+    raise error
 
 
 def _wait_s(call: Call) -> float:

@@ -11,6 +11,7 @@ from collections.abc import Collection
 from functools import partial
 from typing import Any, Final
 
+from gostore.common.usercode.module_origin import is_library
 from gostore.common.usercode.runtime.output_capture import current_output
 from gostore.store.user_services.life_cycle import LifeCycle
 
@@ -21,7 +22,7 @@ AWAIT_S_MAX: Final = 30.0
 
 
 def watch_failures(loop: Any, lives: Collection[LifeCycle]) -> None:
-    """Install a task factory and an exception handler for these services on their node's event loop."""
+    """Install a task factory, and handlers of exceptions and of ``sys.exit``, on the event loop of these services."""
     outer_factory = loop.get_task_factory()
     outer_handler = loop.get_exception_handler()
 
@@ -47,6 +48,17 @@ def watch_failures(loop: Any, lives: Collection[LifeCycle]) -> None:
                     return
         (outer_handler or type(loop).default_exception_handler)(loop, context)
 
+    def on_exit(error: SystemExit) -> bool:
+        frames = (frame for frame, _line in traceback.walk_tb(error.__traceback__))
+        frame = next((frame for frame in frames if not is_library(frame.f_globals.get("__name__"))), None)
+        module = frame and frame.f_globals.get("__name__")
+        if module == "__main__" or not lives:  # A handler of a signal ends the surrounding program.
+            return False
+        life = next((life for life in lives if type(life.app).__module__ == module), next(iter(lives)))
+        life.report(frame.f_code.co_name if frame else "callback", error)
+        return True
+
+    loop.on_exit = on_exit
     loop.set_task_factory(create_task)
     loop.set_exception_handler(handle)
 

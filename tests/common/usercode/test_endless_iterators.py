@@ -7,9 +7,10 @@ from fractions import Fraction
 
 import pytest
 
-from gostore.common.usercode import endless_iterators
-
-endless_iterators.register()
+import gostore as gs
+from gostore.common.errors import BadRequest
+from gostore.common.usercode.capture.pickled_function import pickle_by_value
+from gostore.common.usercode.endless_iterators import copy_iterator
 
 MAKERS = {
     "integers": lambda: itertools.count(1),
@@ -31,12 +32,24 @@ def test_a_copy_goes_on_at_any_position(kind):
     for position in range(10):
         original = MAKERS[kind]()
         take(original, position)
-        copies = copy.deepcopy(original), pickle.loads(pickle.dumps(original))
+        copies = copy_iterator(original), pickle.loads(pickle_by_value(original, "it"))
         expected = take(MAKERS[kind](), position + 9)[position:]
         assert [take(iterator, 9) for iterator in (*copies, original)] == [expected] * 3
 
 
 @pytest.mark.parametrize("iterator", [itertools.count(Fraction(1, 3)), itertools.cycle(itertools.count())])
 def test_what_cannot_be_read_is_refused(iterator):
+    with pytest.raises(BadRequest, match="cannot pickle"):
+        pickle_by_value(iterator, "it")
+
+
+class Echo:
+    def on_request(self, request):
+        return request.kind
+
+
+def test_a_simulation_leaves_the_reductions_of_the_process_alone():
+    with gs.simulate(Echo, 1) as cluster:
+        cluster.ask_sync("n1", "hello")
     with pytest.raises(TypeError, match="cannot pickle"):
-        pickle.dumps(iterator)
+        copy.copy(itertools.count())

@@ -12,7 +12,6 @@ import ast
 import builtins
 import contextlib
 import copy
-import copyreg
 import dataclasses
 import enum
 import functools
@@ -27,7 +26,6 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NewType, TypeVar
 
 from gostore.common.errors import PolicyError
-from gostore.common.usercode import endless_iterators
 from gostore.common.usercode.capture.clock_readings import find_clock_reading
 from gostore.common.usercode.capture.factory_values import results_in, substitute_expressions, with_global_variables
 from gostore.common.usercode.capture.shared_references import AliasTable, without_caches
@@ -49,8 +47,16 @@ from gostore.common.usercode.capture.source_match import (
     scope_of,
 )
 from gostore.common.usercode.declarations import ASSUMPTIONS
-from gostore.common.usercode.free_names import OF_EVERY_MODULE, definition_time_names, global_names, mangled, names_read
-from gostore.common.usercode.literals import NOTHING, format_literal, is_plain
+from gostore.common.usercode.endless_iterators import DISPATCH_TABLE
+from gostore.common.usercode.free_names import (
+    OF_EVERY_MODULE,
+    annotations_in,
+    definition_time_names,
+    global_names,
+    mangled,
+    names_read,
+)
+from gostore.common.usercode.literals import NOTHING, format_literal, is_plain, refilled
 from gostore.common.usercode.module_origin import is_library
 from gostore.common.usercode.program_snapshot import once_per_snapshot
 from gostore.common.usercode.protocol_code import is_protocol_class, is_protocol_library
@@ -58,8 +64,7 @@ from gostore.common.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.common.usercode.runtime.virtual_random import find_random_export, is_generator
 from gostore.common.usercode.stored_names import has_own_stored_name, stored_name, with_stored_modules
 from gostore.common.usercode.syntax_trees import all_nodes, unparse
-
-endless_iterators.register()
+from gostore.common.usercode.value_kinds import FROZEN_DICTS, LAZY_IMPORT, SENTINEL, resolve_lazy_imports
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""
@@ -75,12 +80,14 @@ _CALLS: Final[dict[type, Callable[[Any], tuple[str, list[Any]]]]] = {
         [value.keywords, value.func, *value.args],
     ),
     struct.Struct: lambda value: ("__import__('struct').Struct", [value.format]),
-    typing.TypeAliasType: lambda value: (
-        "(lambda name, value, *names: __import__('typing').TypeAliasType(name, value, type_params=names))",
-        [value.__name__, value.__value__, *value.__type_params__],
+    functools.partialmethod: lambda value: (
+        "(lambda options, *args: __import__('functools').partialmethod(*args, **options))",
+        [value.keywords, value.func, *value.args],
     ),
     NewType: lambda value: ("__import__('typing').NewType", [value.__name__, value.__supertype__]),
     types.MappingProxyType: lambda value: ("__import__('types').MappingProxyType", [dict(value)]),
+    SENTINEL: lambda value: ("sentinel", [value.__name__]),
+    **dict.fromkeys(FROZEN_DICTS, lambda value: ("frozendict", [dict(value)])),
 }
 """Maps types that cannot be pickled to a function that returns a constructor (as source code) and its arguments."""
 
@@ -96,6 +103,11 @@ _SHARING: Final = (
 _NESTED: Final = "if True:\n"
 
 _FUTURE: Final = "from __future__ import annotations"
+_DEFERRED: Final = "# Annotations are evaluated when they are read."
+_IS_COPY: Final = "(lambda it, sys: it is not sys.modules[it.__name__] or hasattr(it.__loader__, 'arrived'))"
+"""The source of a function that tests whether a module is a node's or was sent. The program's own stays untouched."""
+_OPTIONAL: Final = "try: {}\nexcept Exception: pass"
+"""The form of an import that only annotations need. A node may lack its module, or be forbidden to import it."""
 
 
 class NotSerializable(Exception):
@@ -107,13 +119,24 @@ def source_of_value(value: Any, name: str) -> tuple[str, Iterable[str]]:
 
     Raises :class:`PolicyError` if the value cannot be serialized.
     """
-    collector = Collector(name)
     user = value if isinstance(value, type | types.FunctionType) else type(value)
     try:
-        expression = collector.expression(value, user, name)
+        collector, expression = collect(name, lambda collector: collector.expression(value, user, name))
     except NotSerializable:
         raise PolicyError(_unserializable(name, value)) from None
     return f"{reference_to(made_again)}({collector.text()!r}, {expression!r}, __builtins__)", collector.modules
+
+
+def collect[T](user: str, gather: Callable[[Collector], T]) -> tuple[Collector, T]:
+    """Return a collector that ``gather`` has filled, and its result.
+
+    The source also defines what annotations name, unless that cannot be sent: most programs never read them.
+    """
+    result = gather(needed := Collector(user))
+    if needed.lacks_annotated_names:
+        with contextlib.suppress(PolicyError, NotSerializable, RecursionError):
+            return (whole := Collector(user, needed)), gather(whole)
+    return needed, result
 
 
 def reference_to(function: Callable[..., Any]) -> str:
@@ -127,10 +150,19 @@ class Collector:
 
     ``imports`` holds the import statements, and ``definitions`` the other statements, each before its first use.
     ``modules`` names all modules that these statements import.
+
+    ``needed`` is a collector that has gathered the same definitions. If it is given, the names in annotations count
+    as dependencies too, since libraries such as pydantic read them.
     """
 
-    def __init__(self, user: str) -> None:
+    def __init__(self, user: str, needed: Collector | None = None) -> None:
         self._user = user
+        self._needed = needed
+        self.lacks_annotated_names = False
+        """Whether an annotation reads a global name that the source has not defined before it."""
+        self._has_deferred_annotations = False
+        self._subclasses: list[tuple[str, type, Any]] = []
+        """The name, the class and the user of each dependency that derives from a class which is being defined."""
         self._seen: dict[str, object] = {}
         self.imports: dict[str, None] = {}
         self.modules: dict[str, None] = {}
@@ -164,7 +196,10 @@ class Collector:
 
     def text(self) -> str:
         """Return the generated source: the imports, followed by the definitions."""
-        return "".join(f"{part}\n" for part in (_FUTURE, *sorted(self.imports), *self.definitions))
+        head = _DEFERRED if self._has_deferred_annotations else _FUTURE
+        needed = (self._needed or self).imports
+        imports = (line if line in needed else _OPTIONAL.format(line) for line in sorted(self.imports))
+        return "".join(f"{part}\n" for part in (head, *imports, *self.definitions))
 
     def define(self, thing: Any, name: str = "", *, is_bare: bool = False) -> tuple[int, int]:
         """Append the definition of a class or function to the generated source, preceded by its dependencies.
@@ -178,6 +213,7 @@ class Collector:
         definition = definition_of(thing)
         if definition is None:
             return self._define_by_call(thing, name or thing.__name__)
+        resolve_lazy_imports(getattr(sys.modules.get(thing.__module__), "__dict__", {}), _used_by(definition))
         scope = scope_of(thing, definition.variables)
         closed = closed_over(thing)
         own_name = {thing.__name__}
@@ -192,19 +228,7 @@ class Collector:
         has_decorators_as_written = definition is written and bool(getattr(definition.node, "decorator_list", ()))
         if isinstance(thing, type):
             self._add_bases(thing, definition.node, scope)
-        parts = _statements_in(definition.node)
-        set_inside = {name for part in parts if isinstance(part, ast.Global) for name in part.names}
-        self._uses[name or thing.__name__] = used = _used_by(definition)
-        if any(isinstance(part, ast.ImportFrom) and part.level for part in parts):
-            used |= {"__package__"}
-        self._runs |= used & definition_time_names(definition.node) - {
-            base.__name__ for base in getattr(thing, "__bases__", ()) if _has_no_hooks(base)
-        }
-        for each in sorted(used - own_name - closed.keys()):
-            if each in scope and each not in OF_EVERY_MODULE:
-                self._add(each, scope[each], thing)
-            elif not _is_predefined(each) and each not in {*self._seen, *set_inside}:
-                raise PolicyError(f"{thing.__name__} uses {each!r}, {_why_undefined(each, definition)}")
+        self._add_dependencies(thing, name or thing.__name__, definition, scope, own_name | closed.keys())
         definition = self._without_late(thing, definition, scope)
         text = self._text(thing, name, definition, is_bare=is_bare)
         first = definition.first
@@ -216,6 +240,8 @@ class Collector:
             # The decorator was applied by a call, or its arguments were the locals of a function that has returned.
             self.definitions.append(f"{name or thing.__name__}.{ASSUMPTIONS} = {vars(thing)[ASSUMPTIONS]!r}")
         self._open.pop()
+        for waiting in [one for one in self._subclasses if not self._derives_from_open_class(one[1])]:
+            self._add(*waiting)
         self._define_later()
         if not closed and not isinstance(definition.node, ast.Lambda):
             for key, value in assigned_in(definition, thing).items():
@@ -223,6 +249,64 @@ class Collector:
         if not self._open:
             self.definitions += self._given_again()
         return first, len(self.definitions) - before
+
+    def _add_dependencies(
+        self, thing: Any, name: str, definition: Definition, scope: dict[str, Any], own: set[str]
+    ) -> None:
+        """Generate the global names that the definition ``name`` uses, except for its ``own``."""
+        parts = _statements_in(definition.node)
+        set_inside = {name for part in parts if isinstance(part, ast.Global) for name in part.names}
+        self._uses[name] = used = _used_by(definition)
+        if any(isinstance(part, ast.ImportFrom) and part.level for part in parts):
+            used |= {"__package__"}
+        self._runs |= used & definition_time_names(definition.node) - {
+            base.__name__ for base in getattr(thing, "__bases__", ()) if _has_no_hooks(base)
+        }
+        for each in sorted((used | self._names_in_annotations(thing, definition, scope)) - own):
+            if self._derives_from_open_class(scope.get(each)):
+                self._subclasses.append((each, scope[each], thing))
+            elif each in scope and each not in OF_EVERY_MODULE:
+                self._add(each, scope[each], thing)
+                self._import_submodules(scope[each], definition)
+            elif not _is_predefined(each) and each not in {*self._seen, *set_inside}:
+                raise PolicyError(f"{thing.__name__} uses {each!r}, {_why_undefined(each, definition)}")
+
+    def _derives_from_open_class(self, value: object) -> bool:
+        return isinstance(value, type) and any(base in self._open for base in value.__mro__[1:])
+
+    def _names_in_annotations(self, thing: Any, definition: Definition, scope: dict[str, Any]) -> set[str]:
+        """Note the annotations of a user's definition, and return the names that the source defines for them."""
+        annotations = annotations_in(definition.node)
+        if not annotations or is_library(thing.__module__):
+            return set()
+        self._has_deferred_annotations |= not definition.postpones_annotations
+        names = {name for annotation in annotations for name in names_read(annotation)} - definition.variables
+        # Another protocol class would bring its callbacks and its use of clocks into the analyses of this source.
+        names = {name for name in names & scope.keys() if not _is_protocol(scope[name])}
+        self.lacks_annotated_names |= not names <= self._seen.keys()
+        if self._needed is None:
+            return set()
+        resolve_lazy_imports(scope, names)
+        return {name for name in names if type(scope[name]) is not LAZY_IMPORT}
+
+    def _import_submodules(self, package: object, definition: Definition) -> None:
+        """Import the modules that a definition may reach as attributes of a package, as in ``xml.dom.minidom``."""
+        if not isinstance(package, types.ModuleType) or package.__name__.partition(".")[0] == "gostore":
+            return
+        for name in sorted(_attributes_in(definition.node) if "__path__" in vars(package) else ()):
+            path = f"{package.__name__}.{name}"
+            if path in sys.modules and vars(package).get(name) is sys.modules[path]:
+                self.imports[f"__import__({path!r})"] = self.modules[path] = None
+                self._import_submodules(sys.modules[path], definition)
+
+    def assign_in_module(self, module: str, path: str, value: Any, user: Any) -> None:
+        """Generate statements that give a part of an object in one of the user's modules the program's value."""
+        self._add_data(name := f"__changed{len(self.definitions)}__", value, user)
+        imported = f"__import__({module!r}, fromlist=[''])"
+        owner, _, attribute = f"{imported}.{path}".rpartition(".")
+        if type(value) in FILLED:  # Other objects may refer to it.
+            name = f"{reference_to(refilled)}(getattr({owner}, {attribute!r}, None), {name})"
+        self.definitions.append(f"if {_IS_COPY}({imported}, __import__('sys')): {owner}.{attribute} = {name}")
 
     def _given_again(self) -> list[str]:
         """Return statements for the generated source that reset literal values to those in the user's program.
@@ -424,6 +508,17 @@ class Collector:
         else:
             self._add_value(name, value, user)
 
+    def _add_alias(self, name: str, alias: typing.TypeAliasType, user: Any) -> None:
+        """Generate a ``type`` statement. Its value is defined afterwards, because that may contain the alias."""
+        parameters = f"[{', '.join(map(str, alias.__type_params__))}]" if alias.__type_params__ else ""
+        statement = f"type {alias.__name__}{parameters} = __value_of_{name}__"
+        self.definitions.append(f"def {name}():\n    {statement}\n    return {alias.__name__}\n{name} = {name}()")
+        try:
+            value = alias.__value__
+        except NameError:  # It names what only a type checker imports.
+            return
+        self._add_data(f"__value_of_{name}__", value, user)
+
     def _add_registrations(self, name: str, function: Any, default: Any, user: Any) -> None:
         """Register the implementations of a ``functools.singledispatch`` function, other than its ``default``."""
         for kind, implementation in getattr(function, "registry", {}).items():
@@ -432,6 +527,14 @@ class Collector:
                 self.definitions.append(f"{name}.register({', '.join(type_and_function)})")
 
     def _add_value(self, name: str, value: Any, user: Any) -> None:
+        if type(value) is LAZY_IMPORT:  # Its import has failed, and fails again if a node uses the name.
+            self.definitions.append(f"lazy import {repr(value).split("'")[1]} as {name}")
+        elif type(value) is typing.TypeAliasType:
+            self._add_alias(name, value, user)
+        else:
+            self._add_data(name, value, user)
+
+    def _add_data(self, name: str, value: Any, user: Any) -> None:
         is_filled = type(value) in FILLED and not is_plain(value) and self.places.find(value) is None
         if is_filled:  # bind it first: its items may register themselves in it
             self.definitions.append(f"{name} = {type(value).__name__}()")
@@ -470,7 +573,7 @@ class Collector:
         except NotSerializable:
             raise PolicyError(f"{user.__name__} uses {_unserializable(repr(name), value)}") from None
         scope = scope_of(user)
-        moment = find_clock_reading(name, user, scope)
+        moment = find_clock_reading(name, user, scope) if name in scope else None
         if moment is None:
             return expression
         for part in ast.walk(moment[0]):
@@ -503,9 +606,9 @@ class Collector:
             return f"{kind.__name__}([{each(value)}])"
         if kind is dict:
             return f"dict([{', '.join(f'({each(pair)})' for pair in value.items())}])"
-        if kind in _CALLS:
+        if kind in _CALLS and not (kind is SENTINEL and _home_of(value)):
             maker, args = _CALLS[kind](value)
-            return f"{maker}({each(args)})"
+            return f"{maker}({each(args)}{f', repr={repr(value)!r}' if kind is SENTINEL else ''})"
         if isinstance(value, types.BuiltinMethodType) and not isinstance(value.__self__, types.ModuleType | type):
             return f"{each([value.__self__])}.{value.__name__}"  # `join = ", ".join`
         own = getattr(value, "__name__", "")
@@ -514,7 +617,7 @@ class Collector:
                 self._awaits |= cls in self._open
                 return f"{cls.__name__}.{own}"  # a method stored in a dispatch table
         self._awaits |= any(value is each for each in self._open)
-        if isinstance(value, type | types.FunctionType | types.BuiltinFunctionType):
+        if isinstance(value, type | types.FunctionType | types.BuiltinFunctionType | typing.TypeAliasType):
             name = name if value.__name__ == "<lambda>" else value.__name__
             while self._seen.get(name, value) is not value or _is_replaced(value, name):
                 name += "_"
@@ -531,7 +634,7 @@ class Collector:
         """Return an expression that rebuilds an object which contains user-defined values, following the pickle
         protocol.
         """
-        reducer = copyreg.dispatch_table.get(type(value))
+        reducer = DISPATCH_TABLE.get(type(value))
         try:
             reduced: tuple[Any, ...] | str = reducer(value) if reducer else value.__reduce_ex__(2)
         except TypeError:
@@ -609,6 +712,10 @@ def base_with_arguments(value: Any, maker: Any) -> type | None:
     base = next(base for base in bases if not isinstance(vars(base).get("__init__", own[0]), types.FunctionType))
     # An extension type without __init__, such as the base of pandas's BlockManager, takes its arguments in __new__.
     return None if base is object and is_library(cls.__module__) else base
+
+
+def _is_protocol(value: object) -> bool:
+    return isinstance(value, type) and is_protocol_class(value)
 
 
 def _has_no_hooks(base: Any) -> bool:
@@ -719,6 +826,11 @@ def _missing(thing: Any) -> str:
 @functools.lru_cache(maxsize=500)
 def _statements_in(definition: ast.AST) -> tuple[ast.stmt, ...]:
     return tuple(node for node in all_nodes(definition) if isinstance(node, ast.stmt))
+
+
+@functools.lru_cache(maxsize=500)
+def _attributes_in(definition: ast.AST) -> frozenset[str]:
+    return frozenset(node.attr for node in all_nodes(definition) if isinstance(node, ast.Attribute))
 
 
 @once_per_snapshot

@@ -7,8 +7,10 @@ from typing import Any, Final, NamedTuple
 
 from gostore.common.errors import PolicyError
 from gostore.common.policy_slots import PolicySource
+from gostore.common.system.notices import give_notice
 from gostore.common.usage_hints import class_hint
-from gostore.common.usercode.capture.dependencies import Collector, NotSerializable, is_local
+from gostore.common.usercode.capture.changed_objects import changed_objects
+from gostore.common.usercode.capture.dependencies import Collector, NotSerializable, collect, is_local
 from gostore.common.usercode.capture.module_collection import with_modules
 from gostore.common.usercode.protocol_code import LIBRARY, LIBRARY_MARK
 from gostore.common.usercode.runtime.loader import ROLE
@@ -47,17 +49,22 @@ def capture(
     """
     if not isinstance(cls, type):
         raise PolicyError(f"{cls!r:.100} is not a class; give the class itself, e.g. {_class_of(cls)}{class_hint(cls)}")
-    collector = Collector(cls.__name__)
-    try:
+
+    def gather(collector: Collector) -> tuple[int, int]:
         first_line, own = _import(collector, cls) if is_imported else collector.define(cls)
-        own += _define_after(collector, cls, role, also)
+        body_index = len(collector.definitions) - own
+        _define_after(collector, cls, role, also)
+        return first_line, body_index
+
+    also = tuple(also)
+    try:
+        collector, (first_line, body_index) = collect(cls.__name__, gather)
     except RecursionError:
         raise PolicyError(f"{cls.__name__} uses a value that contains itself; make it inside the class") from None
-    text = collector.text()
+    text, source = _with_modules(collector, cls)
     if cls.__module__.startswith(f"{LIBRARY}.") and not is_local(cls):
-        text = text.replace("\n", f"{LIBRARY_MARK}{cls.__module__}.{cls.__name__}\n", 1)
-    body, *assigned = collector.definitions[-own:]
-    source = with_modules(text, collector.modules)
+        source = source.replace("\n", f"{LIBRARY_MARK}{cls.__module__}.{cls.__name__}\n", 1)
+    body, *assigned = collector.definitions[body_index:]
     if len(source.encode()) > SOURCE_SIZE_BYTES_MAX:
         raise PolicyError(
             f"{cls.__name__} and what it uses are {len(source):,} characters; "
@@ -72,16 +79,33 @@ def capture(
 def capture_definitions(definitions: Mapping[str, Any]) -> Capture:
     """Capture several classes and functions in one source, which is named after the first. It has no map of lines."""
     name, first = next(iter(definitions.items()))
-    collector = Collector(name)
-    for key, value in definitions.items():
+
+    def gather(collector: Collector) -> None:
+        for key, value in definitions.items():
+            try:
+                expression = collector.expression(value, first, key)
+            except NotSerializable:
+                raise PolicyError(f"{key} is a {type(value).__name__}; expected a class or a function") from None
+            if expression != key:
+                collector.definitions.append(f"{key} = {expression}")
+
+    collector, _ = collect(name, gather)
+    return Capture(PolicySource(name, _with_modules(collector, first)[1], first_line=0), collector.bindings)
+
+
+def _with_modules(collector: Collector, user: Any) -> tuple[str, str]:
+    """Return the collected source, without and with the user's modules, after adding the changes to their objects."""
+    source = with_modules(text := collector.text(), collector.modules)
+    changes = list(changed_objects(source))
+    for module, path, value in changes:
         try:
-            expression = collector.expression(value, first, key)
-        except NotSerializable:
-            raise PolicyError(f"{key} is a {type(value).__name__}; expected a class or a function") from None
-        if expression != key:
-            collector.definitions.append(f"{key} = {expression}")
-    source = PolicySource(name, with_modules(collector.text(), collector.modules), first_line=0)
-    return Capture(source, collector.bindings)
+            collector.assign_in_module(module, path, value, user)
+        except PolicyError, RecursionError:
+            give_notice(
+                f"{module}.{path} has changed since its import, but a {type(value).__name__} with this content cannot "
+                "be sent, so the nodes get it as the module creates it"
+            )
+    return (text := collector.text(), with_modules(text, collector.modules)) if changes else (text, source)
 
 
 def _import(collector: Collector, cls: type) -> tuple[int, int]:
@@ -91,9 +115,8 @@ def _import(collector: Collector, cls: type) -> tuple[int, int]:
     return 0, 1
 
 
-def _define_after(collector: Collector, cls: type, role: Mapping[str, Any] | None, also: Iterable[type]) -> int:
-    """Append the definitions of ``role`` and of the classes ``also`` to the source, and return their number."""
-    before = len(collector.definitions)
+def _define_after(collector: Collector, cls: type, role: Mapping[str, Any] | None, also: Iterable[type]) -> None:
+    """Append the definitions of ``role`` and of the classes ``also`` to the source."""
     for other in also:
         if collector.bindings.get(other.__name__, other) is other or not is_local(other):
             collector.expression(other, cls, other.__name__)
@@ -114,4 +137,3 @@ def _define_after(collector: Collector, cls: type, role: Mapping[str, Any] | Non
             if role.get("is_entry"):
                 items.append("'is_entry': True")
         collector.definitions.append(f"{ROLE} = {{{', '.join(items)}}}")
-    return len(collector.definitions) - before

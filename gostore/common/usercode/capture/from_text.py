@@ -124,25 +124,11 @@ class _Statement:
         after = self.lines[-1].encode()[node.end_col_offset or 0 :].strip(b" \t;")
         if is_rewritten or before or (after and not after.startswith(b"#")):  # `a = 1; b = 2`
             self.lines = _own_lines(node, lines)
-        is_patch = False
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _patched_classes(node):
-            is_patch = True
-            self._evaluate_annotation([*node.args.posonlyargs, *node.args.args][0])
+        is_patch = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _patched_classes(node)
         self.binds = dict.fromkeys(bound_in(node))
         self.changes = dict.fromkeys(_changed(node))
         self.uses = global_names(node)
         self.defines = isinstance(node, NAMED) and not is_patch  # `@patch` leaves the name as it was
-
-    def _evaluate_annotation(self, argument: ast.arg) -> None:
-        """Add an innermost decorator that evaluates the annotation from which ``@patch`` takes its class.
-
-        Annotations of a submission are otherwise strings.
-        """
-        if argument.annotation is not None:
-            update = f"__annotations__.update({argument.arg}={unparse(argument.annotation)})"
-            index = next(index for index, line in enumerate(self.lines) if line.startswith(("def", "async")))
-            self.lines.insert(index, f"@(lambda __function__: __function__.{update} or __function__)")
-            self.first -= 1
 
 
 def _own_lines(node: ast.stmt, lines: list[str]) -> list[str]:

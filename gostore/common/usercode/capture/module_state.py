@@ -6,20 +6,17 @@ If these use the same variables, a node would have two of each. Such a class is 
 
 from __future__ import annotations
 
-import enum
 import sys
 import types
-from collections import deque
-from typing import Any, Final
+from typing import Any
 
 from gostore.common.usercode.assigned_names import assigned_in_module
 from gostore.common.usercode.capture.dependencies import is_local
-from gostore.common.usercode.capture.source_match import functions_of
+from gostore.common.usercode.capture.source_match import functions_of, layers_of
 from gostore.common.usercode.free_names import names_in
 from gostore.common.usercode.protocol_code import is_protocol_code
 from gostore.common.usercode.shared_classes import is_constant_table
-
-_CONTAINERS: Final = (list, dict, set, deque, bytearray)
+from gostore.common.usercode.value_kinds import is_mutable_data
 
 
 def shares_module_state(cls: type) -> bool:
@@ -31,12 +28,12 @@ def shares_module_state(cls: type) -> bool:
     helper_names = _names_used_by_helpers(cls, scope)
     assigned = assigned_in_module(cls.__module__)
     if cls.__name__ in helper_names:
-        has_mutable_attribute = any(_is_mutable(value) for name, value in vars(cls).items() if name[:2] != "__")
+        has_mutable_attribute = any(is_mutable_data(value) for name, value in vars(cls).items() if name[:2] != "__")
         if has_mutable_attribute or cls.__name__ in assigned.owners:
             return True
     for name in own_names & helper_names & scope.keys():
         is_rebound = name in assigned.variables and not callable(scope[name])
-        if is_rebound or (_is_mutable(scope[name]) and not is_constant_table(scope, name)):
+        if is_rebound or (is_mutable_data(scope[name]) and not is_constant_table(scope, name)):
             return True
     return False
 
@@ -54,20 +51,12 @@ def _names_used_by_helpers(cls: type, scope: dict[str, Any]) -> set[str]:
     while waiting:
         name = waiting.pop()
         value = scope.get(name)
-        is_helper = isinstance(value, type | types.FunctionType) and value.__module__ == cls.__module__
-        if is_helper and name not in visited:
-            visited.add(name)
-            names = _names_used_by(value)
-            used |= names
-            waiting |= names
+        if name in visited or not callable(value):
+            continue
+        visited.add(name)
+        for helper in (value, *(layers[-1] for layers in layers_of(value, name))):  # It may be behind a decorator.
+            if isinstance(helper, type | types.FunctionType) and helper.__module__ == cls.__module__:
+                names = _names_used_by(helper)
+                used |= names
+                waiting |= names
     return used
-
-
-def _is_mutable(value: Any) -> bool:
-    if isinstance(value, _CONTAINERS):
-        return True
-    cls = type(value)
-    if callable(value) or not is_protocol_code(cls.__module__):
-        return False
-    is_frozen = getattr(getattr(cls, "__dataclass_params__", None), "frozen", False)
-    return not (is_frozen or isinstance(value, tuple | enum.Enum))

@@ -6,8 +6,10 @@ classes is included too, because the other process may start a cluster with such
 
 from __future__ import annotations
 
+import annotationlib
 import ast
 import collections
+import contextlib
 import dataclasses
 import functools
 import importlib
@@ -20,7 +22,7 @@ import sys
 import types
 import typing
 import weakref
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import EnumType
 from typing import Any, ClassVar
@@ -33,10 +35,13 @@ from gostore.common.usercode.capture.dependencies import base_with_arguments, is
 from gostore.common.usercode.capture.module_collection import with_modules
 from gostore.common.usercode.capture.source_lookup import Definition, definition_of, made_from, texts_that_assign
 from gostore.common.usercode.capture.source_match import CACHED, functions_of, scope_of
+from gostore.common.usercode.endless_iterators import REDUCERS
 from gostore.common.usercode.free_names import global_names, names_in
 from gostore.common.usercode.imported_code import imported_in
 from gostore.common.usercode.module_bundle import install
+from gostore.common.usercode.module_origin import is_user_code
 from gostore.common.usercode.syntax_trees import unparse
+from gostore.common.usercode.value_kinds import SENTINEL, resolve_lazy_imports
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,6 +236,9 @@ def _new_pickler(stream: io.BytesIO) -> Any:
                 ),
                 typing.NewType: lambda value: (typing.NewType, (value.__name__, value.__supertype__)),
                 weakref.WeakKeyDictionary: lambda value: (weakref.WeakKeyDictionary, (dict(value),)),
+                annotationlib.ForwardRef: lambda value: (annotationlib.ForwardRef, (value.__forward_arg__,)),
+                SENTINEL: _reduce_sentinel,
+                **REDUCERS,
             },
             cloudpickle.Pickler.dispatch_table,
         )
@@ -242,8 +250,12 @@ def _new_pickler(stream: io.BytesIO) -> Any:
                 return getattr, seeded
             if value is dataclasses.KW_ONLY:  # it is recognized by its identity
                 return getattr, (dataclasses, "KW_ONLY")
-            reduced = super().reducer_override(value)
-            if reduced is NotImplemented and isinstance(type(value).__init__, types.FunctionType):
+            if isinstance(value, types.FunctionType):
+                resolve_lazy_imports(value.__globals__, names_in(value.__code__) if is_user_code(value) else ())
+            with _readable_annotations(value):
+                reduced = super().reducer_override(value)
+            has_own_constructor = isinstance(type(value).__init__, types.FunctionType) and not isinstance(value, type)
+            if reduced is NotImplemented and has_own_constructor and type(value) not in self.dispatch_table:
                 return _reduce_object(value)
             if not isinstance(reduced, tuple) or len(reduced) == 2:  # `type(None)`
                 return reduced
@@ -268,6 +280,26 @@ def _new_pickler(stream: io.BytesIO) -> Any:
             return (_class, (make, args), *rest)
 
     return Pickler(stream)
+
+
+@contextlib.contextmanager
+def _readable_annotations(value: object) -> Iterator[None]:
+    """Let cloudpickle read a function's annotations, even if they name what only a type checker imports."""
+    if not isinstance(value, types.FunctionType) or (annotate := value.__annotate__) is None or not is_local(value):
+        yield
+        return
+    value.__annotations__ = annotationlib.get_annotations(value, format=annotationlib.Format.FORWARDREF)
+    try:
+        yield
+    finally:
+        value.__annotate__ = annotate
+
+
+def _reduce_sentinel(value: Any) -> str | tuple[Any, ...]:
+    """Reduce a sentinel by value if it cannot be imported; by default it is pickled by name."""
+    if value.__module__ != "__main__" and getattr(sys.modules.get(value.__module__), value.__name__, None) is value:
+        return str(value.__name__)
+    return functools.partial(SENTINEL, repr=repr(value)), (value.__name__,)
 
 
 def _global_random_function(value: Any) -> tuple[types.ModuleType, str] | None:

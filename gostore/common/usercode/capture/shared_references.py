@@ -11,8 +11,9 @@ from typing import Any, Final, NamedTuple
 
 from gostore.common.usercode.literals import ATOMS, format_literal, is_plain
 from gostore.common.usercode.module_origin import is_third_party
+from gostore.common.usercode.value_kinds import DICTS, FROZEN_DICTS
 
-_FIXED: Final = (*ATOMS, tuple, frozenset, enum.Enum, type, types.FunctionType, types.ModuleType)
+_FIXED: Final = (*ATOMS, tuple, frozenset, *FROZEN_DICTS, enum.Enum, type, types.FunctionType, types.ModuleType)
 
 
 class Expression(NamedTuple):
@@ -106,7 +107,7 @@ def _parts_of(value: Any) -> Iterable[tuple[tuple[str, str], Any]]:
     """
     if isinstance(value, list | tuple | collections.deque):
         return [(("", f"[{index}]"), each) for index, each in enumerate(value) if type(each) not in ATOMS]
-    if isinstance(value, dict):
+    if isinstance(value, DICTS):
         keys = [(("", ""), key) for key in value if type(key) not in ATOMS]
         return keys + [
             (("", f"[{format_literal(key)}]" if is_plain(key) else ""), each)

@@ -44,7 +44,7 @@ from gostore.common.usercode.capture.source_match import (
 )
 from gostore.common.usercode.free_names import codes_in, named_by, statements, variables_of
 from gostore.common.usercode.ipython_syntax import as_python, defined_at_margin, parse
-from gostore.common.usercode.module_bundle import is_shipped
+from gostore.common.usercode.module_bundle import shipped_text
 from gostore.common.usercode.program_snapshot import once_per_snapshot
 
 _FUTURES: Final = functools.reduce(
@@ -88,6 +88,8 @@ class Definition:
     first: int
     changes: Changes
     variables: frozenset[str]
+    postpones_annotations: bool
+    """Whether its annotations are strings, because of ``from __future__ import annotations``."""
 
 
 class _Text:
@@ -101,7 +103,8 @@ class _Text:
         self.tree: Any = syntax_trees.shared_tree(text)
         self.codes: dict[str, list[types.CodeType]] = {}
         self.nodes: dict[str, list[Defining]] = {}
-        self._read_codes(syntax_trees.compile_tree(self.tree, "<text>", options))
+        self._read_codes(code := syntax_trees.compile_tree(self.tree, "<text>", options))
+        self._postpones = bool(code.co_flags & __future__.annotations.compiler_flag)
         if any(isinstance(node, ast.Import | ast.ImportFrom) for node in self.tree.body):
             # A notebook compiles each statement of a cell separately. That changes the bytecode, because Python
             # compiles calls on a name differently if the same text imports it.
@@ -124,7 +127,7 @@ class _Text:
             if changes is not None and (best is None or changes.contradictions < best.changes.contradictions):
                 first = first_line(node)
                 lines = tuple(self.lines[first - 1 : node.end_lineno])
-                best = Definition(node, self.text, lines, first, changes, self._variables[node])
+                best = Definition(node, self.text, lines, first, changes, self._variables[node], self._postpones)
         return best
 
     def path_outside_class(self, function: types.FunctionType) -> str | None:
@@ -336,8 +339,13 @@ def _texts(file: str | None, *, history: bool = True) -> Iterator[str]:
 
 
 def texts_of_file(file: str) -> Iterator[str]:
-    """Yield the current text of a file, followed by its known earlier versions."""
+    """Yield the current text of a file, followed by its known earlier versions.
+
+    The text that another process has sent comes first, because it also has the changes of the user's program.
+    """
     known: Any = linecache.cache
+    if (shipped := shipped_text(file)) is not None:
+        yield shipped
     with contextlib.suppress(OSError, SyntaxError, UnicodeDecodeError):
         yield _read_text(file)
     if len(known.get(file, ())) == 4:
@@ -369,7 +377,7 @@ def cells(*, history: bool) -> Iterator[str]:
     """Yield the source of the cells that have run in this notebook or at this prompt, newest first."""
     known: Any = linecache.cache
     for name, entry in reversed([*known.items()]):
-        if len(entry) == 4 and entry[1] is None and not (name.startswith("<policy ") or is_shipped(name)):
+        if len(entry) == 4 and entry[1] is None and not (name.startswith("<policy ") or shipped_text(name) is not None):
             text = "".join(entry[2])
             yield from _under_magic(text)
             yield text

@@ -27,6 +27,7 @@ from gostore.common.usercode.free_names import bound_in, codes_in, named_by, nam
 from gostore.common.usercode.literals import NOTHING, is_plain, same_value
 from gostore.common.usercode.module_origin import GIVEN, home_of, is_replaced_on_node
 from gostore.common.usercode.syntax_trees import all_nodes, compile_tree
+from gostore.common.usercode.value_kinds import resolve_lazy_imports
 
 NAMED: Final = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
 
@@ -173,22 +174,6 @@ def closed_over(function: Any) -> dict[str, Any]:
     return variables
 
 
-def resolve_lazy_imports(function: types.FunctionType) -> None:
-    """Perform the lazy imports (PEP 810) of the globals that ``function`` names, as its first call would.
-
-    Until then, such a global is a placeholder that cannot be sent. It stays one if its module is missing, and the
-    caller then reports it like any other value that cannot be sent.
-    """
-    placeholder = vars(types).get("LazyImportType")  # since Python 3.15
-    if placeholder is None:
-        return
-    scope = function.__globals__
-    for name in names_in(function.__code__):
-        if type(scope.get(name)) is placeholder:
-            with contextlib.suppress(ImportError):
-                scope[name] = scope[name].resolve()
-
-
 def scope_of(thing: Any, variables: Collection[str] = ()) -> dict[str, Any]:
     """Return the names and values that a definition can see: its module's globals and its closure variables.
 
@@ -201,7 +186,7 @@ def scope_of(thing: Any, variables: Collection[str] = ()) -> dict[str, Any]:
 def _scope_of(thing: Any, functions: Sequence[types.FunctionType], variables: Collection[str]) -> dict[str, Any]:
     scope: dict[str, Any] = dict(vars(sys.modules[thing.__module__])) if thing.__module__ in sys.modules else {}
     for function in functions:
-        resolve_lazy_imports(function)
+        resolve_lazy_imports(function.__globals__, names_in(function.__code__))
     for namespace in {id(function.__globals__): function.__globals__ for function in functions}.values():
         scope.update(namespace)
     for name in variables:

@@ -31,7 +31,7 @@ from gostore.common.usercode.capture.clock_readings import is_clock_reading
 from gostore.common.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
 from gostore.common.usercode.capture.pickled_function import reduce_value, values_in_definition
 from gostore.common.usercode.capture.source_lookup import module_text
-from gostore.common.usercode.capture.source_match import CACHED, assignments_in, resolve_lazy_imports
+from gostore.common.usercode.capture.source_match import CACHED, assignments_in
 from gostore.common.usercode.free_names import codes_in
 from gostore.common.usercode.imported_code import imported_in
 from gostore.common.usercode.literals import is_plain
@@ -45,6 +45,7 @@ from gostore.common.usercode.module_origin import (
 )
 from gostore.common.usercode.stored_names import stored_name
 from gostore.common.usercode.syntax_trees import parse
+from gostore.common.usercode.value_kinds import resolve_lazy_imports
 
 DIGITS: Final = 32
 ATOMS: Final = frozenset(literals.ATOMS)
@@ -156,9 +157,9 @@ class ValueIdentity:
         state = (function.__defaults__, function.__kwdefaults__, *vars(function).items(), *_closure_of(function))
         if not is_user_code(function):
             return ("library closure", *name, function.__code__.co_qualname, state)
-        resolve_lazy_imports(function)
         scope = function.__globals__
         names, _ = globals_and_imports(function.__code__)
+        resolve_lazy_imports(scope, names)
         variables = tuple((each, scope[each]) for each in names if each in scope)
         modules = tuple(sys.modules[each] for each in modules_of(function) if is_own(each))
         return ("function", *name, function.__code__, state, variables, modules)
@@ -182,6 +183,7 @@ class ValueIdentity:
     def _module(self, module: types.ModuleType) -> tuple[Any, ...]:
         """Describe one of the user's modules as other processes get it: its text, and the program's changes to it."""
         name = module.__name__
+        resolve_lazy_imports(vars(module), list(vars(module)))
         children = tuple(
             child
             for child in vars(module).values()

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from gostore.common.errors import PolicyError
+from gostore.common.user_arguments import read_signature
 
 
 def has_constructor(cls: Any) -> bool:
@@ -46,7 +47,7 @@ def check_callback(owner: str, name: str, function: Any, parameters: str, instea
 def _mismatch(function: Any, count: int, keywords: Iterable[str] = ()) -> inspect.Signature | None:
     """Return a function's signature if it does not accept ``count`` positional arguments and these keywords."""
     try:
-        signature = inspect.signature(function)
+        signature = read_signature(function)
     except TypeError, ValueError:
         return None
     try:

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
+from types import ModuleType
 from typing import Any, Final, NoReturn
 
 from gostore.common.env_interfaces import Rng
@@ -22,8 +23,8 @@ from gostore.common.usercode.runtime.asyncio_stub import asyncio_module
 from gostore.common.usercode.runtime.bounded_iterators import ITERTOOLS
 from gostore.common.usercode.runtime.class_links import build_class
 from gostore.common.usercode.runtime.file_access import FILE_MODULES, ON_FILE
-from gostore.common.usercode.runtime.loader import VIRTUAL
-from gostore.common.usercode.runtime.module_isolation import IsolatedModules, Pickle
+from gostore.common.usercode.runtime.loader import ON_SOURCE, VIRTUAL
+from gostore.common.usercode.runtime.module_isolation import LAZY_PREFIX, IsolatedModules, Pickle, import_lazily
 from gostore.common.usercode.runtime.proxies import ProxyModule
 from gostore.common.usercode.runtime.step_limit import UNCOUNTED, StepBudget
 from gostore.common.usercode.runtime.synchronization import QUEUE, THREADING
@@ -79,10 +80,15 @@ class ProtocolEnvironment:
         """Return the builtins for a protocol node's code, with ``print``, imports and forbidden functions replaced."""
         own = {"print": self._print, "__import__": self._import, "__build_class__": build_class}
         own[ON_FILE] = self.modules.note_file
-        return {**vars(builtins), **self.steps.names, **self._hooks, **_REFUSING, **own, **self._virtual()}
+        return {**vars(builtins), **self.steps.names, **self._hooks, **_REFUSING, **own, **self._common()}
 
-    def _virtual(self) -> dict[str, bool]:
-        return {VIRTUAL: True} if self.clock.steady_s is not None else {}
+    def _common(self) -> dict[str, Any]:
+        """Return the builtins that both protocols and services get."""
+        virtual = {VIRTUAL: True} if self.clock.steady_s is not None else {}
+        return {"__lazy_import__": import_lazily, ON_SOURCE: self._begin_source, **virtual}
+
+    def _begin_source(self, source: str, module: ModuleType) -> None:
+        self.modules.main = {module.__name__: module}
 
     def sleep(self, seconds: float) -> None:
         """Raise :class:`Refused`, because a callback must not block; this is ``time.sleep`` in a protocol's code."""
@@ -94,6 +100,7 @@ class ProtocolEnvironment:
         self.note((" " if sep is None else sep).join(map(str, values)))
 
     def _import(self, name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> Any:
+        name = name.removeprefix(LAZY_PREFIX)
         top = name.partition(".")[0]
         if top == "asyncio" and not level:
             return _ASYNCIO
@@ -169,17 +176,25 @@ class ProtocolEnvironment:
 
 
 class ServiceEnvironment(ProtocolEnvironment):
-    """The environment of a user's service on a simulated node: full Python with the node's clocks and randomness."""
+    """The environment of a user's service on a simulated node: full Python with the node's clocks and randomness.
 
-    def __init__(self, rng: Rng, clock: Clock) -> None:
+    ``templates`` keeps the modules of each source for all nodes of a cluster, as they were when it was first loaded.
+    """
+
+    def __init__(self, rng: Rng, clock: Clock, templates: dict[str, dict[str, Any]]) -> None:
         super().__init__(rng, print, clock)
         self.modules.watches_files = False
+        self._templates = templates
+
+    def _begin_source(self, source: str, module: ModuleType) -> None:
+        super()._begin_source(source, module)
+        self.modules.known = self._templates.setdefault(source, {})
 
     def _counted(self) -> Mapping[str, Any]:
         return UNCOUNTED
 
     def builtins(self) -> dict[str, Any]:
-        return vars(builtins) | {"__import__": self.modules.find} | self._virtual()
+        return vars(builtins) | {"__import__": self.modules.find} | self._common()
 
     def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
@@ -188,7 +203,7 @@ class ServiceEnvironment(ProtocolEnvironment):
         if name == "random":
             generator = virtual_random.SplittingGenerator(self._rng)
             return virtual_random.random_module(generator, self.modules.is_loading, self._entropy())
-        return imported(name) if name in ("itertools", "pickle", *SYNCHRONIZATION) else super()._make(name)
+        return imported(name) if name in ("itertools", *SYNCHRONIZATION) else super()._make(name)
 
 
 def _refusing(name: str, why: str) -> Callable[..., NoReturn]:

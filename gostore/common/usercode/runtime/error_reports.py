@@ -9,9 +9,11 @@ import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import PurePath
+from types import FrameType
 from typing import Any, Final
 
-from gostore.common.errors import GoStoreError
+from gostore.common.errors import GoStoreError, encodable
+from gostore.common.exception_groups import main_error
 from gostore.common.member_guesses import is_slip, recipe_for
 from gostore.common.policy_slots import PolicySource
 from gostore.common.usage_hints import member_hint
@@ -74,6 +76,12 @@ def raised_at(error: Exception, filename: str, line: int) -> Exception:
     return error
 
 
+def _frames_of(error: BaseException) -> list[tuple[FrameType, int]]:
+    """Return the frames and lines of a traceback. That of a group goes on in the task that has failed."""
+    inner = main_error(error).__traceback__ if isinstance(error, BaseExceptionGroup) else None
+    return [*traceback.walk_tb(error.__traceback__), *traceback.walk_tb(inner)]
+
+
 def line_of(error: BaseException, source: PolicySource) -> tuple[int, str]:
     """Return the number and text of the innermost line of ``source`` in the traceback, or ``(0, "")``."""
     lines = source.source.split("\n")
@@ -81,9 +89,9 @@ def line_of(error: BaseException, source: PolicySource) -> tuple[int, str]:
     if isinstance(error, SyntaxError) and error.filename == source.filename:
         number = error.lineno or 0
     else:
-        for frame in traceback.extract_tb(error.__traceback__):
-            if frame.filename == source.filename:
-                number = frame.lineno or number
+        for frame, line in _frames_of(error):
+            if frame.f_code.co_filename == source.filename:
+                number = line or number
     return (number, lines[number - 1].rstrip()) if 0 < number <= len(lines) else (0, "")
 
 
@@ -93,7 +101,7 @@ def _line_in_module(error: BaseException, source: PolicySource) -> str:
     A callback that a base or layer of the library defines has no line of the user's at all, so its own line counts.
     """
     in_library = ""
-    for frame, number in reversed(list(traceback.walk_tb(error.__traceback__))):
+    for frame, number in reversed(_frames_of(error)):
         file = frame.f_code.co_filename
         if file == source.filename:
             return ""
@@ -112,13 +120,15 @@ UNREAD: Final = "# Not read: {}, {}\n"
 
 def describe_user_error(error: BaseException, source: str = "") -> str:
     """Return a description of ``error`` without its location, adding a hint for common mistakes."""
+    error = main_error(error)
     if isinstance(error, SystemExit):
-        return f"it called exit({error.code if error.code is not None else ''}); a node must not end its own process"
+        code = "" if error.code is None else encodable(str(error.code))
+        return f"it called exit({code}); a node must not end its own process"
     if isinstance(error, GoStoreError):
-        return error.message
+        return encodable(error.message)
     if isinstance(error, MemoryError):
         return "MemoryError: it takes more memory than a node may have"
-    text = str(error.msg if isinstance(error, SyntaxError) else error)
+    text = encodable(str(error.msg if isinstance(error, SyntaxError) else error))
     if isinstance(error, NameError) and (unread := re.search(UNREAD.format(error.name, "(.*)"), source)):
         text += f", because of {unread[1]}"
     if isinstance(error, AttributeError):

@@ -14,13 +14,15 @@ from __future__ import annotations
 import builtins
 import copy
 import functools
+import importlib.util
+import io
 import pickle
 import sys
 import types
-from collections import UserDict
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from gostore.common.usercode.endless_iterators import DISPATCH_TABLE
 from gostore.common.usercode.free_names import mangled
 from gostore.common.usercode.literals import NOTHING, is_plain, refilled
 from gostore.common.usercode.module_origin import GIVEN, SYNCHRONIZATION, imported, is_installed_source
@@ -35,11 +37,11 @@ from gostore.common.usercode.runtime.file_access import (
     watched_open,
 )
 from gostore.common.usercode.runtime.line_probes import PROBE
-from gostore.common.usercode.runtime.original_classes import ORIGINALS, compare_across_copies, share_sentinel
+from gostore.common.usercode.runtime.original_classes import BOUND, ORIGINALS, compare_across_copies, share_sentinel
 from gostore.common.usercode.runtime.output_interface import display
 from gostore.common.usercode.runtime.proxies import ProxyModule
 from gostore.common.usercode.runtime.step_limit import UNCOUNTED
-from gostore.common.usercode.syntax_trees import shared_tree
+from gostore.common.usercode.value_kinds import LAZY_IMPORT, is_sentinel
 
 if TYPE_CHECKING:
     from gostore.common.usercode.runtime.module_template import ModuleTemplate
@@ -49,6 +51,9 @@ on_shared: list[Callable[[Exception], None]] = []
 
 A simulation may have stopped its run for that error.
 """
+
+LAZY_PREFIX: Final = "lazy "
+"""Precedes the name of the module in ``lazy from ... import``; see :func:`import_lazily`."""
 
 _UNKNOWN_TEXT: Final = "eval(source)"
 """Stands for a module whose source is lost. An analysis concludes from it that the code may do anything."""
@@ -81,6 +86,8 @@ class IsolatedModules:
         """The attribute names that the program's source assigns, computed when the first module needs them."""
         self.loaded: dict[str, types.ModuleType] = {}
         """The node's copies of the user's modules, by name, in the order in which it imported them."""
+        self.main: dict[str, types.ModuleType] = {}
+        """The module in which the source of the node's class runs, by its name."""
         self.shared: dict[str, str] = {}
         """The error of each module that could not be loaded again."""
         self.watches_files = False
@@ -98,6 +105,7 @@ class IsolatedModules:
 
     def find(self, name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> Any:
         """Import a module like ``__import__``, but return the node's private copy or replacement if it has one."""
+        name = name.removeprefix(LAZY_PREFIX)
         if not level:
             imported(name)
         module = __import__(name, globals, locals, fromlist, level)
@@ -158,6 +166,7 @@ class IsolatedModules:
             around["open"] = watched_open
             around[ON_FILE] = self.note_file
         around["display"] = display
+        around["__lazy_import__"] = import_lazily
         around["__build_class__"] = build_class
         scope["__builtins__"] = around
         scope["__getattr__"] = lambda item: self._missing_attribute(name, item)
@@ -167,8 +176,9 @@ class IsolatedModules:
         try:
             template = self._template(original)
             around[ORIGINALS] = template.reusable
+            around[BOUND] = functools.partial(_keep_originals, scope, template)
             with loading(name):
-                exec(template.code(has_hooks=bool(self._hooks)), scope, _Names(scope, original, template))
+                exec(template.code(has_hooks=bool(self._hooks)), scope)
         except Exception as error:  # user code may raise anything, even though the program's own import succeeded
             self._note(f"{name} cannot be loaded twice, so all nodes share it: {type(error).__name__}: {error}")
             self.loaded[name] = original
@@ -180,15 +190,16 @@ class IsolatedModules:
         finally:
             self._loading -= 1
         around.update(self._steps)
+        del around[BOUND]
         copied: dict[int, Any] = {}
-        differing = [key for key, value in vars(original).items() if value is not scope.get(key, NOTHING)]
-        assigned = [key for key in differing if _is_assigned(vars(original)[key], scope.get(key, NOTHING))]
-        times = _times_of(original) if assigned else ()
-        for key in assigned:
-            if key not in _ABOUT and key not in times:
-                value = copy.deepcopy(vars(original)[key], copied)  # classes and functions are not copied
-                is_changed = isinstance(value, list | dict | set) and key not in template.overrides
-                scope[key] = refilled(scope.get(key), value) if is_changed else value
+        for key, value in template.variables.items():
+            loaded = scope.get(key, NOTHING)
+            if value is loaded or key in _ABOUT or (type(loaded) is LAZY_IMPORT and key not in template.overrides):
+                continue
+            if _is_assigned(value, loaded) and key not in template.clock_readings:
+                own = copy.deepcopy(value, copied)  # classes and functions are not copied
+                is_changed = isinstance(own, list | dict | set) and key not in template.overrides
+                scope[key] = refilled(loaded, own) if is_changed else own
         self._assign_inside(scope, template.overrides)
         return module
 
@@ -229,7 +240,10 @@ class IsolatedModules:
         if callable(value):
             return value
         try:
-            return self.applied(pickle.loads)(pickle.dumps(value))
+            pickler = pickle.Pickler(stream := io.BytesIO())
+            pickler.dispatch_table = DISPATCH_TABLE
+            pickler.dump(value)
+            return self.applied(pickle.loads)(stream.getvalue())
         except Exception:  # pickling runs user code, which may raise anything
             return copy.deepcopy(value)
 
@@ -243,8 +257,9 @@ class IsolatedModules:
         """Wrap ``function`` to run with the node's modules in ``sys.modules``, where pickle looks for classes."""
 
         def call(*args: Any, **options: Any) -> Any:
-            before = {name: sys.modules[name] for name in self.loaded}
-            sys.modules.update(self.loaded)
+            own = self.loaded | self.main
+            before = {name: sys.modules[name] for name in own.keys() & sys.modules.keys()}
+            sys.modules.update(own)
             try:
                 return function(*args, **options)
             finally:
@@ -276,24 +291,27 @@ class Pickle:
 _ABOUT: Final = ("__file__", "__path__", "__package__", "__spec__", "__loader__", "__cached__")
 
 
-class _Names(UserDict[str, Any]):
-    """The namespace in which a module is reloaded. It keeps the originals of sentinels and shared classes."""
-
-    def __init__(self, scope: dict[str, Any], original: types.ModuleType, template: ModuleTemplate) -> None:
-        self.data = scope
-        self._original = original
-        self._template = template
-
-    def __setitem__(self, name: str, value: Any) -> None:
-        first = vars(self._original).get(name)
-        if type(value) is object and type(first) is object:
-            share_sentinel(value := first, name)
-        elif isinstance(value, type) and isinstance(first, type) and first.__module__ == self._original.__name__:
-            if value is first or self._template.is_shared(first):
-                value = first
+def _keep_originals(scope: dict[str, Any], template: ModuleTemplate, *names: str) -> None:
+    """Replace the sentinels and shared classes that a module's copy has just bound to ``names`` with the program's."""
+    for name in names:
+        value = scope.get(name)
+        first = template.variables.get(name)
+        if is_sentinel(value) and type(first) is type(value):
+            scope[name] = first
+            share_sentinel(first, name)
+        elif isinstance(value, type) and isinstance(first, type) and first.__module__ == scope["__name__"]:
+            if value is first or template.is_shared(first):
+                scope[name] = first
             elif value.__qualname__ == first.__qualname__ == name:
                 compare_across_copies(value, first)
-        self.data[name] = value
+
+
+def import_lazily(name: str, scope: Any, local: Any, fromlist: Any, level: int) -> Any:
+    """A node's ``__lazy_import__``, whose placeholders go through the node's ``__import__`` when they are used."""
+    if fromlist:  # Python would take a member of a module in `sys.modules` at once, so ask for another name.
+        name = LAZY_PREFIX + importlib.util.resolve_name("." * level + name, scope.get("__package__"))
+    names = {"lazy": vars(builtins)["__lazy_import__"], "given": (name, scope, local, fromlist, 0)}
+    return eval("lazy(*given)", {"__builtins__": scope["__builtins__"], **names})  # noqa: S307 - refused in a function
 
 
 def modules_of(cls: type) -> IsolatedModules | None:
@@ -322,17 +340,3 @@ def _is_assigned(value: object, loaded: object) -> bool:
         return False
     # For an object of a foreign module, the node may have a replacement.
     return home not in sys.modules or home == "__main__" or is_protocol_code(home)
-
-
-def _times_of(module: types.ModuleType) -> set[str]:
-    """Return the names that a module binds to its load time, as in ``START = time.time()``.
-
-    These differ on each node.
-    """
-    from gostore.common.usercode.capture.clock_readings import is_clock_reading
-    from gostore.common.usercode.capture.source_lookup import module_text
-    from gostore.common.usercode.capture.source_match import assignments_in
-
-    text_and_changes = module_text(module)
-    assignments = assignments_in(shared_tree(text_and_changes[0]).body) if text_and_changes is not None else {}
-    return {name for name, expression in assignments.items() if is_clock_reading(expression, vars(module))}

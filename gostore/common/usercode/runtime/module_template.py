@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import functools
 import types
 from collections.abc import Collection, Iterable
@@ -10,17 +11,21 @@ from pathlib import PurePath
 
 from gostore.common.errors import PolicyError
 from gostore.common.usercode.assigned_names import AssignedNames, rebound_by
+from gostore.common.usercode.capture.clock_readings import is_clock_reading
 from gostore.common.usercode.capture.module_assignments import assigned_in_module
 from gostore.common.usercode.capture.source_lookup import how_to_reload, module_text, texts_of_file
+from gostore.common.usercode.capture.source_match import assignments_in
 from gostore.common.usercode.free_names import codes_in
+from gostore.common.usercode.literals import is_plain
 from gostore.common.usercode.module_origin import is_own
 from gostore.common.usercode.runtime.line_probes import insert_probes, is_probed
 from gostore.common.usercode.runtime.loader import OWN_CODE_LOADS, copy_code
 from gostore.common.usercode.runtime.operand_hooks import insert_operand_hooks
-from gostore.common.usercode.runtime.original_classes import use_originals
+from gostore.common.usercode.runtime.original_classes import report_bindings, use_originals
 from gostore.common.usercode.runtime.step_limit import insert_step_counting
 from gostore.common.usercode.shared_classes import is_shared_in_module, reusable_classes
-from gostore.common.usercode.syntax_trees import compile_tree, fill_locations, parse
+from gostore.common.usercode.stored_names import with_present_names
+from gostore.common.usercode.syntax_trees import compile_tree, fill_locations, parse, shared_tree
 
 
 class ModuleTemplate:
@@ -41,6 +46,11 @@ class ModuleTemplate:
         within_definitions = {path: value for path, value in changes.values.items() if "." in path}
         self.overrides = within_definitions | assigned_in_module(module, assigned)
         """The values that the program has changed since the import, by their dotted path."""
+        copies: dict[int, object] = {}
+        self.variables = {
+            name: copy.deepcopy(value, copies) if is_plain(value) else value for name, value in vars(module).items()
+        }
+        """The module's globals as they are now. A node that starts after a reload runs the same code as its peers."""
         self._is_own = is_own(module.__name__)
         rebound = rebound_by(source, filter(is_own, importers)) if self._is_own else AssignedNames()
         self.reusable = reusable_classes(module, rebound)
@@ -48,6 +58,12 @@ class ModuleTemplate:
         self.is_shared = functools.cache(functools.partial(is_shared_in_module, rebound=rebound))
         self._file = str(module.__file__)
         self._loads = 0
+
+    @functools.cached_property
+    def clock_readings(self) -> set[str]:
+        """The names that the module binds to its load time, as in ``START = time.time()``. They differ on each node."""
+        assignments = assignments_in(shared_tree(self.text).body)
+        return {name for name, expression in assignments.items() if is_clock_reading(expression, self.variables)}
 
     def code(self, *, has_hooks: bool) -> types.CodeType:
         """Return the code that makes one copy. It counts loop iterations and calls, to stop an infinite loop."""
@@ -73,11 +89,12 @@ def written_code(code: types.CodeType) -> types.CodeType:
 
 @functools.lru_cache(maxsize=500)
 def _compiled(text: str, file: str, *, has_hooks: bool, has_probes: bool) -> types.CodeType:
-    tree = parse(text, file)
+    tree = parse(with_present_names(text), file)  # A real node's text ends with generated statements.
     if has_probes:
         tree = insert_probes(tree, file)
     if has_hooks:
         tree = insert_operand_hooks(tree)
     tree = insert_step_counting(tree)
     use_originals(tree.body, runs_decorators=True)
+    report_bindings(tree)
     return compile_tree(fill_locations(tree), file)

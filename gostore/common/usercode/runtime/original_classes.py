@@ -1,7 +1,7 @@
 """Lets the loaded copy of a user's source take classes and sentinels from the user's program instead of defining them.
 
-:mod:`gostore.common.usercode.shared_classes` selects the classes. A sentinel is a bare ``object()``, which has no
-state.
+:mod:`gostore.common.usercode.shared_classes` selects the classes. A sentinel is a bare ``object()`` or a
+``sentinel("NAME")``, which has no state.
 """
 
 from __future__ import annotations
@@ -13,14 +13,18 @@ import functools
 import types
 from typing import Any, Final
 
+from gostore.common.usercode.free_names import bound_in
 from gostore.common.usercode.runtime.class_links import note_copy
 
 ORIGINALS: Final = "__originals__"
 """The builtin of user code that maps a dotted path, such as ``Server.Get``, to the class that is used there."""
 
+BOUND: Final = "__bound__"
+"""The builtin to which the copy of a module reports the global names that a statement has bound."""
+
 _CLASS_MAKERS: Final = ("namedtuple", "NamedTuple", "Enum", "Flag")
-_SENTINEL_MAKERS: Final = ("object", "loads")
-"""A global sentinel is captured as a pickle."""
+_SENTINEL_MAKERS: Final = ("object", "sentinel", "loads")
+"""A global ``object()`` is captured as a pickle."""
 
 _SENTINELS: Final[dict[int, tuple[object, str]]] = {}
 """The shared sentinels and their names by ``id``. Keeping them alive keeps that unique."""
@@ -105,6 +109,22 @@ def use_originals(body: list[ast.stmt], prefix: str = "", *, runs_decorators: bo
             case ast.Assign([ast.Name(name)], ast.Call(ast.Name(maker) | ast.Attribute(attr=maker))):
                 if maker.endswith(_CLASS_MAKERS) or maker in _SENTINEL_MAKERS:
                     node.value = ast.copy_location(ast.IfExp(*_lookup(prefix + name), node.value), node.value)
+
+
+def report_bindings(scope: ast.AST) -> None:
+    """Rewrite a module so that it calls :data:`BOUND` after each of its assignments and ``class`` statements."""
+    for field, block in ast.iter_fields(scope):
+        if field not in ("body", "orelse", "finalbody", "handlers", "cases"):
+            continue
+        rewritten = []
+        for node in block:
+            rewritten.append(node)
+            if isinstance(node, ast.Assign | ast.AnnAssign | ast.ClassDef):
+                call = ast.Call(ast.Name(BOUND, ast.Load()), [*map(ast.Constant, bound_in(node))], [])
+                rewritten.append(ast.copy_location(ast.Expr(call), node))
+            elif not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+                report_bindings(node)
+        block[:] = rewritten
 
 
 def _is_dataclass_decorator(node: ast.expr) -> bool:

@@ -20,6 +20,7 @@ from contextvars import ContextVar
 from types import FrameType, SimpleNamespace
 from typing import Any, Final
 
+from gostore.common.errors import encodable
 from gostore.common.usercode.runtime.output_interface import CALLBACK_RUNNERS, NOTE_CHARACTERS
 
 _OWN_LOGGERS: Final = ("gostore", "asyncio", "aiohttp")
@@ -78,7 +79,7 @@ class NodeOutput:
 
     def note(self, text: str) -> None:
         with attributed_to(None):  # Showing the note must not capture it again.
-            self._note(text)
+            self._note(encodable(text))
 
     @contextmanager
     def captured(self) -> Iterator[None]:

@@ -13,8 +13,12 @@ import types
 from typing import Any, Final
 
 from gostore.common.class_cache import cache_by_class
-from gostore.common.usercode.runtime.original_classes import sentinel_name
-from gostore.explore.model.copying.state_copy import defeats_pickle, defines_slots, uses_default_pickling
+from gostore.explore.model.copying.state_copy import (
+    defeats_pickle,
+    defines_slots,
+    is_constant_sentinel,
+    uses_default_pickling,
+)
 from gostore.explore.model.fixed_random import FixedRandom
 from gostore.protocol.class_loading import is_node_module
 from gostore.protocol.node import Core, Me, Request
@@ -37,7 +41,7 @@ class _PlainPickler(pickle.Pickler):
         if kind is Request:
             _requests_seen[0] += 1
             return _request, (value.number, value.id, value.kind, value.args, value.answered)
-        if _needs_general_copier(kind) or sentinel_name(value):
+        if _needs_general_copier(kind) or is_constant_sentinel(value):
             raise _NotPlainData
         # The name of such a definition leads to the copy of whichever node has started last.
         if isinstance(value, type | types.FunctionType) and is_node_module(value.__module__):

@@ -20,6 +20,14 @@ from gostore.common.usercode.protocol_code import is_protocol_code, is_protocol_
 from gostore.common.usercode.runtime.original_classes import sentinel_name
 from gostore.common.usercode.runtime.virtual_time import SymbolicTime
 from gostore.common.usercode.shared_classes import is_constant_table
+from gostore.common.usercode.value_kinds import (
+    DICTS,
+    LAZY_IMPORT,
+    SENTINEL,
+    frozen_parts,
+    is_scalar,
+    resolve_lazy_imports,
+)
 from gostore.protocol.value_walk import ATOMS
 
 DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, classmethod, staticmethod,
@@ -100,8 +108,8 @@ def is_immutable(value: Any) -> bool:
     """Return whether a value cannot change in place, so that only an assignment to its variable changes the state."""
     if type(value) is types.FunctionType:  # the most frequent value of a variable
         return True
-    if isinstance(value, tuple | frozenset):
-        return all(map(is_immutable, value))
+    if (parts := frozen_parts(value)) is not None:
+        return all(map(is_immutable, parts))
     if isinstance(value, types.MethodType | types.BuiltinMethodType):
         return is_immutable(value.__self__)
     if isinstance(value, functools.partial):
@@ -109,7 +117,9 @@ def is_immutable(value: Any) -> bool:
     # These can change, although their classes may come from one of the trusted libraries below.
     if isinstance(value, Iterator | types.SimpleNamespace | SymbolicTime):
         return False
-    if sentinel_name(value) or isinstance(value, (*_IMMUTABLE, *DEFINITIONS)):
+    if type(value) is object:  # Unless the nodes share it, it is copied with the state that refers to it.
+        return bool(sentinel_name(value))
+    if is_scalar(value) or isinstance(value, (*_IMMUTABLE, *DEFINITIONS)) or type(value) is LAZY_IMPORT:
         return True
     module = type(value).__module__
     package = module.partition(".")[0]
@@ -174,6 +184,8 @@ class ReachableVariables:
             if (id(namespace.holder), name) in self._listed:
                 continue
             self._listed.add((id(namespace.holder), name))
+            if isinstance(namespace.holder, dict):
+                resolve_lazy_imports(namespace.holder, [name])
             is_changing = (namespace.label, name) in self._changing
             is_table = isinstance(namespace.values.get(name), list | set | dict)
             if namespace.is_shared and is_table and is_constant_table(namespace.values, name):
@@ -211,6 +223,8 @@ class ReachableVariables:
                 namespace = self._globals(vars(value))
                 self._modules.append(namespace)
                 self.definitions[namespace.label] = value
+        elif type(value) is SENTINEL:
+            self.definitions[self._label(value.__name__)] = value
         elif isinstance(value, DEFINITIONS):  # a wrapper around functions, such as a property
             parts = ("__func__", "__wrapped__", "func", "fget", "fset", "fdel")
             self._waiting += [(getattr(value, part, None), is_definition) for part in parts]
@@ -224,7 +238,7 @@ class ReachableVariables:
         if isinstance(value, functools.partial):
             return value.func, value.args, value.keywords
         items: Iterable[Any] = ()
-        if isinstance(value, dict):
+        if isinstance(value, DICTS):
             items = value.values()
         elif isinstance(value, list | tuple):
             items = value

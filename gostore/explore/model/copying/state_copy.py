@@ -35,9 +35,11 @@ from typing import Any, Final, NoReturn
 
 from gostore.common.class_cache import cache_by_class
 from gostore.common.errors import PolicyError
+from gostore.common.usercode.endless_iterators import REDUCERS
 from gostore.common.usercode.protocol_code import is_protocol_library
 from gostore.common.usercode.runtime.bounded_iterators import LimitSlice
 from gostore.common.usercode.runtime.original_classes import sentinel_name
+from gostore.common.usercode.value_kinds import SENTINEL
 from gostore.explore.model.copying.frame_state import FRAME_OWNERS, UnreadableFrame, read_frame
 from gostore.explore.model.copying.set_order import WATCHED, WatchedFrozenSet, builtin_class, unwatched
 from gostore.protocol.class_loading import is_node_module
@@ -191,15 +193,22 @@ class _Freezer(pickle.Pickler):
                 return types.CellType, ()
         if isinstance(value, LayerMe):  # Unlike `me`, it is copied: it refers to a method of the layer's owner.
             return NotImplemented
-        if isinstance(value, _SHARED) or self._constants.has(value) or sentinel_name(value):
+        if isinstance(value, _SHARED) or self._constants.has(value) or is_constant_sentinel(value):
             return constant, (self._constants.place_of(value),)
         # `pickle` would write a bound method as its object and its name, which would not lead back to this function.
         if type(value) is types.MethodType and not _is_found_by_name(value):
             return types.MethodType, (value.__func__, value.__self__)
         kind: Any = type(value)
+        if kind in REDUCERS:
+            return REDUCERS[kind](value)
         if kind in _NATIVE_LOCKS:
             return _new_lock, (kind, _times_held(value))
         return _reduce_directly(value) if defeats_pickle(kind) else NotImplemented
+
+
+def is_constant_sentinel(value: object) -> bool:
+    """Return whether all copies of a state share a sentinel. A node's own ``object()`` is copied with its state."""
+    return type(value) is SENTINEL or bool(sentinel_name(value))
 
 
 def _times_held(lock: Any) -> int:
@@ -501,8 +510,8 @@ class _Keys:
         if issubclass(kind, enum.Enum):
             # A combination of flags may have no name, so its value identifies it.
             return self._frames.name_of(kind), value._value_ if issubclass(kind, enum.Flag) else value._name_
-        if kind is object and (name := sentinel_name(value)):
-            return "sentinel", name
+        if (kind is object or kind is SENTINEL) and is_constant_sentinel(value):
+            return "sentinel", sentinel_name(value) or (self._frames.name_of(value), repr(value))
         return None
 
     def _members(self, members: Any, depth: int) -> list[Any]:

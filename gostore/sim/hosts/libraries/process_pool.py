@@ -10,6 +10,7 @@ from types import ModuleType
 from typing import Any
 
 from gostore.sim.hosts.process import HostProcess, Replacement
+from gostore.sim.machines.determinism_guard import forbid
 
 
 class _Workers(weakref.WeakKeyDictionary[Any, ThreadPoolExecutor]):
@@ -41,7 +42,23 @@ def _shut_down(process: HostProcess, pool: Any, *args: Any, **options: Any) -> N
     process.part(_Workers).of(pool).shutdown(*args, **options)
 
 
+def _refuse_ending(process: HostProcess, pool: Any) -> None:
+    forbid(
+        "a simulated pool cannot end a job that runs; use shutdown(cancel_futures=True), or let the job check a flag"
+    )
+
+
+def _refuse_interpreters(process: HostProcess, /, *args: Any, **options: Any) -> None:
+    forbid("another interpreter would use the real clock and disk; use ThreadPoolExecutor or ProcessPoolExecutor")
+
+
+def interpreter_replacements(module: ModuleType) -> Iterator[Replacement]:
+    yield Replacement(module.InterpreterPoolExecutor, "__init__", _refuse_interpreters)
+
+
 def replacements(module: ModuleType) -> Iterator[Replacement]:
     yield Replacement(module.ProcessPoolExecutor, "__init__", _create)
     yield Replacement(module.ProcessPoolExecutor, "submit", _submit)
     yield Replacement(module.ProcessPoolExecutor, "shutdown", _shut_down)
+    yield Replacement(module.ProcessPoolExecutor, "terminate_workers", _refuse_ending)
+    yield Replacement(module.ProcessPoolExecutor, "kill_workers", _refuse_ending)
