@@ -36,7 +36,9 @@ def normal_form(part: Part, answer: str) -> str:
             if words in (words_of(letter), words_of(choice), words_of(f"{letter} {choice}")):
                 return letter
     elif part.answer_type is AnswerType.NUMBERS:
-        words = [word for word in words if word not in ("and", "case")]
+        as_float = re.fullmatch(r"\s*(\d+)\.0\s*", answer)  # pandas writes 1 so if its column has an empty cell.
+        answer = as_float[1] if as_float and words != part.key.split() else answer
+        words = [word for word in words_of(answer) if word not in ("and", "case")]
         if sorted(words[::2]) == list(part.letters):  # Each number follows the letter of its case.
             words = [number for _, number in sorted(zip(words[::2], words[1::2], strict=False))]
         elif _has_node_names(words):

@@ -37,7 +37,7 @@ _DAYS_LATE: Final = {"": 0, "no": 0, "false": 0, "yes": 1, "true": 1, "late": 1}
 class Part(NamedTuple):
     """A lab or an exam: its table, its weight, and each student's share of its points, from 0 to 1 or a bonus above.
 
-    The ``excused`` students have no share. ``notes`` reports bonuses and late work.
+    The ``excused`` students have no share. ``notes`` reports bonuses, late work and provisional marks.
     """
 
     file: Path
@@ -92,6 +92,8 @@ def read_part(
         share = _share_in(cells, "points", place)
         if share > 1:
             notes.append(f"warning: {place}: {student.described} has {100 * share:.4g} %, a bonus above 100 %")
+        if answers := cells.get("provisional"):
+            notes.append(f"warning: {place}: {student.described} has provisional points for {answers}; look at them")
         if late_penalty and (days := _days_late(cells, place)):
             on_time = _share_in(cells, "points_on_time", place) if cells.get(plain("points_on_time")) else 0.0
             reduced = max(share * (1 - days * late_penalty / 100), on_time)

@@ -3,9 +3,12 @@
 import csv
 import json
 import shutil
+from dataclasses import replace
 
 import pytest
 
+from gostore.lab.exam.marking import PartMark, mark_part
+from gostore.lab.exam.questions import AnswerType
 from gostore.lab.exam.sheets import read_exam
 from tests.lab.exam.exams import answer_file, create, mark, parts_of, rows_of, run
 from tests.lab.test_student_records import MARKUP, Page, zipped
@@ -38,6 +41,16 @@ def test_the_marks_are_an_input_of_the_total(exam, tmp_path):
     total = run("total", tmp_path / "marks.csv", "--roster", exam.parent / "roster.csv", "--json")
     totals = [round(one["total"]) for one in json.loads(total.stdout.splitlines()[-1])["students"]]
     assert totals == [100, 9, 0]
+    assert "has provisional points for 1b 4a" in total.stderr
+
+
+@pytest.mark.parametrize(
+    ("key", "answer", "points"), [("1", "1.0", 2), ("12", "12.0", 2), ("1", "2.0", 0), ("1 0", "1.0", 2)]
+)
+def test_a_number_that_pandas_has_made_a_float_is_read_as_it_was_typed(exam, key, answer, points):
+    part = next(part for part in parts_of(read_exam(exam).sheets[0]).values() if part.answer_type is AnswerType.NUMBERS)
+    mark = mark_part(replace(part, key=key, points=2), answer)
+    assert (type(mark), mark.points) == (PartMark, points)
 
 
 @pytest.mark.parametrize(
