@@ -86,10 +86,11 @@ def find_store_features(found: StoreSearchResult) -> frozenset[Feature]:
     }
     events = sorted(found.cluster.events, key=lambda event: event.time_s)
     features = {*_node_features(events)}
-    features |= {feature for step in found.schedule for feature in at_calls.get(getattr(step, "word", ""), ())}
     faults = [event.data["fault"] for event in events if event.kind == "fault" and event.data["arguments"]]
     features |= {_ON_STORE[fault] for fault in faults if fault in _ON_STORE}
     calls = [row for row in found.story if isinstance(row, Call)]
+    faults += [call.fault_word for call in calls if call.fault_word]
+    features |= {feature for fault in faults for feature in at_calls.get(fault, ())}
     if any(call.is_unanswered for call in calls):
         features.add(Feature.FAILED_CALL)
     if any(call.is_uncertain for call in calls):

@@ -30,10 +30,12 @@ from gostore.lab.sandbox.store_host import Host
 from gostore.lab.sandbox.store_session import CALLS_MAX, RunAborted, StoreCall, StoreSession
 from gostore.protocol.roles import Role
 from gostore.protocol.value_classes import is_standard
+from gostore.sim.search.call_faults import CALL_FAULTS, FAULTS_OF_RUN
 from gostore.sim.search.fault_search import search_faults
 
 if TYPE_CHECKING:
     from gostore.sim.clusters.store_cluster import SimCluster
+    from gostore.sim.search.call_log import Call
     from gostore.sim.search.store_result import StoreSearchResult
 
 
@@ -107,6 +109,31 @@ class ServiceSubject(Subject):
             if isinstance(error, GoStoreError) or (isinstance(error, asyncio.CancelledError) and task.cancelling()):
                 raise
             raise self._explain(error) from None
+
+    async def fault_at_call(
+        self, fault: str | None, seconds: float = 0.0, where: Callable[[Call], object] = bool
+    ) -> Call:
+        """Give the student's next call of the store a fault, within a scenario. Return the call as that fault begins.
+
+        This waits for as long as no such call comes, so run it in a task beside the requests, and cancel that task.
+
+        Args:
+            fault: ``"slow"``, ``"refused"``, ``"timeout"``, ``"late"`` or ``"crash"``, as in a search. A call that
+                cannot have this fault is passed over. None only waits for the call, whose process you may then pause.
+            seconds: How long the fault lasts.
+            where: A function that says whether a call is the one to strike. A call has a ``name`` such as ``"db.get"``
+                or ``"commit"``, the ``process`` that makes it, ``is_read``, and a ``site``, which is equal for the
+                calls of one line.
+
+        Raises:
+            NotSupported: There is no such fault, or no scenario is running.
+        """
+        word = fault and f"call_{fault}"
+        if word not in (None, *CALL_FAULTS):
+            raise NotSupported(f"fault = {fault!r:.40}: expected slow, refused, timeout, late, crash or None")
+        if (faults := FAULTS_OF_RUN.get(None)) is None:
+            raise NotSupported("fault_at_call works only within a scenario or a workload")
+        return await faults.inject_at_next(word, seconds, lambda call: call.lines[0].is_submitted and where(call))
 
     def search(
         self, nodes: int, workload: Step, check: object, draws: Draws, *, setup: Step | None = None,

@@ -315,6 +315,39 @@ def test_a_run_begins_without_the_calls_of_earlier_runs_and_checks():
     assert counts == [0, 0, 0, 1] * 2
 
 
+@pytest.mark.parametrize(
+    ("fault", "outcome", "value"), [("refused", "Unavailable", 1), ("timeout", "Timeout", 2), (None, None, 2)]
+)
+def test_a_scenario_gives_the_students_next_fitting_call_a_fault(fault, outcome, value):
+    text = """
+        async def work(db):
+            await db.set("c", "k", 1)
+            await db.get("c", "k")
+            try:
+                await db.add("c", "k", 1)
+            except gs.OUTAGE_ERRORS as error:
+                return type(error).__name__
+    """
+
+    def check(program, rng):
+        async def scenario(cluster):
+            struck = asyncio.create_task(program.fault_at_call(fault, 1, lambda call: call.name == "db.add"))
+            await asyncio.sleep(0)
+            await cluster.db.add("c", "own", 1)  # The scenario's own calls are spared.
+            seen.extend([await program.call("work", cluster.db), await cluster.db.get("c", "k")])
+            seen.append((await struck).text)
+            raise Wrong("the end")
+
+        program.run(1, scenario, rng, setup=setup, services=[], **STORE)
+
+    seen, hint = [], Hint("A call has failed.", "failed call")
+    with subject_for(text) as program:
+        wrong = failure(program, check, hint)
+    assert seen == [outcome, value, "db.add('c', 'k', 1)"]
+    assert ("<<< FAULT" in wrong.story, not wrong.withheld_hint) == (bool(fault), bool(fault))
+    assert "raise Wrong" not in wrong.story
+
+
 def test_a_missing_part_fails_only_the_checks_that_need_it():
     with subject_for("async def work(db): ...", "work", "absent") as program:
         assert "'absent' is not defined" in failure(program, calling("absent")).text
@@ -661,6 +694,23 @@ def test_the_manuals_checks_of_a_term_project_tell_its_solutions_apart(source, p
     functions = names["payments_move_money"], names["each_payment_is_applied_once"]
     with subject_for(source, "Bank") as program:
         assert [failure(program, function) is None for function in functions] == passes
+
+
+@pytest.mark.parametrize(
+    ("change", "passes"),
+    [
+        pytest.param(("", ""), True, id="correct", marks=pytest.mark.slow),
+        pytest.param(("await t.exists", "await self.node.db.exists"), False, id="reads outside"),
+    ],
+)
+def test_the_manuals_general_check_tells_its_solutions_apart(rain, change, passes, tmp_path):
+    page = (Path(__file__).parents[2] / "docs/teaching/service-labs.md").read_text("utf-8")
+    (text,) = [block for block in re.findall(r"```python\n(.*?)```", page, re.DOTALL) if "def any_mix" in block]
+    (tmp_path / "general.py").write_text(text, "utf-8")
+    with subject_for(rain.reference.read_text("utf-8").replace(*change), "Rain") as program:
+        wrong = failure(program, runpy.run_path(str(tmp_path / "general.py"))["any_mix_fits_the_model"])
+    assert (wrong is None) == passes
+    assert passes or "is impossible" in wrong.text
 
 
 def test_a_partition_at_the_start_of_a_scenario_lasts():

@@ -50,6 +50,9 @@ COMPOSITE: Final = (*_BULK, "db.transact", "transaction.commit", "transaction.ex
 _WAITING: Final = ("lock.acquire", "watch.next")
 """The calls that wait for other clients, and therefore stand in the story where they end."""
 
+_PENDING: Final = "has not returned"
+"""The result of a call that was still waiting when its process or the run ended."""
+
 _BUGS: Final = (AttributeError, LookupError, NameError, TypeError)
 """The exceptions of a handler that is faulty itself. Any other one passes on the error that was being handled."""
 
@@ -101,6 +104,8 @@ class Call(StoryRow):
     is_uncertain: bool = False
     """Whether such a call may have had its effect."""
     possible_faults: tuple[str, ...] = ()
+    fault_word: str = ""
+    """The kind of the fault that has been injected, if any."""
     crashing_node: str = ""
     faults_before: int = 0
     """How many faults at calls had begun before this call."""
@@ -263,7 +268,7 @@ class CallLog:
         """Give a method of a lock, a lease or an election a row, which its calls take over one after the other."""
         _, classes = self._cluster._user_classes()
         text = describe_call(method, classes)
-        first = StoryRow(self._cluster.sim.now, self.current_client().name, text, self._quoted(callers), "never ends")
+        first = StoryRow(self._cluster.sim.now, self.current_client().name, text, self._quoted(callers), _PENDING)
         self.rows.append(first)
         rows = self._methods[method] = [first]
         try:
@@ -287,7 +292,7 @@ class CallLog:
         self._numbers[function, name] += 1
         lines = self._quoted(callers)
         call = Call(
-            *(sim.now, client.name, describe_call(method or operation, classes), lines, "never ends"),
+            *(sim.now, client.name, describe_call(method or operation, classes), lines, _PENDING),
             name=name,
             number=self._numbers[function, name],
             function=function,

@@ -29,7 +29,13 @@ _FOCUS_STEP: Final = 0.5
 """The latest call with a word of the focus counts as a fault, and each earlier one as this many rows further away."""
 
 _MARKED: Final = "background: rgba(255, 150, 0, 0.25); font-weight: bold"
-_COLUMNS: Final = ("time (s)", "client", "line", "call", "result", "fault")
+_CELL: Final = "text-align: left; vertical-align: top; padding: 2px 8px"
+_WRAPPED: Final = "white-space: pre-wrap; overflow-wrap: anywhere"
+_COLUMNS: Final = {
+    "time (s)": "", "client": "", "line": f"{_WRAPPED}; min-width: 10em", "call": f"{_WRAPPED}; min-width: 12em",
+    "result": f"{_WRAPPED}; min-width: 8em", "fault": "",
+}  # fmt: skip
+"""The columns and their styles. A long value has no blanks, and would push the fault off the screen."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,16 +62,20 @@ class StoryReport:
 
     def html(self) -> str:
         def row(cells: Iterable[str], tag: str, style: str = "") -> str:
-            content = (f'<{tag} style="text-align: left; padding: 2px 8px">{escape(cell)}</{tag}>' for cell in cells)
+            pairs = zip(cells, _COLUMNS.values(), strict=True)
+            content = (f'<{tag} style="{_CELL}; {wrapping}">{escape(cell)}</{tag}>' for cell, wrapping in pairs)
             return f'<tr style="{style}">{"".join(content)}</tr>'
 
         def table(rows_max: int) -> str:
-            body = "".join(row(cells, "td", _MARKED if cells[-1] else "") for cells in self._table(rows_max))
+            body = "".join(
+                row(cells, "td", _MARKED if cells[-1] else "") for cells in self._table(rows_max, quotes=True)
+            )
             return body and f"<table><thead>{row(_COLUMNS, 'th')}</thead><tbody>{body}</tbody></table>"
 
         short, full = table(TABLE_ROWS_MAX), table(FOLDED_ROWS_MAX)
         folded = "" if short == full else f"<details><summary>more rows</summary>{full}</details>"
-        return "<pre>" + escape("\n".join(self._quotations())) + f"</pre>{short}{folded}"
+        quotations = escape("\n".join(self._quotations()))
+        return f'<pre style="{_WRAPPED}">{quotations}</pre>{short}{folded}'
 
     def _quotations(self) -> Iterator[str]:
         if faulted := dict.fromkeys(row.lines for row in self.rows if row.fault and row.lines):
@@ -76,7 +86,8 @@ class StoryReport:
         if self.failed_line is not None:
             yield from ("The line that fails:", f"  {self.failed_line}")
 
-    def _table(self, rows_max: int) -> Iterator[tuple[str, ...]]:
+    def _table(self, rows_max: int, *, quotes: bool = False) -> Iterator[tuple[str, ...]]:
+        """Yield the cells of the rows. With ``quotes``, a row with a fault has the text of its line."""
         counts = _without_repeats(_with_folded_watches(self.rows))
         kept = set(self._most_telling(list(counts), rows_max))
         left_out = 0
@@ -89,6 +100,8 @@ class StoryReport:
                 left_out = 0
             result = f"{row.result} ({count:,} times)".strip() if count > 1 else row.result
             place = " from ".join(line.place for line in row.lines[:2])
+            if quotes and row.fault and row.lines:
+                place += f"\n{row.lines[0].text}"
             yield f"{row.time_s - self.began_s:.3f}", row.client, place, row.text, result, row.fault
 
     def _most_telling(self, rows: Sequence[StoryRow], count: int) -> list[StoryRow]:

@@ -42,6 +42,8 @@ def describe_call(operation: Operation, classes: ClassTable) -> str:
         return f"commit {', '.join(map(_write, arguments['writes'])):.200}".strip()
     if operation.name.startswith("watch."):
         return describe_arguments(operation.name, [operation.handle.container], {})
+    if operation.name == "coordination.grant":  # The lease has no ID yet.
+        return f"lease.grant(ttl_s={operation.handle.ttl_s:g})"
     if operation.name.startswith(COORDINATION):
         method = "revoke" if operation.name == "coordination.close" else operation.name.removeprefix(COORDINATION)
         value = f"({_SHORT.repr(arguments['value'])})" if "value" in arguments else ""
@@ -58,7 +60,9 @@ def describe_result(operation: Operation, result: Any, classes: ClassTable) -> s
     is_query = operation.is_read or operation.name == "coordination.leader"
     if operation.name == "service.call":
         result = _decoded(result, classes)
-    elif operation.name in ("watch.open", "coordination.grant") or (result is None and not is_query):
+    elif operation.name == "coordination.grant":
+        result = operation.handle
+    elif operation.name == "watch.open" or (result is None and not is_query):
         return "done"
     if operation.name == "fs.stream":
         return "ends" if result is None else f"yields {len(result[1])} bytes"

@@ -36,6 +36,8 @@ class Line(NamedTuple):
     function: str
     place: str
     text: str
+    is_submitted: bool = False
+    """Whether the line is a student's, which runs in a grader's sandbox."""
 
     def __str__(self) -> str:
         return f"{self.place}: {self.text}" if self.text else self.place
@@ -86,7 +88,7 @@ class LineFinder:
         key = file, number, function, frame and frame.f_code
         if key not in self._known and (remote := RemoteSource.named(file)) is not None:
             text = linecache.getline(file, number).strip()
-            self._known[key] = line = Line(function, remote.place(number) or function, text)
+            self._known[key] = line = Line(function, remote.place(number) or function, text, is_submitted=True)
             self._sources[line] = file, number
         if key not in self._known:
             is_installed = Path(file).is_file() and is_library_file(file)
