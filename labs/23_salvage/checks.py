@@ -40,6 +40,7 @@ FAILED = Hint(
     ("failed call", "uncertain call"),
 )
 LATE = "Which error does your function wait out, and can that error ever end?"
+MIXED = "Correct the failures of the other checks first. How does this file differ from theirs, or this fault?"
 
 
 def settings(chunk_size):
@@ -164,6 +165,22 @@ async def expect_stored(cluster, files, budget, returned):
     return copies
 
 
+async def expect_refused(cluster, files, budget, returned):
+    needs = f"the files need {least_space(files):,} bytes, and the budget is {budget:,}"
+    expect(returned is False, f"{needs}, but store returns {returned!r:.60}", REFUSAL)
+    left = sorted(await files_in(cluster.fs))
+    expect(not left, f"store has returned False, but has written {left}", REFUSAL)
+
+
+def expect_best(files, copies, best):
+    def describe(paths):
+        return f"{worth_of(files, paths)} in {size_of(files, paths):,} bytes ({', '.join(paths) or 'no file'})"
+
+    chosen = [path for path in ordinary_in(files) if copies[path] >= 2]
+    text = f"second copies protect a worth of {describe(chosen)}, but there is room for {describe(best)}"
+    expect(worth_of(files, chosen) >= worth_of(files, best), text, WORTH)
+
+
 @check(points=2, title="Critical files survive two lost disks", hint=CRITICAL, once=True)
 def critical_files_survive(program, rng):
     files = make_data_set(rng, critical=2, ordinary=2)
@@ -183,11 +200,7 @@ def the_budget_is_kept(program, rng):
     least = least_space(files)
 
     async def scenario(cluster):
-        returned = await call(program, "store", cluster.fs, files, least - 1)
-        needs = f"the files need {least:,} bytes, and the budget is {least - 1:,}"
-        expect(returned is False, f"{needs}, but store returns {returned!r:.60}", REFUSAL)
-        left = sorted(await files_in(cluster.fs))
-        expect(not left, f"store has returned False, but has written {left}", REFUSAL)
+        await expect_refused(cluster, files, least - 1, await call(program, "store", cluster.fs, files, least - 1))
         await expect_stored(cluster, files, least, await call(program, "store", cluster.fs, files, least))
 
     program.run(3, scenario, rng, **settings(CHUNK_SIZES[0]))
@@ -204,13 +217,7 @@ def the_most_worth_is_protected(program, rng):
 
     async def scenario(cluster):
         copies = await expect_stored(cluster, files, budget, await call(program, "store", cluster.fs, files, budget))
-        chosen = [path for path in ordinary_in(files) if copies[path] >= 2]
-
-        def describe(paths):
-            return f"{worth_of(files, paths)} in {size_of(files, paths):,} bytes ({', '.join(paths) or 'no file'})"
-
-        text = f"second copies protect a worth of {describe(chosen)}, but there is room for {describe(best)}"
-        expect(worth_of(files, chosen) >= worth_of(files, best), text, WORTH)
+        expect_best(files, copies, best)
 
     program.run(3, scenario, rng, **settings(CHUNK_SIZES[0]))
 
@@ -233,24 +240,32 @@ class Archive:
         }
         self.options = {"setup": self.setup, **settings(chunk_size)}
 
-    async def setup(self, cluster):
+    async def write(self, cluster):
         for path, (_, copies) in self.shapes.items():
             await cluster.fs.write(path, b"".join(self.records[path]), replicas=copies)
         await cluster.wait_settled()
-        chunks = {path: (await cluster.locate_file(path))["chunks"] for path in self.shapes}
-        holders = [chunk["held"][0] for chunk in next(iter(chunks.values()))]
+
+    async def setup(self, cluster):
+        await self.write(cluster)
+        holders = [chunk["held"][0] for chunk in (await cluster.locate_file(next(iter(self.shapes))))["chunks"]]
         self.first_holder = holders[0]
         spared = self.first_holder if self.spares_start else None
         victim = next(node for node in [*reversed(holders), *cluster.nodes] if node != spared)
+        await self.lose_disks(cluster, [victim])
+
+    async def lose_disks(self, cluster, victims):
+        chunks = {path: (await cluster.locate_file(path))["chunks"] for path in self.shapes}
         self.holes = {}
         for path in self.shapes:
             holes = self.holes[path] = []
             for chunk, end in zip(chunks[path], accumulate(chunk["size"] for chunk in chunks[path])):
-                if chunk["held"] == [victim]:
+                if set(chunk["held"]) <= set(victims):
                     start = end - chunk["size"]
                     holes.append((holes.pop()[0] if holes and holes[-1][1] == start else start, end))
-        await cluster.faults.lose_disk(victim)
-        await cluster.faults.restart(victim)
+        for victim in victims:
+            await cluster.faults.lose_disk(victim)
+        for victim in victims:
+            await cluster.faults.restart(victim)
         await cluster.wait_settled()
 
     def readable(self, path):
@@ -307,6 +322,18 @@ class Archive:
         expect(saved == records, f"the records of {path} are in another order", ORDER)
         expect(returned == len(saved), f"{path} has {len(saved)} records, but salvage returns {returned!r:.60}", COUNT)
 
+    async def expect_whole(self, cluster, path, checksum, when):
+        """Judge a file during its salvage, and return whether that is complete. `checksum` is of its old content."""
+        expect(await cluster.fs.exists(path), f"{when}, and {path} does not exist", ATOMIC)
+        if (header := await cluster.fs.header(path))["checksum"] == checksum:
+            return False
+        salvaged = b"".join(record for _, record in self.readable(path))
+        with suppress(gs.Corrupt):
+            if await cluster.fs.read(path) == salvaged:
+                return True
+        size = f"it has {header['size']:,} bytes, and the readable records have {len(salvaged):,}"
+        raise Wrong(f"{when}, and {path} is neither as it was nor salvaged: {size}", hint=HALF_DONE)
+
     async def expect_no_more_space(self, cluster):
         """Judge the space that the files take, after all of them were salvaged."""
         await cluster.wait_settled()
@@ -351,7 +378,7 @@ def small_archive(rng):
     return Archive(rng, CHUNK_SIZES[0], {"/data/north": (8.5, 1)}, spares_start=True)
 
 
-@check(points=3, title="The report has exactly the lost bytes", hint=RANGES)
+@check(points=2, title="The report has exactly the lost bytes", hint=RANGES)
 def the_report_is_exact(program, rng):
     archive = large_archive(rng)
 
@@ -364,7 +391,7 @@ def the_report_is_exact(program, rng):
     program.run(3, scenario, rng, **archive.options)
 
 
-@check(points=4, title="Salvage keeps exactly the readable records", hint=MISSING)
+@check(points=3, title="Salvage keeps exactly the readable records", hint=MISSING)
 def salvage_is_exact(program, rng):
     archive = large_archive(rng)
 
@@ -421,18 +448,11 @@ def salvage_is_atomic(program, rng):
 
     async def scenario(cluster):
         original = (await cluster.fs.header(path))["checksum"]
-        salvaged = b"".join(record for _, record in archive.readable(path))
         for writes in (1, 2, 3, 5, 8, 13):
             if not await interrupt(cluster, writes):
                 break
-            when = f"salvage was stopped at its write number {writes}"
-            expect(await cluster.fs.exists(path), f"{when}, and {path} does not exist", ATOMIC)
-            if (header := await cluster.fs.header(path))["checksum"] != original:
-                size = f"it has {header['size']:,} bytes, and the readable records have {len(salvaged):,}"
-                with suppress(gs.Corrupt):
-                    if await cluster.fs.read(path) == salvaged:
-                        break
-                raise Wrong(f"{when}, and {path} is neither as it was nor salvaged: {size}", hint=HALF_DONE)
+            if await archive.expect_whole(cluster, path, original, f"salvage was stopped at its write number {writes}"):
+                break
         await archive.expect_salvaged(cluster, path, await call(program, "salvage", cluster.fs, path))
 
     program.run(3, scenario, rng, **archive.options)
@@ -488,3 +508,107 @@ def search_damaged_file(program, rng):
 def failed_calls_change_nothing(program, rng):
     search_intact_file(program, rng)
     search_damaged_file(program, rng)
+
+
+# the general check
+
+
+async def call_under_faults(program, cluster, rng, faults, function, *args):
+    """Call a function, and give some of its calls these faults in turn. An "outage" begins at one of them too."""
+    down = []
+
+    def is_struck(one):
+        return rng.random() < (0.3 if one.is_read else 0.7)
+
+    async def inject():
+        for fault in faults:
+            if fault == "outage":
+                await program.fault_at_call(None, where=is_struck)
+                down.append(rng.choice(list(cluster.nodes)))
+                await cluster.faults.kill(down[0])
+                await cluster.sleep(rng.uniform(3, OUTAGE_S / 2))
+                await asyncio.shield(cluster.faults.restart(down.pop()))
+            else:
+                await program.fault_at_call(fault, rng.choice([0.1, 1, 3]), is_struck)
+
+    injection = asyncio.create_task(inject())
+    await asyncio.sleep(0)
+    returned = await call(program, function, cluster.fs, *args)
+    injection.cancel()
+    for node in down:
+        await cluster.faults.restart(node)
+    await cluster.sleep(3 * ("late" in faults))
+    await cluster.wait_settled()
+    return returned
+
+
+async def stop_salvage(program, cluster, rng, archive, path):
+    """Look at a file before each write of its salvage, and stop that at one of its first writes."""
+    original = (await cluster.fs.header(path))["checksum"]
+    salvage = asyncio.create_task(call(program, "salvage", cluster.fs, path))
+
+    async def look():
+        for number in range(1, rng.randint(2, 3) + 1):
+            await program.fault_at_call("slow", 0.5, lambda one: not one.is_read)
+            await archive.expect_whole(cluster, path, original, f"salvage was stopped before its write number {number}")
+
+    looking = asyncio.create_task(look())
+    done, pending = await asyncio.wait([salvage, looking], return_when=asyncio.FIRST_COMPLETED)
+    for task in pending:
+        task.cancel()
+    await asyncio.gather(*done)
+    await cluster.sleep(1)  # The last write was on its way, and arrives.
+    await archive.expect_whole(cluster, path, original, "salvage was stopped")
+
+
+async def mix_stores(program, cluster, rng):
+    for faults in (["outage"], rng.sample(["timeout", "refused", "late"], 3)):
+        data_set = make_data_set(rng, critical=rng.randint(0, 2), ordinary=rng.randint(0, 4) or 1)
+        files = {
+            path.replace("/data", rng.choice(["", "/data", "/data/2026/01"])): one for path, one in data_set.items()
+        }
+        least = least_space(files)
+        budget = rng.randrange(least)
+        await expect_refused(cluster, files, budget, await call(program, "store", cluster.fs, files, budget))
+        budget = least + rng.choice([0, rng.randrange(size_of(files, files)), rng.randrange(least), 10 * least])
+        returned = await call_under_faults(program, cluster, rng, faults, "store", files, budget)
+        expect_best(files, await expect_stored(cluster, files, budget, returned), best_choice(files, budget - least))
+        for entry in await cluster.fs.list("/"):
+            await cluster.fs.delete(f"/{entry['name']}", recursive=True)
+
+
+async def mix_salvages(program, cluster, rng, chunk_size):
+    """Lose both disks of a chunk, and then report and salvage in any order. The archive is the model."""
+    shapes = {
+        "/data/coast": (rng.uniform(3, 5), 2), "/data/2026/01/north": (rng.uniform(5, 8), 1), "/south": (4, 1),
+        "/south2": (0.3, rng.randint(1, 2)), "/data/airport": (1.5, 3),
+    }  # fmt: skip
+    archive = Archive(rng, chunk_size, shapes)
+    await archive.write(cluster)
+    await archive.lose_disks(cluster, rng.choice((await cluster.locate_file("/data/coast"))["chunks"])["held"])
+    paths = rng.sample(list(shapes), len(shapes))
+    plans = [["outage"], ["stop"], ["stop", "timeout"], ["late", "refused"], ["timeout", "late"]]
+    for number, (path, faults) in enumerate(zip(paths, rng.sample(plans, len(plans)), strict=True)):
+        if number in (0, 3):
+            of_report = ["refused"] * 2 if number else ["outage"]
+            archive.expect_report(await call_under_faults(program, cluster, rng, of_report, "report"))
+        if faults[0] == "stop":
+            await stop_salvage(program, cluster, rng, archive, path)
+        returned = await call_under_faults(program, cluster, rng, faults[faults[0] == "stop" :], "salvage", path)
+        await archive.expect_salvaged(cluster, path, returned)
+        archive.records[path], archive.holes[path] = [record for _, record in archive.readable(path)], []
+    await archive.expect_no_more_space(cluster)
+
+
+@check(points=2, title="Any mix of calls and faults fits the model", hint=MIXED)
+def any_mix_fits_the_model(program, rng):
+    chunk_size = rng.choice(CHUNK_SIZES)
+
+    async def scenario(cluster):
+        await mix_stores(program, cluster, rng)
+        await mix_salvages(program, cluster, rng, chunk_size)
+
+    # The names of the files are on all five nodes, so that they survive the loss of two disks.
+    options = settings(chunk_size)
+    options["fs"]["replicas"] = 3
+    program.run(5, scenario, rng, ring={"replicas": 5}, **options)

@@ -143,4 +143,8 @@ MISTAKES = [
         "repeats only reads", "failed_calls_change_nothing", ServiceSubject.UNHANDLED,
         (WRITE, WRITE.replace("retry(fs.write, ", "fs.write(")),
     ),
+    Mistake(
+        "salvages a damaged file with one copy", "any_mix_fits_the_model", checks.FOOTPRINT,
+        (WRITE, "    if len(runs) > 1:\n    " + WRITE.replace("))", "), replicas=1)")),
+    ),
 ]  # fmt: skip

@@ -3,10 +3,12 @@
 import asyncio
 from contextlib import suppress
 from copy import deepcopy
+from dataclasses import replace
+from itertools import count as count_from
 from itertools import permutations
 
 import gostore as gs
-from gostore.lab import Hint, Wrong, check
+from gostore.lab import Hint, Wrong, check, require
 
 NODES = ["n1", "n2", "n3"]
 STORE = {"db": {"shards": 1}}
@@ -49,6 +51,11 @@ OLD_PRICE = Hint("A single replica must know the price. How many must have it be
 RETRIED_PRICE = Hint(
     "A `set_price` has failed, and its repetition was confirmed. Which replicas had the new price at that moment?",
     "partition",
+)
+BLOCKED = Hint("This node is cut off, and a write waits there. What does your read wait for?", "partition")
+MIXED = (
+    "Correct the failures of the other checks first. Then follow this request in the story: what did it read, "
+    "and what had other nodes written by then?"
 )
 
 
@@ -235,7 +242,7 @@ def orders_follow_the_rules(program, rng):
     run(program, rng, scenario)
 
 
-@check(points=3, title="A repeated request changes nothing", hint=RULES)
+@check(points=2, title="A repeated request changes nothing", hint=RULES)
 def repetitions_change_nothing(program, rng):
     price, pause_s = rng.randint(3, 40), rng.uniform(20, 30)
     payment = ("pay", "p1", "ann", 3 * price)
@@ -297,7 +304,7 @@ def concurrent_requests_are_atomic(program, rng):
     run(program, rng, scenario)
 
 
-@check(points=4, title="Requests take effect once despite faults", hint=INTERRUPTED, once=True)
+@check(points=3, title="Requests take effect once despite faults", hint=INTERRUPTED, once=True)
 def requests_take_effect_once(program, rng):
     item = ("add_item", "tea", 9, 7)
     requests = [("pay", "p1", "ann", 100), ("order", "o1", "ann", "tea", 2), ("cancel", "o1")]
@@ -406,5 +413,233 @@ def receipts_are_never_denied(program, rng):
         await client.expect_alone(node, ("receipt", "p2"), [amount], OUTDATED)
         await client.expect_alone(node, ("receipt", "p1"), [5 * price], RULES, silence_hint=OLD_RECEIPT)
         await client.expect(("receipt", "p2"), ("receipt", "p2"), ("receipt", "p3"), hint=MAJORITY)
+
+    run(program, rng, scenario)
+
+
+# the general check
+
+WEAK_READS = ("stock", "price", "receipt")
+"""The reads that have guarantees of their own. All other requests must be linearizable."""
+
+
+class Sequential:
+    """The model in the form of ``gs.check``. An "attempt" is a request whose reply its client has not received."""
+
+    reads = ("balance",)
+
+    def __init__(self, initial):
+        self.initial = initial
+
+    def step(self, model, operation):
+        expected = model.apply(operation.argument)
+        is_possible = operation.kind == "attempt" or is_answer(operation.argument, operation.result, expected)
+        return model if is_possible else gs.check.REFUSED
+
+
+class Round:
+    """Concurrent requests under faults. ``model`` is the shop before them, which all replicas know."""
+
+    def __init__(self, program, cluster, rng, model, ids):
+        self.program, self.cluster, self.rng, self.model, self.ids = program, cluster, rng, model, ids
+        self.history = gs.check.History("shop")
+        self.tasks = asyncio.TaskGroup()
+        self.begun, self.confirmed = [], {}
+        self.changes_price = False
+        self.alone = None  # the node that is cut off
+
+    async def attempt(self, node, request, timeout_s):
+        """Send a request to one node, and judge the reply if it is that of a weak read."""
+        kind, name = request[:2]
+        was_confirmed = list(self.confirmed)
+        reply = await self.cluster.call(node, "shop", *request, timeout_s=timeout_s)
+        if kind in WEAK_READS and reply not in (allowed := self.allowed(request, was_confirmed)):
+            text = f"{node} answered {shown(request)} with {reply!r:.60} instead of {' or '.join(map(repr, allowed))}"
+            raise Wrong(text, focus=repr(name))
+        return reply
+
+    def allowed(self, read, was_confirmed):
+        """Return the right replies to a weak read that began when these requests were confirmed, and ends now."""
+        kind, name = read
+        before = self.model.apply(read)
+        if kind == "stock":  # It may have missed any request of this round.
+            orders = [one for one in self.begun if one[0] == "order" and one[1] not in self.model.outcomes]
+            changes = [-count for *_, item, count in orders if item == name]
+            changes += [count for _, item, count, _ in self.refunds() if item == name]
+            stocks = {before}
+            for change in changes:
+                stocks |= {stock + change for stock in stocks}
+            return sorted(stock for stock in stocks if stock >= 0)
+        wanted = "pay" if kind == "receipt" else "set_price"
+        if (write := next((one for one in self.begun if one[:2] == (wanted, name)), None)) is None:
+            return [before]
+        return [write[-1]] if write in was_confirmed else list(dict.fromkeys([before, write[-1]]))
+
+    def refunds(self):
+        """Return the sales of earlier rounds whose cancellation has begun."""
+        return [sale for order_id, sale in self.model.sales.items() if ("cancel", order_id) in self.begun]
+
+    async def send(self, request, node, delay_s=0, *, is_followed=False):
+        """Send a request to a node, and repeat it at the others until one replies."""
+        await self.cluster.sleep(delay_s)
+        is_read = request[0] in ("balance", *WEAK_READS)
+        if not is_read and request not in self.begun:
+            self.begun.append(request)
+        # Only a patient client sees the reply of an attempt that a fault has held up.
+        timeout_s = PATIENCE_S if node == self.alone else self.rng.choice([TIMEOUT_S, PATIENCE_S])
+        first = None
+        for _ in range(ATTEMPTS):
+            operation = self.history.invoke(len(self.history), request[0], node, request)
+            try:
+                reply = await self.attempt(node, request, timeout_s)
+                break
+            except gs.OUTAGE_ERRORS as error:
+                last = f"{type(error).__name__} from {node}: {error.message}"
+            if is_read and node == self.alone:
+                return
+            if first is None and not is_read:
+                first = operation
+            await self.cluster.sleep(PAUSE_S)
+            node = self.rng.choice([other for other in NODES if other not in (node, self.alone)])
+            timeout_s = TIMEOUT_S
+        else:
+            text = f"{shown(request)} got no reply in {ATTEMPTS} attempts; the last got {last}"
+            raise Wrong(text, kind="liveness", focus=repr(request[1]))
+        self.history.ok(operation, reply)
+        if first is not None:
+            # One operation stands for all failed attempts. If none had an effect, it fits right after the reply.
+            first.kind = "attempt"
+            self.history.ok(first)
+        if not is_read:
+            self.confirmed[request] = reply
+        if is_followed:
+            for other in self.affected_by(request):
+                self.tasks.create_task(self.send(other, self.alone or self.rng.choice(NODES)))
+
+    def affected_by(self, request):
+        """Return the requests whose replies this one has changed, or must not have changed."""
+        new_id = f"x{next(self.ids)}"
+        match request:
+            case ("pay", payment_id, customer, _):
+                orders = [] if self.changes_price else [("order", new_id, customer, "tea", 1)]
+                return [("receipt", payment_id), ("balance", customer), *orders]
+            case ("order", _, customer, item, _):
+                return [request, ("balance", customer), ("stock", item)]
+            case ("cancel", order_id) if order_id in self.model.sales:
+                customer, item, count, _ = self.model.sales[order_id]
+                orders = [("order", one, customer, item, count) for one in (order_id, new_id)]
+                return [("balance", customer), *([] if self.changes_price else orders)]
+            case ("set_price", item, _):
+                return [("price", item)] * len(NODES)
+        return []
+
+    async def inject_at_calls(self, faults):
+        def is_struck(call):
+            return call.process != self.alone and self.rng.random() < (0.1 if call.is_read else 0.5)
+
+        for fault in faults:
+            await self.program.fault_at_call(fault, self.rng.choice([0.05, 0.5, 3, PATIENCE_S - 1]), is_struck)
+
+    async def cut_off(self):
+        """Isolate a node for a while. It must answer the weak reads, even while a write waits there."""
+        self.alone = node = self.rng.choice(NODES)
+        await self.cluster.faults.isolate(node)
+        self.tasks.create_task(self.end_partition())
+        self.tasks.create_task(self.send(("pay", f"x{next(self.ids)}", "ann", 1), node))
+        await self.cluster.sleep(0.1)
+        for kind, names in zip(WEAK_READS, (self.model.counts, self.model.prices, self.model.payments), strict=True):
+            read = kind, self.rng.choice(list(names))
+            await Client(self.cluster).expect_alone(node, read, [self.model.apply(read)], MIXED, silence_hint=BLOCKED)
+
+    async def end_partition(self):
+        await self.cluster.sleep(PATIENCE_S + 5)
+        self.alone = None
+        await self.cluster.faults.heal()
+
+    async def play(self, requests, faults):
+        """Send the requests in bursts, each followed by those that it affects. Return the model after all of them."""
+        rng, cluster = self.rng, self.cluster
+        self.changes_price = any(request[0] == "set_price" for request in requests)
+        async with self.tasks:
+            if "cut off" in faults:
+                await self.cut_off()
+            injection = asyncio.create_task(self.inject_at_calls(fault for fault in faults if fault != "cut off"))
+            for request in requests:
+                node = rng.choice([node for node in NODES if node != self.alone])
+                delay_s = rng.choice([0, 1, 3]) + rng.uniform(0, 0.003)
+                self.tasks.create_task(self.send(request, node, delay_s, is_followed=True))
+        injection.cancel()
+        while any(cluster.nodes[node].state == "killed" for node in NODES):
+            await cluster.sleep(1)
+        await cluster.wait_settled()
+        await cluster.sleep(LAG_S)
+        customers = [one[2] for one in self.begun if one[0] in ("pay", "order")] + [one[0] for one in self.refunds()]
+        for customer in dict.fromkeys(customers):
+            await self.send(("balance", customer), rng.choice(NODES))
+        self.expect_linearizable()
+        return self.model_after()
+
+    def expect_linearizable(self):
+        # The key of an operation is its node, which must not divide the model's state.
+        operations = [replace(one, key=None) for one in self.history if one.known and one.kind not in WEAK_READS]
+        found = gs.check(self.history.derive("shop", operations), Sequential(self.model))
+        if found.violation:
+            culprits = [self.history.operations[one.id] for one in found.about][-3:]
+            replies = ", ".join(f"{listed([one.argument], [one.result])} at {one.key}" for one in culprits)
+            names = {name for one in culprits for name in one.argument[1:] if isinstance(name, str)}
+            related = [one for one in self.begun if names & {*one[1:], *self.model.sales.get(one[1], ())}]
+            text = f"no sequential order explains {replies}; the related writes since the last audit are "
+            text += ", ".join(map(shown, related)) or "none"
+            raise Wrong(text, focus=[repr(one.argument[1]) for one in culprits])
+        require(found)
+
+    def model_after(self):
+        """Return the shop after this round. The replies determine it, whichever order has explained them."""
+        model = deepcopy(self.model)
+        for request in sorted(self.confirmed, key=lambda request: request[0] == "order"):
+            if request[0] == "order" and self.confirmed[request] != "accepted":
+                model.outcomes.setdefault(request[1], self.confirmed[request])
+            else:
+                model.apply(request)
+        return model
+
+
+def draw_requests(rng, model, ids, earlier, repriced):
+    """Return a round's requests: some of each kind, but no orders if the item ``repriced`` gets a new price."""
+    customers = [f"x{next(ids)}", rng.choice([*model.balances, "ann"])]
+    requests = [("pay", f"x{next(ids)}", customer, rng.randint(4, 15)) for customer in customers]
+    if repriced:
+        requests += [("set_price", repriced, model.prices[repriced] + 1), ("price", repriced)]
+    else:
+        # An order has the id of a payment, or the name of a customer.
+        for order_id in (requests[0][1], requests[1][1], customers[0]):
+            buyer = rng.choice([*customers, customers[1]])
+            requests.append(("order", order_id, buyer, rng.choice(list(model.counts)), rng.randint(1, 2)))
+        requests += [("cancel", requests[-1][1])] * (rng.random() < 0.5)
+    requests += [("cancel", order_id) for order_id in rng.sample(list(model.sales), min(2, len(model.sales)))]
+    repeatable = [one for one in earlier if not (repriced and one[0] == "order")]
+    requests += rng.sample(repeatable, min(2, len(repeatable)))
+    requests += rng.sample([one for one in requests if one[0] != "set_price"], 2)  # at two nodes, perhaps at once
+    return requests
+
+
+@check(points=2, title="Any mix of requests and faults fits the model", hint=MIXED)
+def any_mix_fits_the_model(program, rng):
+    async def scenario(client):
+        cluster, ids, earlier = client.cluster, count_from(1), []
+        items = {"tea": 99, "jam": 2, "pie": 5}
+        await client.expect(*(("add_item", item, count, rng.randint(1, 3)) for item, count in items.items()))
+        await cluster.sleep(LAG_S)
+        rounds = [
+            *[(["cut off"], None), (["cut off", "slow"], None), (["cut off", "timeout"], "jam")],
+            *[(["slow"] * 4, None), (["slow", "late", "slow"], None), (["timeout", "refused", "late"], None)],
+            *[(["crash", "slow"], None), (["late", "crash"], None), (["timeout", "slow", "crash"], "tea")],
+        ]
+        for faults, repriced in [([], None), *rng.sample(rounds, len(rounds))]:
+            one = Round(program, cluster, rng, client.model, ids)
+            client.model = await one.play(draw_requests(rng, client.model, ids, earlier, repriced), faults)
+            earlier += [request for request in one.confirmed if request[0] != "set_price"]
+            await client.expect(*((read, item) for item in items for read in ("stock", "price")))
+        await client.audit()
 
     run(program, rng, scenario)

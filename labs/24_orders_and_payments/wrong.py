@@ -6,6 +6,7 @@ from checks import (
     FIRST_PRICE,
     INTERRUPTED,
     MAJORITY,
+    MIXED,
     OLD_PRICE,
     OLD_RECEIPT,
     OUTDATED,
@@ -26,6 +27,7 @@ TOMBSTONE = 't.set("shop", f"order/{order_id}", {"outcome": "cancelled"})'
 SET_PRICE = 'await self.node.db.set("shop", f"price/{item}", price, consistency="all")'
 FRESH_BALANCE = 'return await self.node.db.get("shop", f"balance/{customer}", default=0, consistency="quorum")'
 FRESH_RECEIPT = 'await self.node.db.get("shop", key, default=None, consistency="quorum")'
+DECIDE = "async def decide(t):"
 
 MISTAKES = [
     Mistake("the last item is not sold", "orders_follow_the_rules", RULES, ("< count:", "<= count:")),
@@ -166,5 +168,31 @@ MISTAKES = [
     ),
     Mistake(
         "every receipt needs a majority", "receipts_are_never_denied", OLD_RECEIPT, ("return nearby or ", "return ")
+    ),
+    Mistake(
+        "answers a repeated order from one replica",
+        "any_mix_fits_the_model",
+        MIXED,
+        (
+            DECIDE,
+            f"""if seen := await self.node.db.get("shop", f"order/{{order_id}}", default=None, consistency="one"):
+            return seen["outcome"]
+
+        {DECIDE}""",
+        ),
+    ),
+    Mistake(
+        "refuses an order from one replica",
+        "any_mix_fits_the_model",
+        MIXED,
+        (
+            "return await self.node.db.transact(decide)",
+            """try:
+            await self.balance(customer)
+        except gs.OUTAGE_ERRORS:
+            if not await self.node.db.get("shop", f"balance/{customer}", default=0, consistency="one"):
+                return "no funds"
+        return await self.node.db.transact(decide)""",
+        ),
     ),
 ]

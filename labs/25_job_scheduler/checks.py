@@ -1,13 +1,15 @@
 """The public checks of lab 25."""
 
 import asyncio
-from collections import defaultdict
+from collections import Counter, defaultdict
 from contextlib import suppress
 from functools import partial
 from itertools import combinations
+from itertools import count as count_from
+from typing import NamedTuple
 
 import gostore as gs
-from gostore.lab import Hint, Wrong, check
+from gostore.lab import Hint, Wrong, check, require
 
 STORE = {"db": {"shards": 1}}
 PROMPT_S = 3
@@ -33,6 +35,7 @@ STATED_LIMITS = [
 ]
 
 IDLE = "How does a free worker learn of a waiting job, and how soon?"
+DOUBLE = "Two workers have taken the same job. What makes a claim fail if another worker was faster?"
 BUSY = "How does your program know that a worker is still busy?"
 UNSTORED = 'Who writes the image to the container "results", and under which condition?'
 FOREIGN = "The result of a job is the value that the renderer has returned for it. What do you store?"
@@ -65,6 +68,10 @@ REJOINED = Hint("The key's owner has restarted. What does it know of the tickets
 STAND_IN = Hint("The key has passed to a node that has owned it before. Which tickets does that node use?", "pause")
 WOKEN = Hint("The old owner has woken up. Does it still use its old tickets, or write an old number back?", "pause")
 TWO_OWNERS = "Several nodes were asked. Is a ticket reserved for certain, and by only one node, before it is given out?"
+
+ABANDONED = "Find the last fault in the story. Who still knows of this job afterwards, and who acts on that?"
+INTERRUPTED = "Find the last fault in the story. What had this node read by then, and what has it done with it later?"
+MIXED = "Correct the failures of the other checks first. Which call has the last fault in the story interrupted?"
 
 
 @gs.service("renderer")
@@ -138,6 +145,9 @@ async def submit(cluster, job):
 async def expect_attempt(cluster, job, number, limit_s, since, hint):
     """Wait until a job's attempt with this number has begun, and return it."""
     if not await wait_for(cluster, lambda: len(attempts(cluster, job)) >= number, limit_s):
+        if number == 1 and hint is IDLE:  # No worker may be free, because two are busy with the same job.
+            for other in attempts(cluster):
+                expect_once(cluster, other["job"], DOUBLE)
         again = " again" if number > 1 else ""
         text = f"no worker has begun {job!r}{again} within {limit_s} s after {since}"
         raise Wrong(text, hint=hint, kind="liveness", focus=job)
@@ -180,14 +190,15 @@ def expect_once(cluster, job, hint):
         raise Wrong(text, hint=hint, focus=job)
 
 
-def expect_one_at_a_time(cluster):
+def expect_one_at_a_time(cluster, may_abandon=lambda attempt: False):
     for first, second in combinations(attempts(cluster), 2):
-        if first["worker"] == second["worker"] and second["began_s"] < first["began_s"] + first["seconds"]:
+        overlap = first["worker"] == second["worker"] and second["began_s"] < first["began_s"] + first["seconds"]
+        if overlap and not may_abandon(first):
             text = f"{first['worker']} began {second['job']!r} while it rendered {first['job']!r}"
             raise Wrong(text, hint=BUSY, focus=[first["job"], second["job"]])
 
 
-@check(points=2, title="Jobs are spread over the workers", hint=IDLE, stage="Scheduling")
+@check(points=1, title="Jobs are spread over the workers", hint=IDLE, stage="Jobs")
 def jobs_are_spread(program, rng):
     # The first job keeps one worker busy, so the other must do the next two, and a new worker the last.
     seconds = {"film": 15, "logo": rng.uniform(0.5, 1), "trailer": 5, "poster": 1}
@@ -210,7 +221,7 @@ def jobs_are_spread(program, rng):
     run_farm(program, rng, scenario, 2, seconds)
 
 
-@check(points=1, title="Without faults, a job is rendered once", hint=SLOW, stage="Scheduling")
+@check(points=1, title="Without faults, a job is rendered once", hint=SLOW, stage="Jobs")
 def a_job_is_rendered_once(program, rng):
     async def scenario(cluster):
         async def submit_again(delay_s):
@@ -236,7 +247,7 @@ def a_job_is_rendered_once(program, rng):
     run_farm(program, rng, scenario, 3, {"film": LONG_JOB_S, "poster": 0.5, "logo": 3})
 
 
-@check(points=2, title="A killed worker's job is done again", hint=KILLED, stage="Crashes and freezes")
+@check(points=2, title="A killed worker's job is done again", hint=KILLED, stage="Jobs")
 def a_killed_workers_job_is_done_again(program, rng):
     async def scenario(cluster):
         for job, fault, hint in [("intro", cluster.faults.restart, RESTARTED), ("outro", cluster.faults.kill, KILLED)]:
@@ -252,7 +263,7 @@ def a_killed_workers_job_is_done_again(program, rng):
     run_farm(program, rng, scenario, 2, {"intro": 2, "outro": 2, "logo": 0.1, "poster": 0.1})
 
 
-@check(points=1, title="Jobs survive the scheduler's crash", hint=FORGOTTEN, stage="Crashes and freezes")
+@check(points=1, title="Jobs survive the scheduler's crash", hint=FORGOTTEN, stage="Jobs")
 def jobs_survive_the_schedulers_crash(program, rng):
     seconds = {"running": 2, "waiting": 1, "later": 1}
 
@@ -289,7 +300,7 @@ async def wake_and_expect_fence(cluster, frozen, hint):
         await expect_result(cluster, job, PROMPT_S)
 
 
-@check(points=2, title="A frozen worker is fenced off", hint=UNFENCED, stage="Crashes and freezes")
+@check(points=2, title="A frozen worker is fenced off", hint=UNFENCED, stage="Jobs")
 def a_frozen_worker_is_fenced_off(program, rng):
     async def scenario(cluster):
         for job, wakes_late in [("intro", True), ("outro", False)]:
@@ -346,7 +357,7 @@ async def freeze_before_each_attempt(program, jobs, cluster):
         await expect_unchanged(cluster, job, result, STALE_LOOK)
 
 
-@check(points=2, title="The fence holds between any two calls", hint=GAP, stage="Crashes and freezes")
+@check(points=2, title="The fence holds between any two calls", hint=GAP, stage="Jobs")
 def the_fence_holds_between_any_two_calls(program, rng):
     async def freeze_at(count, cluster):
         """Freeze a worker at this call after its attempt. Return whether it had stored its image by then."""
@@ -420,7 +431,7 @@ def run_tickets(program, rng, scenario):
     program.run(3, repeatable(rng, after_start), rng, services=["Tickets"], **STORE)
 
 
-@check(points=2, title="Keys are handed over without a gap", hint=HANDOVER, stage="Handover")
+@check(points=2, title="Keys are handed over without a gap", hint=HANDOVER, stage="Tickets")
 def keys_are_handed_over_without_a_gap(program, rng):
     customers = [f"studio{number}" for number in rng.sample(range(1000), 24)]
 
@@ -465,7 +476,7 @@ async def customers_of_one_node(cluster, rng):
     return group
 
 
-@check(points=2, title="Tickets increase across crashes and freezes", hint=CRASHED, stage="Handover")
+@check(points=2, title="Tickets increase across crashes and freezes", hint=CRASHED, stage="Tickets")
 def tickets_increase_across_faults(program, rng):
     async def scenario(cluster):
         customers = await customers_of_one_node(cluster, rng)
@@ -499,7 +510,7 @@ def tickets_increase_across_faults(program, rng):
     run_tickets(program, rng, scenario)
 
 
-@check(points=2, title="No ticket is given out twice", hint=TWO_OWNERS, stage="Handover")
+@check(points=1, title="No ticket is given out twice", hint=TWO_OWNERS, stage="Tickets")
 def no_ticket_is_given_out_twice(program, rng):
     async def scenario(cluster):
         given = {}
@@ -533,3 +544,294 @@ def no_ticket_is_given_out_twice(program, rng):
                 raise Wrong(text, focus=customer)
 
     run_tickets(program, rng, scenario)
+
+
+# the general check
+
+
+async def reach_call(program, rng, where, *, is_sent):
+    """Wait for a call of the student's, and return its process: before it sends a write or after it has read, or
+    with ``is_sent``, while the call is on its way or just after it.
+    """
+    call = await program.fault_at_call(None if is_sent else "slow", 0.1, where)
+    await asyncio.sleep(rng.choice([0.0002, 0.0002, 0.002, 0.2]) if is_sent else 0.05)
+    return call.process
+
+
+class Farm:
+    """The model of part 1: a job gets one result, in time, and not from a worker that has lost the job."""
+
+    def __init__(self, program, cluster, rng, seconds):
+        self.program, self.cluster, self.rng, self.seconds = program, cluster, rng, seconds
+        self.unused = iter(seconds)
+        self.jobs = []  # those of the present round
+        self.results = {}
+        self.fenced = {}  # image -> the worker that has taken its job over
+        self.outages = []  # (worker, start, end)
+        self.struck = Counter()
+
+    async def read_results(self):
+        stored = {}
+        with suppress(gs.NotFound):
+            stored = dict(await self.cluster.db.scan("results"))
+        for job, result in self.results.items():
+            if stored.get(job) != result:
+                await expect_unchanged(self.cluster, job, result)
+        for job in self.jobs:
+            if job in stored and job not in self.results:
+                self.results[job] = image = await result_of(self.cluster, job)
+                if image in self.fenced:
+                    text = f"{self.fenced[image]} had taken {job!r} over, but the result is the {image}"
+                    raise Wrong(text, hint=UNFENCED, focus=job)
+
+    def is_done(self):
+        return all(self.results.get(job) for job in self.jobs)
+
+    async def submit(self, job, delay_s):
+        await self.cluster.sleep(delay_s)
+        while True:  # The deadline of the round ends it.
+            with suppress(*gs.OUTAGE_ERRORS):
+                return await submit(self.cluster, job)
+            await self.cluster.sleep(1)
+
+    async def reach_new_call(self, role, fault, *, is_sent):
+        """Wait for a call of a role, mostly one whose line has not had this fault, and return its process."""
+
+        def is_chosen(call):
+            share = 0.05 if self.struck[call.site, fault] else 0.4 if call.is_read else 1
+            is_struck = self.cluster.apps.get(call.process) == role and self.rng.random() < share
+            self.struck[call.site, fault] += is_struck
+            return is_struck
+
+        return await reach_call(self.program, self.rng, is_chosen, is_sent=is_sent)
+
+    async def freeze(self, worker):
+        """Freeze a worker briefly, until its job is taken over, or until all jobs are done."""
+        cluster, frozen_s = self.cluster, self.cluster.time_s
+        own = [one for one in attempts(cluster) if one["worker"] == worker]
+        await cluster.faults.pause(worker)
+
+        def successors():
+            later = [one for one in attempts(cluster) if one["began_s"] > frozen_s and one["worker"] != worker]
+            return {old["image"]: new["worker"] for old in own for new in later if new["job"] == old["job"]}
+
+        condition, limit_s = self.rng.choice([(successors, 60), (successors, 60), (bool, 60), (bool, 2)])
+        await wait_for(cluster, lambda: condition() or self.is_done(), limit_s)
+        await self.read_results()  # What is stored by now was on its way before the takeover.
+        self.fenced |= successors()
+        await cluster.faults.resume(worker)
+
+    async def disturb(self, process, fault):
+        cluster, began_s = self.cluster, self.cluster.time_s
+        if fault == "freeze":
+            await self.freeze(process)
+        elif fault == "restart":
+            await cluster.faults.restart(process)
+        else:
+            await cluster.faults.kill(process)
+            if process == "scheduler":
+                await cluster.sleep(self.rng.uniform(0, 4))
+                await cluster.faults.restart(process)
+            else:
+                await cluster.add_node(role="worker")
+        self.outages.append((process, began_s, cluster.time_s))
+
+    async def play(self, count, faults):
+        """Submit some new jobs and an old one, and give each role in ``faults`` its fault at one of its calls."""
+        cluster, rng = self.cluster, self.rng
+        again = rng.sample(list(self.results), min(1, len(self.results)))
+        self.jobs = [next(self.unused) for _ in range(count)]
+        limit_s = RESTART_S + sum(RECOVERY_S + 2 * self.seconds[job] + PROMPT_S for job in self.jobs)
+        deadline_s, waiting = cluster.time_s + limit_s, set()
+
+        async def inject(role, fault):
+            waiting.add(task := asyncio.current_task())
+            process = await self.reach_new_call(role, fault, is_sent=rng.random() < 0.3)
+            waiting.remove(task)
+            await self.disturb(process, fault)
+
+        async with asyncio.TaskGroup() as tasks:
+            for role, fault in faults.items():
+                tasks.create_task(inject(role, fault))
+            delays_s = [*((job, 0) for job in self.jobs), *((job, rng.uniform(0, 2)) for job in self.jobs[:1] + again)]
+            submissions = [tasks.create_task(self.submit(job, delay_s)) for job, delay_s in delays_s]
+            while not (self.is_done() and all(task.done() for task in submissions)):
+                if cluster.time_s > deadline_s:
+                    job = next((job for job in self.jobs if not self.results.get(job)), None)
+                    text = f"{job!r} has no result" if job else "submit has not returned"
+                    raise Wrong(f"{text} after {limit_s:.0f} s", hint=ABANDONED, kind="liveness", focus=job or ())
+                await cluster.sleep(0.5)
+                await self.read_results()
+            for task in waiting:
+                task.cancel()
+
+    def may_abandon(self, attempt):
+        began_s = attempt["began_s"]
+        own = [(start_s, end_s) for worker, start_s, end_s in self.outages if worker == attempt["worker"]]
+        return any(start_s - attempt["seconds"] <= began_s <= end_s + RECOVERY_S for start_s, end_s in own)
+
+
+def mix_jobs(program, rng):
+    seconds = {f"clip{number:02}": rng.choice([0.1, 0.5, 0.5, 2]) for number in range(40)}
+    of_workers = ["freeze"] * 8 + ["restart"] * 4 + ["kill"]
+    rounds = [{"worker": fault} for fault in rng.sample(of_workers, len(of_workers))]
+    for faults in rng.sample(rounds, 6):
+        faults["scheduler"] = "kill"
+
+    async def scenario(cluster):
+        farm = Farm(program, cluster, rng, seconds)
+        await farm.play(6, {})
+        for job in farm.jobs:
+            expect_once(cluster, job, DOUBLE)
+        for faults in rounds:
+            await farm.play(2, faults)
+            expect_one_at_a_time(cluster, farm.may_abandon)
+        await cluster.sleep(2 + PROMPT_S)
+        await farm.read_results()
+
+    run_farm(program, rng, scenario, 2, seconds)
+
+
+class Increasing:
+    """The model of one customer's tickets, for ``gs.check``: each is greater than those that were given out before."""
+
+    initial = 0
+
+    def step(self, latest, operation):
+        return operation.result if operation.result > latest else gs.check.REFUSED
+
+
+class Counters:
+    """Takes tickets, and judges them. The tickets of a *roaming* customer, who asks any node, need only be unique."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.histories = defaultdict(lambda: gs.check.History("tickets"))
+        self.given = {}
+        self.changes = 0
+
+    async def take_at(self, node, customer):
+        """Ask a node, and return whether it has replied. This client waits even for a node that is frozen."""
+        history = self.histories[customer]
+        operation = history.invoke(len(history), "take")
+        try:
+            ticket = await self.cluster.call(node, "tickets", "take", customer, timeout_s=RESTART_S)
+        except gs.OUTAGE_ERRORS:
+            return False
+        if type(ticket) is not int:
+            raise Wrong(f"take({customer!r}) has returned {ticket!r:.80}", hint="A ticket is an integer.")
+        if earlier := self.given.get((customer, ticket)):
+            text = f"{customer!r} got the ticket {ticket} from {earlier}, and again from {node}"
+            raise Wrong(text, hint=INTERRUPTED, focus=customer)
+        self.given[customer, ticket] = node
+        history.ok(operation, ticket)
+        return True
+
+    async def take(self, customer):
+        for _ in range(5):
+            if await self.take_at(await owner_of(self.cluster, customer), customer):
+                return
+            await self.cluster.sleep(QUIET_S)
+        raise Wrong(
+            f"the owner of {customer!r} has failed to give out a ticket 5 times", kind="liveness", focus=customer
+        )
+
+    async def take_in_order(self, customers):
+        await asyncio.gather(*map(self.take, customers))
+        for customer in customers:
+            self.expect_order(customer)
+
+    def expect_order(self, customer):
+        history = self.histories[customer]
+        replies = [one for one in history if one.known]
+        if (found := gs.check(history.derive("tickets", replies), Increasing)).violation:
+            ticket = min(one.result for one in found.about)
+            text = f"{customer!r} got the ticket {ticket} after a greater one: {[one.result for one in replies][-8:]}"
+            raise Wrong(text, hint=INTERRUPTED, focus=customer)
+        require(found)
+        skipped = max(one.result for one in replies) - len(replies)
+        if skipped > SKIPPED_MAX * (self.changes + len(history) - len(replies)):
+            text = f"{self.changes} changes of the membership have skipped {skipped} tickets of {customer!r}"
+            raise Wrong(text, hint=SKIPPED, focus=customer)
+
+
+async def interrupt_node(program, cluster, rng, step, spared=None):
+    """Give a node the fault of a step at one of its writes, or any node if it makes none. Return the node."""
+    members, passed = [node for node in cluster.nodes if node != spared], count_from()
+
+    def is_chosen(call):
+        return call.process in members and not call.is_read and next(passed) == step.writes_before
+
+    try:
+        async with asyncio.timeout(1 if step.work == "requests" else 2 * QUIET_S):
+            victim = await reach_call(program, rng, is_chosen, is_sent=step.is_sent)
+    except TimeoutError:
+        victim = rng.choice(members)
+    await getattr(cluster.faults, step.fault)(victim)
+    return victim
+
+
+async def recover(cluster, fault, node, *, waits=True):
+    faults = cluster.faults
+    await (faults.heal() if fault == "isolate" else faults.resume(node) if fault == "pause" else faults.restart(node))
+    if waits:
+        await cluster.wait_state(node, "online")
+        await cluster.sleep(QUIET_S)
+
+
+class Step(NamedTuple):
+    """A fault during a node's ``work``: its "requests", or its handover after a "return" or a "join" of another."""
+
+    fault: str
+    work: str
+    is_sent: bool = False
+    writes_before: int = 0
+
+
+def mix_tickets(program, rng):
+    steps = [
+        *[Step("pause", "requests"), Step("pause", "requests", False, 1), Step("pause", "requests", True)],
+        *[Step("kill", "requests", True, rng.randrange(2)), Step("isolate", "requests")],
+        *[Step("pause", "return"), Step(rng.choice(["pause", "kill"]), "return", True, rng.randrange(2))],
+    ]
+    steps = [Step("kill", "requests"), *rng.sample(steps, len(steps)), Step("pause", "join", False, rng.randrange(2))]
+    names = [f"studio{number}" for number in rng.sample(range(100, 1000), len(steps) + 2)]
+
+    async def scenario(cluster):
+        counters, previous = Counters(cluster), None
+
+        def ask_all_nodes():
+            for node in cluster.nodes:
+                tasks.create_task(counters.take_at(node, "roaming"))
+
+        async with asyncio.TaskGroup() as tasks:
+            for number, step in enumerate(steps):
+                customers = names[: number + 3][-6:]  # Each step has a new one.
+                if previous:
+                    await recover(cluster, *previous, waits=step.work != "return")
+                if step.work == "join":
+                    await counters.take_in_order(customers)
+                    tasks.create_task(cluster.add_node())
+                elif step.work == "requests":
+                    for owner, customer in [(await owner_of(cluster, one), one) for one in customers]:
+                        tasks.create_task(counters.take_at(owner, customer))
+                spared = {"return": previous and previous[1], "join": "n4"}.get(step.work)
+                victim = await interrupt_node(program, cluster, rng, step, spared)
+                previous = step.fault, victim
+                counters.changes += 2
+                ask_all_nodes()
+                await cluster.wait_state(victim, "offline")
+                await cluster.sleep(QUIET_S)
+                ask_all_nodes()
+                if step.fault != "isolate":  # Across a partition, the tickets need only be unique.
+                    await counters.take_in_order(customers * 2)
+            await recover(cluster, *previous)
+        await counters.take_in_order(names)
+
+    run_tickets(program, rng, scenario)
+
+
+@check(points=2, title="Any mix of requests and faults fits the model", hint=MIXED)
+def any_mix_fits_the_model(program, rng):
+    mix_jobs(program, rng)
+    mix_tickets(program, rng)

@@ -17,6 +17,7 @@ BETWEEN = "the_fence_holds_between_any_two_calls"
 HANDOVER = "keys_are_handed_over_without_a_gap"
 INCREASE = "tickets_increase_across_faults"
 TWICE = "no_ticket_is_given_out_twice"
+MIX = "any_mix_fits_the_model"
 
 FENCE = 'await t.get("queue", job, default=None) == session'
 START_HANDOVER = "self.node.start(self.hand_over, restart=True)"
@@ -78,6 +79,13 @@ MISTAKES = [
         checks.IDLE,
         ('dict(await t.scan("workers"))', 'self.known = getattr(self, "known", None) or dict(await t.scan("workers"))'),
         ("async def schedule(self):", "async def schedule(self):\n        await asyncio.sleep(2)"),
+    ),
+    Mistake(
+        "a claim has no condition",
+        SPREAD,
+        checks.DOUBLE,
+        ("self.node.start(self.schedule, restart=True)", "pass"),
+        ("    async def work(self):", CLAIMS.replace("if_version=0, ", "")),
     ),
     Mistake("stores the worker's name", SPREAD, checks.FOREIGN, ('"results", job, image', '"results", job, session')),
     Mistake("the result is never stored", SPREAD, checks.UNSTORED, ('t.set("results", job, image)', "pass")),
@@ -210,5 +218,34 @@ MISTAKES = [
         checks.TWO_OWNERS,
         (RESERVE, RESERVE.replace(", if_version=version", "")),
         origin="DeCandia et al. 2007, section 4.8: nodes may disagree on the ring",
+    ),
+    Mistake(
+        "submit takes two writes",
+        MIX,
+        checks.ABANDONED,
+        ('"queue", "results")', '"queue", "results", "seen")'),
+        (
+            "await self.node.db.transact(enqueue)",
+            """with suppress(gs.PreconditionFailed):
+            await self.node.db.set("seen", job, True, if_version=0)
+            await self.node.db.set("queue", job, None)""",
+        ),
+    ),
+    Mistake(
+        "only the owner reserves, without a condition",
+        MIX,
+        checks.INTERRUPTED,
+        (RESERVE, RESERVE.replace(", if_version=version", "")),
+        ("def take(self, customer):", "def take(self, customer):\n        self.node.redirect_to_owner(customer)"),
+    ),
+    Mistake(
+        "the block is compared before it is returned",
+        MIX,
+        checks.INTERRUPTED,
+        (
+            RETURN,
+            'if await self.node.db.get("tickets", customer) == block.end:\n                        '
+            + RETURN.replace(", if_version=block.version", ""),
+        ),
     ),
 ]
