@@ -27,6 +27,7 @@ from gostore.store.client.fsspec_arguments import (
     pair_up,
 )
 from gostore.store.client.fsspec_batches import BatchedCalls
+from gostore.store.client.transfer.local_files import SkippedEntries
 from gostore.store.client.tree.listing import by_relative_path
 from gostore.store.client.tree.validated_listing import list_validated
 
@@ -108,13 +109,29 @@ class LiteralPaths(BatchedCalls):
             if info.get("type") == "directory" and "mode" in info:
                 os.makedirs(long_path(local), info["mode"] | stat.S_IRWXU, exist_ok=True)
         await self._get_pairs(pairs, **options)
+        await self._check_not_moved(infos)
 
     async def _copy(
         self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any
     ) -> None:
         pairs, infos = await self._plan_copy(*as_sources_and_targets(path1, path2), recursive, maxdepth)
         directories = {source: info.get("mode") for source, info in infos.items() if info.get("type") == "directory"}
+        if _has_file_ids(infos):  # A file may be deleted meanwhile, and the check reports one that was moved.
+            options.setdefault("on_error", "ignore")
         await self._copy_pairs(pairs, directories, **options)
+        if not self._intrans:
+            await self._check_not_moved(infos)
+
+    async def _check_not_moved(self, infos: Infos) -> None:
+        """Raise ``IncompleteCopy`` if a file of a whole tree has moved within it, as its copy may be another file's."""
+        if not _has_file_ids(infos):
+            return
+        paths = {info.get("file_id"): path for path, info in (await self._whole_tree(min(infos))).items()}
+        skipped = SkippedEntries()
+        for path, info in infos.items():
+            if info.get("file_id") and paths.get(info["file_id"], path) != path:
+                skipped.add(path, f"it was moved to {paths[info['file_id']]} meanwhile")
+        skipped.raise_failures({})
 
     async def _plan_copy(
         self, path1: Paths, path2: Paths, recursive: bool, maxdepth: int | None
@@ -185,7 +202,7 @@ class LiteralPaths(BatchedCalls):
         return {name: found[name] for name in sorted(found) if is_whole or found[name].get("type") != "directory"}
 
     async def _whole_tree(self, top: str) -> Infos:
-        """Return the type and permissions of each path of a tree. Unlike ``find``, it misses no file that is moved."""
+        """Return the type, ID and permissions of each path of a tree. Unlike ``find``, it misses no file that is moved."""
         fs = await self._fs()
         found = {top: await self._info(top)}
         listing = await fs._runner.run(list_validated(fs, top))
@@ -193,8 +210,12 @@ class LiteralPaths(BatchedCalls):
             raise Unavailable(f"{top} was not copied, because {listing.doubt}")
         for relative, entry in by_relative_path(listing.folders, top).items():
             kind = "directory" if entry.kind == "dir" else "file"
-            found[f"{top.rstrip('/')}/{relative}"] = {"type": kind, **entry.attributes()}
+            found[f"{top.rstrip('/')}/{relative}"] = {"type": kind, "file_id": entry.file_id, **entry.attributes()}
         return found
+
+
+def _has_file_ids(infos: Infos) -> bool:
+    return any("file_id" in info for info in infos.values())
 
 
 def _is_local_pattern(path: str) -> bool:

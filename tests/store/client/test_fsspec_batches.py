@@ -178,7 +178,8 @@ def test_one_bad_file_gets_its_own_error(cluster, tmp_path):
         fs.put([f"{tmp_path}/a", f"{tmp_path}/none"], ["/p/a", "/p/none"])
     with pytest.raises(FileNotFoundError, match="/d/0"):
         fs.copy(["/d/0", "/d/a"], ["/e/0", "/e/a"])
-    fs.copy(["/d/0", "/d/b"], ["/e/0", "/e/b"], recursive=True)  # as for a file that vanishes
+    with pytest.raises(FileNotFoundError, match="/d/0"):
+        fs.copy(["/d/0", "/d/b"], ["/e/0", "/e/b"], recursive=True)
     assert fs.cat("/e/*") == {"/e/a": b"a", "/e/b": b"b"}
 
 

@@ -8,6 +8,7 @@ import pytest
 
 import gostore as gs
 from gostore.store.api.keyvalue import Write
+from gostore.store.client import fsspec_literal_paths
 from gostore.store.client.transfer.upload import FileWriter
 from gostore.store.client.tree import steps
 from gostore.store.db import mvcc
@@ -177,3 +178,21 @@ def test_a_recursive_deletion_counts_every_entry_after_lost_replies(monkeypatch,
         monkeypatch.setattr(FsService, "remove", lose_reply)
         assert store.fs.delete_sync("/t", recursive=True) == 204
         assert store.fs.check_sync()["intents"] == 0
+
+
+@pytest.mark.parametrize("call", ["copy", "get"])
+def test_fsspec_reports_a_rotated_log_but_copies_beside_a_deletion(cluster, monkeypatch, tmp_path, call):
+    fs = cluster.fs.to_fsspec()
+    fs.pipe({"/t/d/log": b"old", "/t/d/scratch": b""})
+    changes = [rotate] if call == "get" else [lambda files: files.delete("/t/d/scratch"), rotate]
+    check = fsspec_literal_paths.check_distinct_targets
+
+    async def change_after_listing(*arguments):
+        await changes.pop(0)(cluster.fs)
+        await check(*arguments)
+
+    monkeypatch.setattr(fsspec_literal_paths, "check_distinct_targets", change_after_listing)
+    if call == "copy":
+        fs.copy("/t", "/first", recursive=True)
+    with pytest.raises(gs.IncompleteCopy, match=r"moved to /t/archive/log\.1"):
+        getattr(fs, call)("/t", "/copy" if call == "copy" else str(tmp_path), recursive=True)
