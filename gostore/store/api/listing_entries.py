@@ -13,6 +13,8 @@ CONTAINER: Final = "fs"
 SEPARATOR: Final = "/"
 ROOT_ID: Final = "root"
 
+LIST_LIMIT_MAX: Final = 1000
+"""The maximum number of entries in one page of a directory's listing."""
 VALIDATED_MAX: Final = 1024
 """The maximum number of directories whose listings one request validates."""
 

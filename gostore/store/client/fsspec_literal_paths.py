@@ -202,7 +202,7 @@ class LiteralPaths(BatchedCalls):
         return {name: found[name] for name in sorted(found) if is_whole or found[name].get("type") != "directory"}
 
     async def _whole_tree(self, top: str) -> Infos:
-        """Return the type, ID and permissions of each path of a tree. Unlike ``find``, it misses no file that is moved."""
+        """Return the type, ID and permissions of each path of a tree. Unlike ``find``, it misses no moved file."""
         fs = await self._fs()
         found = {top: await self._info(top)}
         listing = await fs._runner.run(list_validated(fs, top))

@@ -28,6 +28,7 @@ from gostore.common.errors import (
     Unavailable,
 )
 from gostore.store.api.chunk_keys import REPLICAS_MAX
+from gostore.store.api.listing_entries import LIST_LIMIT_MAX
 from gostore.store.api.results.files import (
     CollectionReport,
     FileAttributes,
@@ -46,7 +47,7 @@ from gostore.store.fs.header import Chunk
 from gostore.store.fs.maintenance.gc import COLLECT_ATTEMPTS_MAX
 from gostore.store.fs.namespace.lookup import MADE_TOGETHER
 from gostore.store.fs.namespace.transactions import ClientRequest
-from gostore.store.fs.namespace.tree import LIST_LIMIT_MAX, RemovalProgress
+from gostore.store.fs.namespace.tree import RemovalProgress
 from gostore.store.fs.namespace.turns import Ticket
 from gostore.store.fs.ops.batch_listing import (
     FOLDERS_MAX,

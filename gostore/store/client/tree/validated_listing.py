@@ -20,7 +20,15 @@ from gostore.common.errors import Corrupt, NotFound, Unavailable, UnknownFunctio
 from gostore.store.api import file_name_encoding
 from gostore.store.api.chunk_keys import replicas_of
 from gostore.store.api.keyvalue import LINEARIZABLE
-from gostore.store.api.listing_entries import CONTAINER, ROOT_ID, SEPARATOR, VALIDATED_MAX, child_of, entry_of
+from gostore.store.api.listing_entries import (
+    CONTAINER,
+    LIST_LIMIT_MAX,
+    ROOT_ID,
+    SEPARATOR,
+    VALIDATED_MAX,
+    child_of,
+    entry_of,
+)
 from gostore.store.api.results.files import DirectoryEntry
 from gostore.store.api.values import unpack
 from gostore.store.client.cut_reader import CutReader, read_cut
@@ -74,7 +82,7 @@ async def measure_on_disks(fs: FileOperations, path: str) -> int:
         if indices is not None and await _is_unchanged(fs, indices):
             return size
     try:
-        copies = await fs._ask("copies_wanted")
+        copies: list[int] = await fs._ask("copies_wanted")
     except UnknownFunction:  # The node is of the last release.
         return size
 
@@ -89,12 +97,14 @@ async def measure_on_disks(fs: FileOperations, path: str) -> int:
     return inline_bytes * copies[0] + sum(size * copies[replicas_of(key) or 0] for key, size in chunks.items())
 
 
-async def list_directory(fs: FileOperations, path: str, via: str | None) -> list[DirectoryEntry]:
+async def list_directory(
+    fs: FileOperations, path: str, via: str | None, page_limit: int = LIST_LIMIT_MAX
+) -> list[DirectoryEntry]:
     """Return the entries that a directory had at one instant, sorted by name."""
     pages: list[dict[str, Any]] = []
     start: str | None = ""
     while start is not None:
-        pages.append(await fs._ask("list", path, start, via=via, near=f"{path}/"))
+        pages.append(await fs._ask("list", path, start, page_limit, via=via, near=f"{path}/"))
         start = pages[-1]["next_start"]
     # A node of the last release gives no index. There are several IDs if the directory was replaced meanwhile.
     indices = {key: index for page in reversed(pages) for key, index in page.get("indices", {}).items()}

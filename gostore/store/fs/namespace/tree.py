@@ -59,6 +59,7 @@ from gostore.common.errors import (
     Unavailable,
 )
 from gostore.store.api.keyvalue import LocalKeyValue, PointRead, Read, VersionedValue, Write
+from gostore.store.api.listing_entries import LIST_LIMIT_MAX
 from gostore.store.api.mime_types import DEFAULT_TYPE
 from gostore.store.api.unicode_forms import hint_at_other_form
 from gostore.store.fs import path as paths
@@ -81,8 +82,6 @@ PAST_SIZE_BYTES_MAX: Final = 960_000
 
 It stays below db's limit of 1 MiB per value.
 """
-LIST_LIMIT_MAX: Final = 1000
-"""Maximum number of entries in one page of a directory listing."""
 
 
 @dataclass(frozen=True, slots=True)

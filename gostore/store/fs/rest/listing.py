@@ -11,9 +11,9 @@ from aiohttp import web
 
 from gostore.common.hlc import stamp_wall_ms
 from gostore.common.system.env import Env
+from gostore.store.api.listing_entries import LIST_LIMIT_MAX
 from gostore.store.fs.filesystem import FileSystem
 from gostore.store.fs.header import Header
-from gostore.store.fs.namespace.tree import LIST_LIMIT_MAX
 from gostore.store.fs.rest import query
 from gostore.store.fs.rest.connection_limits import BoundedServer
 from gostore.store.fs.rest.html_template import page_end, page_start

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any, Final
 
 from gostore.store.api.chunk_keys import REPLICAS_MAX
+from gostore.store.api.listing_entries import LIST_LIMIT_MAX
 from gostore.store.fs.attributes import KEEP_MAX, MODE_MAX
-from gostore.store.fs.namespace.tree import LIST_LIMIT_MAX
 from gostore.store.fs.rest.query import OFFSET_MAX
 
 _PROBLEM: Final = {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
