@@ -48,6 +48,9 @@ SERVED_TO_THE_END: Final = "admin"
 DECLINED: Final = "declined"
 """The detail of an error that a user's function raised before any write or call: another node may be asked."""
 
+_REPORTS: Final = ("admin.status", "admin.groups", "admin.inventory")
+"""Only this process can answer these, and a late answer does no harm. So they are served just after a stall too."""
+
 
 class Answer:
     """A serialized response or error, cached until the caller acknowledges it.
@@ -233,8 +236,9 @@ class Dispatcher:
 
     async def _run(self, job: Job) -> None:
         try:
-            if job.session is not None:
-                job.deadline_s -= self._pace.stood_s(self._loop.time())
+            stood_s = 0.0 if job.session is None else self._pace.stood_s(self._loop.time())
+            if stood_s and job.function.name not in _REPORTS:
+                job.deadline_s -= stood_s
             call = self._enter(job)
             if call is None:
                 return
