@@ -1,20 +1,21 @@
 """The entry ``apps`` of a store's snapshot: the state of each app, and the leases and locks that it holds.
 
 What an app holds is read from the store's replicas, and not from the app. A dead or paused app cannot answer, and one
-that has just resumed may still believe in a lease that has expired. The id of a lease begins with its app's tag.
+that has just resumed may still believe in a lease that has expired. The id of a lease begins with its process's tag.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.store.api.lease_records import ShardLeases, app_tag, parse_queue_key, tag_of
+from gostore.store.api.lease_records import ShardLeases, parse_queue_key, tag_of
 from gostore.store.api.results.apps import AppReport, HeldLease, QueuePlace
 from gostore.store.client.nodes import ProcessState
 
 if TYPE_CHECKING:
     from gostore.clusters.store_cluster import Testbed
+    from gostore.common.events import Event
 
 CUT_OFF: Final = "cut off"
 NOT_ANSWERING: Final = "not answering"
@@ -23,10 +24,22 @@ NOT_ANSWERING: Final = "not answering"
 class AppReports:
     """The latest replies of a cluster's apps, and what its nodes have said about their leases."""
 
-    def __init__(self) -> None:
+    def __init__(self, tags: Mapping[str, Sequence[str]]) -> None:
+        self._tags = tags
+        self._failures: dict[str, str] = {}
         self._statuses: Mapping[str, Mapping[str, Any]] = {}
         self._shards: dict[int, ShardLeases] = {}
         self._has_all_shards = False
+
+    def tags(self) -> list[str]:
+        return [tag for tags in self._tags.values() for tag in tags]
+
+    def hear(self, event: Event) -> None:
+        """Remember the latest exception of an app's process, which cannot be asked for it after a crash."""
+        if event.kind == "task_failed":
+            self._failures[event.node] = event.data["error"]
+        elif event.kind == "node_started":
+            self._failures.pop(event.node, None)
 
     def learn(self, statuses: Mapping[str, Mapping[str, Any]], inventories: Mapping[str, Any]) -> None:
         """Take the apps' statuses, and the nodes' answers to the question ``leases``."""
@@ -43,11 +56,14 @@ class AppReports:
     def describe(self, cluster: Testbed) -> list[AppReport]:
         """Return a report of each app, in the order of their starts."""
         members = cluster._member_names
-        reports = {app_tag(name): self._report(cluster, name, role, members) for name, role in cluster.apps.items()}
+        apps = {name: self._report(cluster, name, role, members) for name, role in cluster.apps.items()}
+        reports = {tag: apps[name] for name in apps for tag in self._tags[name]}
+        living = {tag for name in apps if cluster.process_state(name).alive for tag in list(self._tags[name])[-1:]}
         leases: dict[str, HeldLease] = {}
         for shard in self._shards.values():
             for lease, ttl_s in shard.ttls_s.items():
-                leases[lease] = HeldLease(id=lease, ttl_s=ttl_s, keys=[], key_count=0)
+                is_orphan = tag_of(lease) not in living
+                leases[lease] = HeldLease(id=lease, ttl_s=ttl_s, keys=[], key_count=0, is_orphan=is_orphan)
         for _, shard in sorted(self._shards.items()):
             for lease, (count, keys) in shard.keys.items():
                 if lease in leases:
@@ -56,13 +72,16 @@ class AppReports:
             for lease, key, is_first in shard.places:
                 if (report := reports.get(tag_of(lease))) and (place := parse_queue_key(key)):
                     kind, name, token = place
+                    is_orphan = tag_of(lease) not in living
                     report["locks"].append(
-                        QueuePlace(kind=kind, name=name, token=token, is_holder=is_first, lease=lease)
+                        QueuePlace(
+                            kind=kind, name=name, token=token, is_holder=is_first, lease=lease, is_orphan=is_orphan
+                        )
                     )
         for lease in sorted(leases):
             if report := reports.get(tag_of(lease)):
                 report["leases"].append(leases[lease])
-        return list(reports.values())
+        return list(apps.values())
 
     def _report(self, cluster: Testbed, name: str, role: str, members: list[str]) -> AppReport:
         process = cluster.process_state(name)
@@ -73,6 +92,8 @@ class AppReports:
         elif process is ProcessState.RUNNING and not status:
             state = NOT_ANSWERING
         failures = [activity["last_failure"] for activity in status.get("service_activity", {}).values()]
+        if process is ProcessState.CRASHED:
+            failures = [" ".join((self._failures.get(name) or cluster.why_ended(name)).split())]
         return AppReport(
             name=name,
             role=role,

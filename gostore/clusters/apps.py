@@ -10,7 +10,9 @@ from __future__ import annotations
 import asyncio
 import importlib
 import itertools
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.clusters.user_class_validation import SLOT_OWNERS, checked_source
@@ -20,12 +22,16 @@ from gostore.common.policy_slots import SERVICE_PREFIX
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol.roles import Role, node_names, role_of, roles_in
 from gostore.protocol.values import pack
+from gostore.store.api.lease_records import app_tag
 from gostore.store.client.nodes import ProcessState
 
 if TYPE_CHECKING:
     from gostore.clusters.store_cluster import Testbed
 
 _EXAMPLE: Final = "{'scheduler': Scheduler, 'worker': gs.role(Worker, 3)}"
+
+TAGS_MAX: Final = 100
+"""The views show the leases of this many processes of an app."""
 
 ANNOUNCEMENT_S: Final = 1.0
 """The time that an app gets to take a new app's address, and the pause before it is told again."""
@@ -50,6 +56,8 @@ class Apps:
                 raise ConfigError(f"apps: the role {taken!r} would include {name}, a node of the store; rename it")
         self.services: dict[str, str] = {}
         """The name of each role's service."""
+        self.lease_tags: defaultdict[str, deque[str]] = defaultdict(partial(deque, maxlen=TAGS_MAX))
+        """For each app, the tags of the leases of its processes. The last is that of its latest process."""
         self._sources: dict[str, dict[str, Any]] = {}
         self._parameters = {name: _packed_parameters(name, role) for name, role in self.roles.items()}
         for name, role in self.roles.items():
@@ -80,6 +88,7 @@ class Apps:
         """
         role = self.role_of(name)
         assert role is not None
+        self.lease_tags[name].append(app_tag(name, incarnation))
         policies = common.get("policies", {})
         parts = {slot: source for slot, source in policies.items() if not slot.startswith(SERVICE_PREFIX)}
         app: dict[str, Any] = {

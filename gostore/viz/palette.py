@@ -36,8 +36,18 @@ VIRIDIS: Final = ("#440154", "#472d7b", "#3b528b", "#2c728e", "#21918c", "#28ae8
 
 IDENTITIES: Final = OKABE_ITO[:5]
 NODE_COLORS: Final = (*IDENTITIES, "#8A5CD6", "#8C9A1E", "#A06A48", "#1FBFB8", "#C23B86", "#9C9CF0", "#62BE55")
-TEXTURES: Final = 8
-"""Number of node textures: none, plus seven patterns that the front end and the static image draw over a colour."""
+TEXTURES: Final = (
+    "M0 8L8 0M-2 2L2-2M6 10L10 6", "M0 0L8 8M-2 6L2 10M6-2L10 2", "M4 0V8", "M0 4H8", "M0 8L8 0M0 0L8 8",
+    "M4 0V8M0 4H8", "M1 4H5M5 0H8M5 8H8",
+)  # fmt: skip
+"""SVG paths of the patterns that distinguish nodes of the same colour. They count from 1, as 0 is no texture."""
+
+STATE_SYMBOLS: Final = {
+    "up": "✓", "suspect": "!", "suspected": "!", "unknown": "?", "down": "\u00d7", "paused": "‖", "starting": "↑",
+    "joining": "+", "leaving": "\u2212", "stopped": "off", "not yet": "no", "decided": "self",
+    "former replica": "former",
+}  # fmt: skip
+"""What the store's table has in place of a word that is wider than its column, in a page and in a still."""
 
 
 def _spread_hues(lightness: float) -> list[str]:
@@ -80,7 +90,7 @@ def type_path(number: int, at: complex = 0, turn: complex = 1) -> str:
 
 def identities(count: int) -> list[tuple[str, int]]:
     """Return (colour, texture) for ``count`` nodes in launch order. The pairs repeat after 40 nodes."""
-    slots = (number % (len(IDENTITIES) * TEXTURES) for number in range(count))
+    slots = (number % (len(IDENTITIES) * (len(TEXTURES) + 1)) for number in range(count))
     return [(NODE_COLORS[slot % len(NODE_COLORS)], slot // len(IDENTITIES)) for slot in slots]
 
 
@@ -90,7 +100,7 @@ def node_identities(names: Sequence[str], *, by_name: bool = False) -> list[tupl
     The other nodes take the free ones in order. With ``by_name`` they choose by a hash of the name instead, so that
     neither the order of ``names`` matters nor, except for collisions, which other nodes there are.
     """
-    pairs = identities(len(IDENTITIES) * TEXTURES)
+    pairs = identities(len(IDENTITIES) * (len(TEXTURES) + 1))
     slots = {name: (int(name[1:]) - 1) % len(pairs) for name in names if re.fullmatch(r"n[1-9][0-9]{0,8}", name)}
     taken = set(slots.values())
     in_order_of_choice = sorted(names) if by_name else names

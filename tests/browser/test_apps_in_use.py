@@ -28,6 +28,11 @@ first_pid = cluster.nodes["worker1"].pid"""
 CHECK = """assert cluster.nodes["worker1"].state == "running" and cluster.nodes["worker1"].pid != first_pid
 assert cluster.nodes["worker2"].state == "paused"
 await cluster.stop()"""
+IS_IN_SIGHT = """
+const card = document.querySelector(`[data-app=${arguments[0]}]`);
+const [own, strip] = [card, card.parentElement].map((element) => element.getBoundingClientRect());
+return own.top >= strip.top && own.bottom <= strip.bottom;
+"""
 
 
 def test_the_board_kills_and_restarts_an_app(lecturer):  # noqa: F811
@@ -59,6 +64,9 @@ def test_the_default_view_kills_and_restarts_an_app(lecturer):  # noqa: F811
     user.click(".gs-to-lecture")
     user.click(".gs-to-beside")
     user.expect(".gs-to-beside", "Undock")
+    user.wait("the killed app in sight", lambda: user.driver.execute_script(IS_IN_SIGHT, "worker1"))
+    user.expect(".gs-app-more", "+ 4 more apps")
+    user.expect(".gs-story b", "worker1 was killed")
     save_screenshot(user.driver, "apps_in_the_dock")
     user.click("[data-app=worker1] [data-app-act=restart]")
     user.expect("[data-app=worker1] .gs-app-state", "running")

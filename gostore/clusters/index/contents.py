@@ -60,6 +60,11 @@ def chunks_named(outline: Any) -> Iterator[str]:
             yield from (digest.hex() for digest in [*chunks, *earlier])
 
 
+def chunks_of(outline: Any) -> tuple[str, ...]:
+    """Return the keys of the chunks of a file's present version."""
+    return tuple(digest.hex() for digest in outline[2])
+
+
 def identity_of(outline: Any) -> Identity:
     """Return the identity of a row of a shard's inventory."""
     return outline if outline is None or isinstance(outline, str) else int(outline[0])
@@ -93,9 +98,8 @@ class FileTree:
             case str(directory):
                 self._directories[key] = directory
                 self._links[directory] = key
-            case [mtime, size, digests, _]:
-                chunks = tuple(digest.hex() for digest in digests)
-                entry = FileEntry(shard, mtime, size, chunks, frozenset(chunks_named(outline)))
+            case [mtime, size, _, _]:
+                entry = FileEntry(shard, mtime, size, chunks_of(outline), frozenset(chunks_named(outline)))
                 self.files[key] = entry
                 self.newest_first.add((-mtime, key))
                 for chunk in entry.referenced:

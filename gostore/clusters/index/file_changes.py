@@ -1,4 +1,4 @@
-"""Finds the latest write, deletion or rename in the pages of the inventories. A graph's view collects no such events.
+"""Finds the latest change of a file in the pages of the inventories. A graph's view collects no such events.
 
 A shard lists its changes in the order of its log. Nothing but modification times orders the changes of different shards
 between two polls. These times contain the skew of the writer's clock, so they are used only while no clock is skewed.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from gostore.clusters.index.contents import FileTree, Identity, identity_of
+from gostore.clusters.index.contents import FileTree, Identity, chunks_of, identity_of
 from gostore.clusters.index.records import FileChange
 from gostore.common.hlc import stamp_wall_ms
 
@@ -37,7 +37,8 @@ class FileChanges:
         for key, outline in rows.items():
             old = tree.identity(key)
             new = identity_of(outline)
-            if old != new:
+            # A new number of copies gives a file other chunks, and leaves its time.
+            if old != new or (key in tree.files and tree.files[key].chunks != chunks_of(outline)):
                 self._found.append(_Difference(key, tree.path_of(key), old, new, shard if is_ordered else key))
 
     def conclude(self, tree: FileTree, snapshot: Mapping[str, Any], *, trusts_clocks: bool) -> FileChange | None:
@@ -54,7 +55,9 @@ class FileChanges:
         for one in found:
             identity = one.new or one.old
             change = FileChange(one.path, "deleted", since_s, until_s)
-            if identity in sources and identity in targets:
+            if one.old == one.new:
+                change = change._replace(verb="updated")
+            elif identity in sources and identity in targets:
                 change = change._replace(path=tree.path_of(targets[identity]), verb="renamed", source=sources[identity])
             elif isinstance(one.new, str):  # A new directory has no copies to show.
                 continue

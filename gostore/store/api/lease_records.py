@@ -12,7 +12,7 @@ An attachment is written in the same commit as its key, so both get the same ver
 as long as these versions are equal. Replacing the object therefore detaches the key, at no cost to writes without a
 lease. A write to a part of the object writes its attachment again (``store/db/attached_keys.py``).
 
-No record names a lease's holder. For views, the id of an app's lease begins with a *tag*: a hash of the app's name.
+No record names a lease's holder. For views, the id of an app's lease begins with a *tag* of the app's process.
 """
 
 from __future__ import annotations
@@ -88,12 +88,12 @@ class ShardLeases(NamedTuple):
     """The lease and the key of each contender in :data:`LOCKS`, and whether it is the first of its queue."""
 
 
-def app_tag(name: str) -> str:
-    return f"{zlib.crc32(name.encode()):08x}"
+def app_tag(name: str, incarnation: int) -> str:
+    return f"{zlib.crc32(f'{name}/{incarnation}'.encode()):08x}"
 
 
-def app_lease_id(name: str, number: int) -> str:
-    return f"{app_tag(name)}{number % (1 << NUMBER_BITS):08x}"
+def app_lease_id(name: str, incarnation: int, number: int) -> str:
+    return f"{app_tag(name, incarnation)}{number % (1 << NUMBER_BITS):08x}"
 
 
 def tag_of(lease: str) -> str:

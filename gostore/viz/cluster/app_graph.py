@@ -1,6 +1,7 @@
 """Builds the networkx graph ``apps``, which is a resource-allocation graph: a cycle in it is a deadlock.
 
 An edge leads from an app to each lock or election that it awaits, and from each lock, election or lease to its holder.
+What an ended process has left belongs to a vertex of its own, which awaits nothing and so is in no cycle.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from typing import Any
 import networkx as nx
 
 from gostore.viz.palette import DROP, GONE, INK, MUTED, OKABE_ITO
-from gostore.viz.status.app_words import RUNNING, plain_leases
+from gostore.viz.status.app_words import RUNNING, is_inherited, plain_leases
 
 
 def add_apps(graph: nx.DiGraph, apps: Sequence[Mapping[str, Any]]) -> None:
@@ -25,11 +26,20 @@ def add_apps(graph: nx.DiGraph, apps: Sequence[Mapping[str, Any]]) -> None:
             queue = f"{place['kind']} {place['name']}"
             graph.add_node(queue, kind=place["kind"], color=MUTED, layer=0)
             if place["is_holder"]:
-                graph.add_edge(queue, name, state="held", token=place["token"], color=INK)
-            else:
+                graph.add_edge(queue, _owner(graph, app, place), state="held", token=place["token"], color=INK)
+            elif not place["is_orphan"]:
                 graph.add_edge(name, queue, state="awaited", token=place["token"], color=GONE, dashed=True)
         for lease in plain_leases(app):
             vertex = f"lease {lease['id']}"
             fields = {field: lease[field] for field in ("ttl_s", "keys", "key_count")}
             graph.add_node(vertex, kind="lease", label="lease", color=MUTED, layer=2, **fields)
-            graph.add_edge(vertex, name, state="held", color=INK)
+            graph.add_edge(vertex, _owner(graph, app, lease), state="held", color=INK)
+
+
+def _owner(graph: nx.DiGraph, app: Mapping[str, Any], holding: Mapping[str, Any]) -> str:
+    """Return the vertex of the process that has a lease or a lock, which is not the app's if that has restarted."""
+    if not is_inherited(app, holding):
+        return str(app["name"])
+    vertex = f"ended process of {app['name']}"
+    graph.add_node(vertex, kind="ended process", app=app["name"], color=GONE, layer=1)
+    return vertex

@@ -23,6 +23,14 @@ GROUPS_MAX: Final = 2
 """The most groups of readers that get a sentence each."""
 MORE_NODES: Final = "+?"
 LEVEL_LINES_MAX: Final = 3
+CACHED: Final = "if the node has cached the path"
+
+
+class Doubt(NamedTuple):
+    """Why a read is uncertain: a sentence, and a few words for the legend."""
+
+    sentence: str
+    brief: str
 
 
 class Blocker(NamedTuple):
@@ -175,7 +183,7 @@ class ReadReport:
         if unsure := [name for name, access in self._troubled.items() if access.is_possible and not access.readers]:
             hopes = {self.access(name).unsure for name in unsure}
             where = f" through {self._list(*hopes)}" if len(hopes) == 1 and all(hopes) else ""
-            sentences += [f"{self._subject(unsure)} can perhaps be read{where}.", self._explain_doubt(unsure)]
+            sentences += [f"{self._subject(unsure)} can perhaps be read{where}.", self._explain_doubt(unsure).sentence]
         return sentences
 
     def _explain(self, stuck: Sequence[str]) -> str:
@@ -206,28 +214,35 @@ class ReadReport:
             return "no side has both {its} data and enough copies of {its} directory"
         return "no node reaches all of {its} data"
 
-    def _explain_doubt(self, unsure: Sequence[str]) -> str:
+    def name_doubt(self, rows: Sequence[Row]) -> str:
+        """Return a few words on what the uncertain reads of these rows depend on."""
+        unsure = [row.name for row in rows if (access := self.access(row.name)).unsure and not access.readers]
+        reasons = {self._explain_doubt([name]).brief for name in unsure}
+        return f"perhaps: {reasons.pop()}" if len(reasons) == 1 else "perhaps"
+
+    def _explain_doubt(self, unsure: Sequence[str]) -> Doubt:
         """Return what a read of the first of these rows depends on."""
         name = unsure[0]
         blockers = self.access(name).blockers
         shards = [(self.access(f"shard {shard}"), level) for shard, level in blockers]
         if not self._scene.cluster.named("online", "suspected", "cut off", NOT_ANSWERING):
-            return "No node has been admitted by a master."
+            return Doubt("No node has been admitted by a master.", "no node is online")
         if NOT_ANSWERING in self._scene.faults.values() or self._scene.cluster.named("starting"):
-            return "A node has not answered."
+            return Doubt("A node has not answered.", "a node is silent")
         if self._scene.read_quorum is None and self._scene.cluster.snapshot["replication"] == "quorum":
-            return "The size of the read quorum is unknown."
+            return Doubt("The size of the read quorum is unknown.", "the quorum is unknown")
         if any(access.is_possible and not access.readers for access, _ in shards):
-            return "A shard has enough copies, but has yet to serve requests."
+            return Doubt("A shard has enough copies, but has yet to serve requests.", "once its shard serves")
         for shard, level in reversed(blockers):
             if level:
                 entry = name.rsplit("/", level)[0]
                 below = [other for other in unsure if other.startswith(f"{entry}/")]
                 node = "A node" if below == unsure else f"For {self._subject(below)}, a node"
-                return f"{node} can read only if it has cached the path {fit(entry, NAME_PX / 2)} from shard {shard}."
+                path = fit(entry, NAME_PX / 2)
+                return Doubt(f"{node} can read only if it has cached the path {path} from shard {shard}.", CACHED)
         if any(level is None for _, level in shards) or name.startswith("<"):
-            return "A node can read only if it has cached the path."
-        return "That depends on replicas that may be out of date."
+            return Doubt("A node can read only if it has cached the path.", CACHED)
+        return Doubt("That depends on replicas that may be out of date.", "replicas may be old")
 
     def assurance(self) -> str:
         """Say that the list may be incomplete, or else that the faults in force keep nobody from reading."""

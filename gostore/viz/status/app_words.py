@@ -37,7 +37,7 @@ def app_rows(snapshot: Mapping[str, Any]) -> list[AppRow]:
             name=app["name"],
             state=app["state"],
             holdings=_describe_holdings(app) if snapshot.get("running", True) else "",
-            is_holder=any(place["is_holder"] for place in app["locks"]),
+            is_holder=any(place["is_holder"] and not is_inherited(app, place) for place in app["locks"]),
             details=_describe_details(app),
             can=_actions(app["state"]) if snapshot.get("running", True) else [],
         )
@@ -51,20 +51,35 @@ def plain_leases(app: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [lease for lease in app["leases"] if lease["key_count"] or lease["id"] not in queued]
 
 
+def is_inherited(app: Mapping[str, Any], holding: Mapping[str, Any]) -> bool:
+    """Return whether a lease or a place in a queue is that of an earlier process of an app that has restarted."""
+    return bool(holding["is_orphan"]) and app["state"] not in DEAD
+
+
 def _describe_holdings(app: Mapping[str, Any]) -> str:
-    places = sorted(app["locks"], key=lambda place: not place["is_holder"])
-    parts = [f"{_PLACES[place['kind'], place['is_holder']]} {place['name']}" for place in places]
-    if leases := plain_leases(app):
-        keys = [key for lease in leases for key in lease["keys"]]
-        count = sum(lease["key_count"] for lease in leases)
-        subject = f"lease of {leases[0]['ttl_s']:g} s" if len(leases) == 1 else plural(len(leases), "lease")
-        parts.append(f"{subject} on {_listed(keys, count)}" if keys else subject)
+    parts = _describe_process(app, is_earlier=False)
+    parts += [f"its ended process still {words}" for words in _describe_process(app, is_earlier=True)]
     if not app["has_all_holdings"]:
         parts.append("perhaps more" if parts else "leases unknown")
     return "; ".join(parts)
 
 
+def _describe_process(app: Mapping[str, Any], *, is_earlier: bool) -> list[str]:
+    places = [place for place in app["locks"] if is_inherited(app, place) == is_earlier]
+    places.sort(key=lambda place: not place["is_holder"])
+    parts = [f"{_PLACES[place['kind'], place['is_holder']]} {place['name']}" for place in places]
+    if leases := [lease for lease in plain_leases(app) if is_inherited(app, lease) == is_earlier]:
+        keys = [key for lease in leases for key in lease["keys"]]
+        count = sum(lease["key_count"] for lease in leases)
+        subject = f"lease of {leases[0]['ttl_s']:g} s" if len(leases) == 1 else plural(len(leases), "lease")
+        verb = ("has a " if len(leases) == 1 else "has ") * is_earlier
+        parts.append(f"{verb}{subject} on {_listed(keys, count)}" if keys else f"{verb}{subject}")
+    return parts
+
+
 def _describe_details(app: Mapping[str, Any]) -> str:
+    if app["state"] == "crashed":
+        return str(app["last_failure"])
     values = ", ".join(f"{name} = {value}" for name, value in app["attributes"].items())
     return "; ".join(filter(None, [values, app["last_failure"] and f"last error in {app['last_failure']}"]))
 
@@ -95,7 +110,7 @@ def describe_troubles(apps: Iterable[Mapping[str, Any]]) -> str:
 
 
 def most_notable(rows: Sequence[AppRow], count: int, selected: str = "") -> list[AppRow]:
-    """Return this many rows in their order. The selected app, the holders and those in trouble are left out last."""
-    ranked = sorted(rows, key=lambda row: (row["name"] != selected, not row["is_holder"], row["state"] == RUNNING))
+    """Return this many rows in their order. The selected app, those in trouble and the holders are left out last."""
+    ranked = sorted(rows, key=lambda row: (row["name"] != selected, row["state"] == RUNNING, not row["is_holder"]))
     kept = {row["name"] for row in ranked[:count]}
     return [row for row in rows if row["name"] in kept]

@@ -26,7 +26,7 @@ class _Finding(NamedTuple):
     shards: tuple[int, ...]
 
 
-def level_sentences(moment: DisplayState) -> list[str]:
+def level_sentences(moment: DisplayState, *, counts_shards: bool = False) -> list[str]:
     """Return sentences on the shards at which most levels fail. Each side of a partition gets one before any two."""
     sides = [side.nodes for side in moment.sides] or [tuple(moment.states)]
     nodes: dict[_Finding, list[str]] = {}
@@ -43,11 +43,14 @@ def level_sentences(moment: DisplayState) -> list[str]:
             nodes.setdefault(finding, []).extend(callers)
             ranks.setdefault(finding, rank)
     findings = sorted(nodes, key=lambda finding: (ranks[finding], -len(finding.access.failing)))
-    return [_sentence(moment, finding, nodes[finding]) for finding in findings[:SENTENCES_MAX]]
+    return [
+        _sentence(moment, finding, nodes[finding], 1 if counts_shards else NAMED_MAX)
+        for finding in findings[:SENTENCES_MAX]
+    ]
 
 
-def _sentence(moment: DisplayState, finding: _Finding, nodes: Sequence[str]) -> str:
-    data = _name_shards(finding.shards, len(moment.shards))
+def _sentence(moment: DisplayState, finding: _Finding, nodes: Sequence[str], named_max: int) -> str:
+    data = _name_shards(finding.shards, len(moment.shards), named_max)
     reads, writes = (_predicate(*finding.access.levels(call)) for call in (READ, WRITE))
     if reads == writes:
         clause = f"reads and writes of {data} {reads}"
@@ -61,12 +64,12 @@ def _sentence(moment: DisplayState, finding: _Finding, nodes: Sequence[str]) -> 
     return f"Through {who}, {clause}."
 
 
-def _name_shards(shards: Sequence[int], total: int) -> str:
+def _name_shards(shards: Sequence[int], total: int, named_max: int) -> str:
     if len(shards) == 1:
         return f"shard {shards[0]}"
     if len(shards) == total:
         return "all shards"
-    return f"shards {enumeration([*map(str, shards)])}" if len(shards) <= NAMED_MAX else f"{len(shards)} shards"
+    return f"shards {enumeration([*map(str, shards)])}" if len(shards) <= named_max else f"{len(shards)} shards"
 
 
 def _predicate(working: Sequence[str], failing: Sequence[str]) -> str:

@@ -1,13 +1,14 @@
 """The apps in the default view, on a board and as a graph."""
 
 import asyncio
+from contextlib import closing, suppress
 
 import networkx as nx
 import pytest
 
 import gostore as gs
 from gostore.viz.live.journal_film import film_of_journal
-from tests.support.apps import TTL_S, Holder, Registrant
+from tests.support.apps import TTL_S, Holder, Registrant, wait_for
 from tests.support.sketch_reader import Reading
 
 SMALL = {"db": {"shards": 1}}
@@ -40,8 +41,8 @@ def test_the_default_view_shows_the_apps_apart_and_its_buttons_reach_them(cluste
     cluster.faults.isolate_sync("holder2")
     assert cards(view)["holder1"] == ("paused", "holds the lock printer")
     assert [node["id"] for node in view.picture["nodes"]] == ["n1", "n2", "n3"]
-    assert "all healthy" in view.picture["story"]["head"]
-    assert "holder1 is paused, worker was killed, holder2 is cut off." in view.picture["story"]["more"]
+    assert view.picture["story"]["head"] == "holder1 is paused, worker was killed, holder2 is cut off."
+    assert "all healthy" in view.picture["story"]["more"]
     assert "holder1: paused; holds the lock printer" in view.still()._svg
     cluster.faults.heal_sync()
     cluster.sleep_sync(3 * TTL_S)
@@ -127,6 +128,58 @@ def test_a_deadlock_is_a_cycle_of_the_graph(cluster, tmp_path):
             "lock left",
             "lock right",
         }
+
+
+def test_a_restarted_app_waits_behind_its_ended_process_and_is_in_no_cycle(cluster):
+    cluster.faults.kill_sync(["holder1", "worker"])
+    cluster.faults.restart_sync(["holder1", "worker"])
+    cluster.sleep_sync(TTL_S / 4)
+    with closing(cluster.view()) as view:
+        assert cards(view)["holder1"][1] == "awaits the lock printer; its ended process still holds the lock printer"
+    graph = cluster.graph("apps")
+    assert nx.is_directed_acyclic_graph(graph)
+    assert list(graph.successors("lock printer")) == ["ended process of holder1"]
+
+
+@gs.service("fragile")
+class Fragile:
+    async def on_start(self):
+        await self.node.db.create_container("runs")
+        await self.node.db.add("runs", "count", 1)
+        if await self.node.db.get("runs", "count") > 1:
+            raise ValueError("no second start")
+
+
+@pytest.mark.parametrize("start", [gs.simulate, pytest.param(gs.launch, marks=pytest.mark.slow)])
+def test_a_crashed_app_has_its_error_and_its_line_on_its_card(start):
+    async def has_started(cluster):
+        return await cluster.db.containers() and await cluster.db.get("runs", "count", default=0)
+
+    with start(1, apps={"fragile": Fragile}, **SMALL) as cluster, closing(cluster.view()) as view:
+        cluster.eventually_sync(has_started)
+        cluster.faults.kill_sync("fragile")
+        with suppress(gs.GoStoreError):
+            cluster.faults.restart_sync("fragile")
+        cluster.eventually_sync(lambda _: cluster.state_of("fragile") == "crashed")
+        cluster.node_failures()
+        view.still()
+        (row,) = view.picture["apps"]["rows"]
+        assert view.picture["story"]["head"] == "fragile has crashed."
+        assert 'raise ValueError("no second start")' in row["details"]
+
+
+@pytest.mark.slow
+def test_the_last_picture_has_an_app_that_has_just_resumed():
+    async def holds(cluster):
+        return bool((await cluster.snapshot())["apps"][0]["locks"])
+
+    with gs.launch(1, apps={"holder": Holder}, **SMALL) as cluster:
+        board = cluster.view(["apps"])
+        cluster.run(wait_for(cluster, holds, True))
+        cluster.faults.pause_sync("holder")
+        cluster.run(wait_for(cluster, holds, False))
+        cluster.faults.resume_sync("holder")
+    assert board.graph.nodes["holder"]["state"] == "running"
 
 
 def test_the_film_of_a_journal_takes_no_app_for_a_node(cluster):

@@ -1,5 +1,6 @@
 """The board: several graphs of one cluster in one view."""
 
+import asyncio
 import base64
 import random
 import re
@@ -466,3 +467,52 @@ def test_a_connected_client_is_offered_only_network_faults(show):
         guest.refresh()
         assert (guest.picture["can"], guest.error) == (["heal"], None)
         assert guest.picture["story"]["head"].startswith("Network partition")
+
+
+def test_the_bold_headline_of_an_outage_says_who_must_return_and_why_a_join_waits(cluster, show):
+    async def begin_join():
+        join = asyncio.ensure_future(cluster.add_node())
+        await asyncio.sleep(3)
+        join.cancel()
+
+    view = show(cluster)
+    cluster.faults.kill_sync(["n1", "n2", "n3", "n4"])
+    cluster.sleep_sync(3)
+    view.refresh()
+    remedy = "two of n1, n2, n3 and n4 must return."
+    assert view.picture["story"]["head"].endswith(
+        f"No file can be read. Without a majority, there is no master: {remedy}"
+    )
+    cluster.run(begin_join())
+    assert f"there is no master, and n6 cannot join: {remedy}" in " ".join(
+        frame.picture["story"]["head"] for frame in view._past_frames()
+    )
+
+
+def test_a_new_number_of_copies_is_the_latest_change(cluster, show):
+    view = show(cluster)
+    cluster.fs.write_sync("/map", "new" * 8000)
+    view.refresh()
+    cluster.fs.update_sync("/song", replicas=4)
+    cluster.wait_settled_sync()
+    view.refresh()
+    assert "/song was just updated" in view.picture["pane_answers"][1]
+
+
+def test_a_cut_off_side_is_shown_with_the_replaced_copy_that_serves_it(cluster, show):
+    view = show(cluster)
+    cluster.faults.isolate_sync(cluster.locate_file_sync("/map")["holders"][0])
+    cluster.sleep_sync(15)
+    view.refresh()
+    assert not any(text.startswith("0 of") for text in words(view))
+
+
+def test_a_new_headline_is_stored_at_once(cluster, show, monkeypatch):
+    view = show(cluster)
+    source, kept = view._controller.source, []
+    source.refresh()
+    monkeypatch.setattr(source.view, "front", source.view.front._replace(keep=lambda: kept.append(view.picture)))
+    cluster.faults.pause_sync("n2")
+    view.refresh()
+    source.refresh()
+    assert [picture["story"]["head"] for picture in kept] == ["n2 is paused."]

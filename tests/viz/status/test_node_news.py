@@ -69,7 +69,7 @@ def test_dead_and_paused_voters_are_both_named_as_those_that_can_restore_a_quoru
     group = {"name": "shard 0", "voters": ["n1", "n2", "n3"], "leader": "n1", "state": "ok"}
     for second in (DOWN, PAUSED):
         snapshot = {**moment(n1=DOWN, n3=second).snapshot, "groups": [group]}
-        assert "one of n1 and n3 must return" in story_of(moment_of(snapshot))["more"]
+        assert "one of n1 and n3 must return" in story_of(moment_of(snapshot))["head"]
 
 
 def test_the_order_of_two_faults_is_told_unless_they_strike_together():

@@ -90,7 +90,7 @@ def test_a_node_that_was_stopped_is_not_down(feed: ModuleType, life: str, word: 
 
 def test_a_lesson_decides_itself_who_writes_in_a_partition(feed: ModuleType) -> None:
     snapshot = cut(feed, ["n1", "n2"], ["n3", "n4", "n5"], replication="quorum")
-    assert story_of(moment_of(snapshot))["more"].endswith(
+    assert story_of(moment_of(snapshot))["more"].startswith(
         "The policy quorum determines what each side can read and write."
     )
     assert story_of(moment_of({**snapshot, "replication": "raft"}))["more"] != story_of(moment_of(snapshot))["more"]

@@ -15,7 +15,8 @@ from gostore.viz.cluster.networkx_graph import graph_of
 from gostore.viz.cluster.view_model import cluster_picture, graph_picture, ring_of
 from gostore.viz.live.event_downsampling import Gauges, with_traffic
 from gostore.viz.live.event_ticker import Ticker
-from gostore.viz.stills.svg import TEXTURES, arc_path, merge_arcs, node_places, svg_of
+from gostore.viz.palette import TEXTURES
+from gostore.viz.stills.svg import arc_path, merge_arcs, node_places, svg_of
 
 SPACE = "{http://www.w3.org/2000/svg}"
 

@@ -14,6 +14,8 @@ class HeldLease(TypedDict):
     """The first few of its keys, as ``container/key``."""
     key_count: int
     """The number of its keys. With hundreds of keys, it may include some that have been overwritten or deleted."""
+    is_orphan: bool
+    """Whether the process that has taken it has ended. It then lasts until it expires."""
 
 
 class QueuePlace(TypedDict):
@@ -29,6 +31,8 @@ class QueuePlace(TypedDict):
     """Whether the app is first in the queue."""
     lease: str
     """The ID of the lease that keeps the place."""
+    is_orphan: bool
+    """Whether the process that has taken the place has ended. A restarted app waits behind it."""
 
 
 class AppReport(TypedDict):
@@ -45,7 +49,7 @@ class AppReport(TypedDict):
     attributes: dict[str, str]
     """Its attributes as short texts, by name."""
     last_failure: str
-    """Its latest exception, as text. It is empty if there was none."""
+    """Its latest exception, or the one that has ended its process, as text. It is empty if there was none."""
     leases: list[HeldLease]
     """Its leases."""
     locks: list[QueuePlace]

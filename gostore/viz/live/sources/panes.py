@@ -61,7 +61,7 @@ REST_FACTOR: Final = 4
 REST_OWED_S_MAX: Final = 10.0
 """The moments of a simulation come in bursts, so they may put off this much rest. Further moments are left out."""
 STILL_S: Final = 5.0
-"""The least time between two updates of the saved picture, unless a cell ends."""
+"""The least time between two updates of the saved picture, unless a cell ends or the headline changes."""
 ROUNDING_S: Final = 0.0015
 """The times of events and of snapshots are both rounded to milliseconds."""
 NEWS_S: Final = 60.0
@@ -137,6 +137,7 @@ class PanesSource(Source):
         self._read_at: object = None
         """The progress of a simulation at the latest update."""
         self._rested_s = self._next_keep_s = -math.inf
+        self._kept_head = ""
         self._is_shown_as_seen = True
         self._has_undrawn_fault = False
 
@@ -239,8 +240,10 @@ class PanesSource(Source):
             view.end()
         elif view.refresher.is_seen and is_due and rest_s <= 0:
             self.read(0.0 if self._read_at is None else min(self.poll_s, POLL_S))
-        if time.monotonic() >= self._next_keep_s and not view.has_ended:
+        head = view.picture["story"]["head"]
+        if (time.monotonic() >= self._next_keep_s or head != self._kept_head) and not view.has_ended:
             self._next_keep_s = time.monotonic() + STILL_S
+            self._kept_head = head
             view.front.keep()
 
     def _progress(self) -> object:

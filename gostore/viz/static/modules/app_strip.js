@@ -47,6 +47,11 @@ export class AppStrip {
     this.cards = new Map();
     this.more = html("li", { class: "gs-app-more" });
     this.element = html("ul", { class: "gs-apps", "aria-label": "Apps", hidden: "" });
+    this.count = 0;
+    /** @type {string[]} The apps that do not run, the one whose trouble is newest first. */
+    this.troubled = [];
+    this.element.addEventListener("scroll", () => this.countHidden());
+    new ResizeObserver(() => requestAnimationFrame(() => this.reveal())).observe(this.element);
     // The second click of a double click would hit the button that has taken the place of the first.
     this.element.addEventListener("click", (event) => event.detail > 1 && event.stopPropagation(), { capture: true });
   }
@@ -61,7 +66,31 @@ export class AppStrip {
       this.element.replaceChildren(...[...this.cards.values()].map(({ element }) => element), this.more);
     }
     for (const row of rows) this.cards.get(row.name)?.apply(row, isLive);
-    this.more.hidden = count === rows.length;
-    say(this.more, `+ ${count - rows.length} more apps`);
+    this.count = count;
+    const troubled = rows.filter(({ state }) => state !== "running").map(({ name }) => name);
+    const news = troubled.filter((name) => !this.troubled.includes(name));
+    this.troubled = [...news, ...this.troubled.filter((name) => troubled.includes(name))];
+    if (news.length) this.reveal();
+    else this.countHidden();
+  }
+
+  /** Scroll to the app whose trouble is newest, unless it is in sight. */
+  reveal() {
+    const card = this.cards.get(this.troubled[0])?.element;
+    if (card && !this.isInSight(card)) this.element.scrollTop = card.offsetTop - 3;
+    this.countHidden();
+  }
+
+  /** @param {HTMLElement} card */
+  isInSight({ offsetTop, offsetHeight }) {
+    const { scrollTop, clientHeight } = this.element;
+    return offsetTop >= scrollTop && offsetTop + offsetHeight <= scrollTop + clientHeight;
+  }
+
+  countHidden() {
+    if (!this.count) return;
+    const hidden = this.count - [...this.cards.values()].filter(({ element }) => this.isInSight(element)).length;
+    this.more.hidden = !hidden;
+    say(this.more, `+ ${hidden} more ${hidden === 1 ? "app" : "apps"}`);
   }
 }

@@ -11,8 +11,12 @@ const SIDEBAR = ".jp-SideBar.jp-mod-left .lm-TabBar-tab";
 function press(tab) {
   const { x, y, width, height } = tab.getBoundingClientRect();
   const at = { bubbles: true, cancelable: true, button: 0, pointerId: 1, clientX: x + width / 2, clientY: y + height / 2 };
+  const notebook = document.activeElement?.closest(".jp-Notebook");
   tab.dispatchEvent(new PointerEvent("pointerdown", at));
   document.dispatchEvent(new PointerEvent("pointerup", at));
+  // JupyterLab then moves the focus to the sidebar, or drops it, so that Shift+Enter would run no further cell.
+  const restore = () => notebook && !notebook.contains(document.activeElement) && notebook.querySelector(".jp-Cell.jp-mod-active")?.focus({ preventScroll: true });
+  requestAnimationFrame(() => (restore(), requestAnimationFrame(restore)));
 }
 
 const DOCK_WINDOW_MIN = 900; // a narrower window has no room for a dock, unless the user asks for it

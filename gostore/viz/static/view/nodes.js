@@ -211,6 +211,5 @@ extend(
 
 // Return patterns in the background colour, which are drawn over a colour to distinguish nodes that share it.
 function textures(id) {
-  const lines = ["M0 8L8 0M-2 2L2-2M6 10L10 6", "M0 0L8 8M-2 6L2 10M6-2L10 2", "M4 0V8", "M0 4H8", "M0 8L8 0M0 0L8 8", "M4 0V8M0 4H8", "M1 4H5M5 0H8M5 8H8"];
-  return svg("defs", {}, ...lines.map((d, i) => svg("pattern", { id: `${id}-${i + 1}`, width: 8, height: 8, patternUnits: "userSpaceOnUse" }, svg("path", { d, class: "gs-thread-of-texture" }))));
+  return svg("defs", {}, ...TEXTURES.map((d, i) => svg("pattern", { id: `${id}-${i + 1}`, width: 8, height: 8, patternUnits: "userSpaceOnUse" }, svg("path", { d, class: "gs-thread-of-texture" }))));
 }

@@ -331,6 +331,9 @@ class TimeBar {
     for (const spot of [...spots.filter(({ tag }) => tag === "fault").reverse(), ...spots.filter(({ tag }) => tag !== "fault")]) {
       const width = letter * (spot.mark.length + 2);
       const left = Math.max(0, Math.min(spot.place * wide - 4, wide - width));
+      // At the end of the bar, a label is moved to the left, where it would seem to name the markers below it.
+      const covers = (other) => other !== spot && left <= other.place * wide && other.place < spot.place;
+      if (left === wide - width && spots.some(covers) && spot.place * wide < wide - 8) continue;
       if (width > wide || taken.some(([a, b]) => left < b && left + width > a)) continue;
       taken.push([left, left + width]);
       // The width is a generous estimate, so a label at the end would otherwise stand far from its marker.
