@@ -72,6 +72,8 @@ function observe(session) {
   if (!session || busySince.has(session)) return;
   busySince.set(session, session.session?.kernel?.status === "busy" ? Date.now() : 0);
   session.statusChanged.connect((_, status) => busySince.set(session, status === "busy" ? Date.now() : 0));
+  // A cell that reports its progress, as the grader does, is not stuck.
+  session.iopubMessage.connect((_, { content }) => content.metadata?.gostore_progress && busySince.get(session) && busySince.set(session, Date.now()));
 }
 
 let copyPath = "";

@@ -1,12 +1,14 @@
 """Adapts the notebooks, the labs' tasks and the pages that they link to for the course in a browser tab.
 
-A code cell that launches processes simulates them instead. A cell whose metadata has ``tab_source`` gets that text, and
-is left out if that text is empty. Links lead to the copies on the site; a link to a file that the site lacks becomes
-the file's name, and one to a notebook says that it needs a local installation.
+A code cell that launches processes simulates them instead. Real processes go on while the reader reads, so a
+simulated store settles at once, and its views play. A cell whose metadata has ``tab_source`` gets that text, and is
+left out if that text is empty. Links lead to the copies on the site; a link to a file that the site lacks becomes the
+file's name, and one to a notebook says that it needs a local installation.
 """
 
 from __future__ import annotations
 
+import ast
 import hashlib
 import json
 import posixpath
@@ -39,6 +41,23 @@ SIMULATED: Final = (
     "*A browser cannot start processes, so the next cell calls `gs.simulate` where a computer would call `gs.launch`. "
     "The same code runs on every node, in simulated time.*"
 )
+
+WORDINGS: Final = {
+    "## Run it in real processes": "## Run it on a cluster",
+    "## See it fail on real processes": "## See it fail on a cluster",
+    "## Five real processes": "## A cluster of five",
+    "four real processes": "four simulated nodes",
+    "five real processes": "five simulated nodes",
+    "as real processes, and kill": "as simulated processes, and kill",
+    "eight processes": "eight simulated processes",
+    " with `kill -9`": "",
+    "In a terminal": "In the terminal of a local installation",
+    "in a terminal": "in the terminal of a local installation",
+}
+"""The notebooks' words that are false in a browser, and those that take their place."""
+
+START_S: Final = 2
+"""The virtual time in which a new store elects its leaders, and its apps take their first leases."""
 
 PICTURES: Final = (".gif", ".png", ".svg")
 
@@ -120,6 +139,7 @@ def _relink(text: str, file: Path, places: Mapping[Path, str]) -> str:
 
 def _adapt(book: dict[str, Any], file: Path, places: Mapping[Path, str]) -> dict[str, Any]:
     cells: list[dict[str, Any]] = []
+    launched: set[str] = set()
     for cell in book["cells"]:
         if cell["metadata"].get("tab_source") == "":
             continue
@@ -127,9 +147,11 @@ def _adapt(book: dict[str, Any], file: Path, places: Mapping[Path, str]) -> dict
         if cell["cell_type"] == "code":
             if "gs.launch(" in source:
                 cells.append(_markdown(f"simulated-{len(cells)}", SIMULATED))
-            cell.update(source=source.replace("gs.launch(", "gs.simulate("), outputs=[], execution_count=None)
+            cell.update(source=simulate_launches(source, launched), outputs=[], execution_count=None)
             cell["metadata"]["trusted"] = True
         else:
+            for words, in_tab in WORDINGS.items():
+                source = source.replace(words, in_tab)
             cell["source"] = _relink(source, file, places)
         cells.append(cell)
     if file != CONTENTS:
@@ -138,6 +160,34 @@ def _adapt(book: dict[str, Any], file: Path, places: Mapping[Path, str]) -> dict
     edition = hashlib.sha256(json.dumps([cell["source"] for cell in cells]).encode()).hexdigest()[:16]
     kernel = {"display_name": "Python (Pyodide)", "language": "python", "name": "python"}
     return {**book, "cells": cells, "metadata": {**book["metadata"], "kernelspec": kernel, "gostore_edition": edition}}
+
+
+def simulate_launches(source: str, launched: set[str]) -> str:
+    """Return a cell's code with simulations for its launches. ``launched`` keeps the variables of such stores."""
+    lines = source.split("\n")
+    # IPython's commands are no Python.
+    statements = ast.parse(re.sub(r"(?m)^( *)[%!].*", r"\1pass", source)).body if "%%" not in source else []
+    for statement in statements:
+        match statement:
+            case ast.Assign(
+                [ast.Name(name)], ast.Await(ast.Call(ast.Attribute(ast.Name("gs"), "launch"), [ast.Constant(), *_]))
+            ):
+                launched.add(name)
+                further = f"await {name}.sleep({START_S})  # time for the first elections"
+            case ast.Assign([ast.Name(name)], ast.Call(ast.Attribute(ast.Name(cluster), "view"))) if (
+                cluster in launched
+            ):
+                if f"{name}.play(" in source:
+                    continue
+                further = f"{name}.play()  # simulated time passes while you read"
+            case ast.Assign([ast.Name(name)]):
+                launched.discard(name)
+                continue
+            case _:
+                continue
+        assert statement.end_lineno is not None
+        lines[statement.end_lineno - 1] += f"\n{further}"
+    return "\n".join(lines).replace("gs.launch(", "gs.simulate(")
 
 
 def _markdown(name: str, source: str) -> dict[str, Any]:

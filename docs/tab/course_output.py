@@ -13,7 +13,7 @@ from pyodide_kernel import ipython_shell, stderr_stream
 from pyodide_kernel.display import LiteDisplayPublisher, LiteStream
 
 WRITES_MAX: Final = 4_000
-"""The most writes that a cell shows. ``print`` makes two."""
+"""The most writes that a cell shows. ``print`` makes two for each of its arguments."""
 
 CHARACTERS_MAX: Final = 500_000
 
@@ -23,6 +23,12 @@ DISPLAY_COST: Final = 10
 UPDATES_PER_S: Final = 30
 UPDATES_AT_ONCE: Final = 100
 """Updates of an output, and ``clear_output``, add nothing to the page. Beyond this many, they are only slowed down."""
+
+CLEARED_PER_UPDATE: Final = 5
+CLEARED_MAX: Final = 10_000
+"""Writes that ``clear_output`` removes have cost the page time and memory. A cell gets them back slowly, up to this
+many.
+"""
 
 NOTICE: Final = "\nThis cell has printed too much, so its further output is not shown.\n"
 
@@ -41,6 +47,7 @@ class OutputBudget:
     def renew(self, *_: object) -> None:
         self.writes = WRITES_MAX
         self.characters = CHARACTERS_MAX
+        self.cleared = 0
         self.is_spent = False
 
     def take(self, writes: int, characters: int = 0) -> bool:
@@ -54,9 +61,21 @@ class OutputBudget:
             _write(stderr_stream, NOTICE)
         return not self.is_spent
 
-    def pace_update(self) -> None:
+    def clear(self) -> bool:
+        """Return whether the output may be cleared, and if so, give back its writes."""
+        written = WRITES_MAX - self.writes
+        cleared = self.cleared + written
+        self.pace_update(1 + written // CLEARED_PER_UPDATE)
+        if cleared > CLEARED_MAX:
+            return self.take(WRITES_MAX + 1)
+        self.renew()
+        self.cleared = cleared
+        return True
+
+    def pace_update(self, updates: int = 1) -> None:
         now_s = time.monotonic()
-        self._next_update_s = max(self._next_update_s, now_s - UPDATES_AT_ONCE / UPDATES_PER_S) + 1 / UPDATES_PER_S
+        self._next_update_s = max(self._next_update_s, now_s - UPDATES_AT_ONCE / UPDATES_PER_S)
+        self._next_update_s += min(updates, UPDATES_AT_ONCE) / UPDATES_PER_S
         if self._next_update_s > now_s:
             time.sleep(self._next_update_s - now_s)
 
@@ -77,9 +96,8 @@ def publish(publisher: LiteDisplayPublisher, *args: Any, update: bool = False, *
 
 
 def clear_output(publisher: LiteDisplayPublisher, wait: bool = False) -> None:
-    budget.pace_update()
-    budget.renew()
-    _clear_output(publisher, wait)
+    if budget.clear():
+        _clear_output(publisher, wait)
 
 
 LiteStream.write = write

@@ -4,6 +4,7 @@
 // tab remembers the text that it has last read or written. If the stored text differs from that, another tab has changed
 // it, and it always stays: this tab loads it, after it has saved any changes of its own as a copy.
 
+const DOWNLOAD_MS = 60_000;
 const guards = new WeakMap(); // context -> its SaveGuard
 
 // Return what a student has typed. Outputs do not count, as running a cell loses nothing.
@@ -21,6 +22,18 @@ class SaveGuard {
     this.last = Promise.resolve();
     const save = context.save.bind(context);
     context.save = () => this.inTurn(() => this.saveUnlessOutdated(save));
+    context.download = async () => this.download();
+    // A cell may freeze the page in many ways, so the text is saved as soon as one starts.
+    context.sessionContext.statusChanged.connect((_, status) => status === "busy" && textOf(this.own()) !== this.known && context.save());
+  }
+
+  // JupyterLab would download the stored file, which may be another tab's version. This is the one on the screen.
+  download() {
+    const content = this.own();
+    const file = new Blob([typeof content === "string" ? content : JSON.stringify(content, null, 1)], { type: "application/octet-stream" });
+    const link = Object.assign(document.createElement("a"), { href: URL.createObjectURL(file), download: this.context.path.split("/").pop() });
+    link.click();
+    setTimeout(() => URL.revokeObjectURL(link.href), DOWNLOAD_MS);
   }
 
   own() {

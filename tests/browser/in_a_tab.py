@@ -349,6 +349,20 @@ def test_a_loop_that_prints_loses_no_text(tools: ModuleType, chromium: Any, addr
     assert "# my work" in page.script(SOURCE, 0)
 
 
+def test_a_loop_that_clears_its_output_loses_no_text(tools: ModuleType, chromium: Any, address: str) -> None:
+    path = "22_your_first_protocol.ipynb"
+    page = Notebook(tools, chromium, address, path)
+    loop = "while True:  # my work\n    clear_output(wait=True)\n    for line in range(50):\n        print(line)"
+    page.enter(0, f"from IPython.display import clear_output\n{loop}")
+    outputs = f"{CELLS} return cells[0].model.outputs.toJSON()"
+    page.wait("the first lines", lambda: "49" in text(page.script(outputs)))
+    assert "# my work" in page.script(STORED, path), "the text is saved when the cell starts"
+    page.wait("the end of the output", lambda: "printed too much" in text(page.script(outputs)))
+    page.click("#gs-busy button")
+    page.wait("Python again", page.ready)
+    assert "# my work" in page.script(SOURCE, 0)
+
+
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     "numbers", [SAMPLE, *(pytest.param(OTHERS[first::2], marks=pytest.mark.slow) for first in range(2))], ids="-".join

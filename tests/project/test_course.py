@@ -8,6 +8,7 @@ import pytest
 
 from docs.course import CONTENTS, ROOT, read_course
 from docs.course_pages import _notebook, course_files, lab_hours
+from docs.tab.course_files import WORDINGS, browser_units, simulate_launches
 
 COURSE = read_course()
 
@@ -126,3 +127,20 @@ def test_the_main_plan_and_the_table_of_calls_have_all_three_services():
 def test_the_generated_parts_are_current():
     old = [file.name for file, text in course_files().items() if file.read_text(encoding="utf-8") != text]
     assert old == [], "run python docs/generate.py"
+
+
+def test_in_a_browser_a_launched_store_settles_and_its_views_play():
+    launched = set()
+    cells = ["store = await gs.launch(3)\nown = await gs.launch(Own, 3)", "a = store.view()\nb = own.view()\na"]
+    first, second = (simulate_launches(cell, launched).split("\n") for cell in cells)
+    assert [line.partition("(")[0] for line in first] == [
+        "store = await gs.simulate",
+        "await store.sleep",
+        "own = await gs.simulate",
+    ]
+    assert [line.partition("(")[0] for line in second] == ["a = store.view", "a.play", "b = own.view", "a"]
+
+
+def test_each_wording_for_the_browser_replaces_words_of_a_notebook():
+    texts = "".join(unit.notebook.read_text(encoding="utf-8") for unit in browser_units())
+    assert [words for words in WORDINGS if words not in texts] == []

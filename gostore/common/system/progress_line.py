@@ -8,6 +8,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from gostore.common.system.browser import IN_TAB
+
 REDRAWN_S: Final = 0.2
 """The minimum interval between updates of the status line, in seconds. In a notebook, each is a browser message."""
 SILENT_S: Final = 2.0
@@ -16,7 +18,7 @@ SILENT_S: Final = 2.0
 
 def is_notebook() -> bool:
     """Return whether output goes to a notebook."""
-    return type(sys.stderr).__module__.startswith("ipykernel")
+    return type(sys.stderr).__module__.startswith(("ipykernel", "pyodide_kernel"))
 
 
 def is_interactive() -> bool:
@@ -26,7 +28,7 @@ def is_interactive() -> bool:
 
 def is_batch_execution() -> bool:
     """Return whether a program such as nbconvert or nbval runs this notebook cell. Such programs refuse input."""
-    if not is_notebook():
+    if IN_TAB or not is_notebook():
         return False
     from IPython.core.getipython import get_ipython
 
@@ -70,7 +72,8 @@ class StatusLine:
         if self._display is None:
             self._display = display(HTML(text), display_id=True)  # type: ignore[no-untyped-call]
         else:
-            self._display.update(HTML(text))  # type: ignore[no-untyped-call]
+            # The browser course does not offer a restart while this mark arrives.
+            self._display.update(HTML(text), metadata={"gostore_progress": True})  # type: ignore[no-untyped-call]
 
 
 @contextlib.contextmanager

@@ -89,7 +89,7 @@ class StoreSearchResult(FaultSearchResult):
         return self._begin_again()
 
     def view(self, *, caption: str = "", **options: Any) -> ClusterView:
-        """Repeat the run in a live view, which is paused at its start. ``play`` and ``step`` advance it.
+        """Repeat the run in a live view, paused at the start of its workload. ``play`` and ``step`` advance it.
 
         Its caption names each fault at a call when it occurs.
 
@@ -101,6 +101,7 @@ class StoreSearchResult(FaultSearchResult):
             The widget.
         """
         cluster = self.repeat()
+        cluster.sleep_sync(max(0.0, self._run.began_s - cluster.sim.now))
         view: ClusterView = cluster.view(**options)
         view.pause()
 
