@@ -40,10 +40,12 @@ def run_with_keys(tools, driver, lab, name):
 
 
 def test_the_notebook_keeps_the_focus_when_one_docked_view_follows_another(tools, lab, chromium):
-    start = (
-        "import gostore as gs\ncluster = await gs.simulate(3, db={'shards': 1})\nview = cluster.view(dock=True)\nview"
-    )
-    lab.write("docks.ipynb", [start, f"view.close()\n{start}", "await cluster.stop()", start, "1"])
+    def dock(arguments):
+        return f"cluster = await gs.simulate({arguments})\nview = cluster.view(dock=True)\nview"
+
+    protocol = dock("gs.algorithms.Raft, 3")  # Its dock is so wide that the file browser is folded.
+    cells = ["import gostore as gs", protocol, f"view.close()\n{dock('1')}", protocol, "await cluster.stop()", "1"]
+    lab.write("docks.ipynb", cells)
     run_with_keys(tools, chromium, lab, "docks.ipynb")
 
 
