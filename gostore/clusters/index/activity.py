@@ -111,12 +111,13 @@ class Activity:
         if len(self._copies) < EVENTS_MAX:
             self._copies.append(event)
 
-    def copies_since(self, time_s: float) -> set[tuple[str, str]]:
-        """Return the chunk and the receiving node of each copy that was made after a time since the start."""
+    def copies_since(self, time_s: float) -> dict[tuple[str, str], int]:
+        """Number the copies that were made after a time since the start, by their chunk and their receiving node."""
         clock = self.clock
         with self._lock:
             recent = takewhile(lambda event: clock.seconds(event) > time_s, reversed(self._arrivals))
-            return {(event.data["chunk"], event.node) for event in recent}
+            ordered = sorted(recent, key=clock.order)
+        return {(event.data["chunk"], event.node): number for number, event in enumerate(ordered, 1)}
 
     def _cached[T](self, service: str, derive: Callable[..., T], *arguments: object) -> T:
         """Return ``derive(*arguments)``, which is kept until the service's next event, as every picture asks for it."""

@@ -34,6 +34,7 @@ from gostore.store.api.results.status import (
 from gostore.store.api.ring_tokens import token_of
 from gostore.store.comm import Call, Endpoint, remote, service
 from gostore.store.config import NodeConfig
+from gostore.store.mechanisms import METHODS
 from gostore.store.ring import GLOBAL_RING, Arc, Member, NodeState, View, arcs_of
 
 ARCS_MAX: Final = 4_096
@@ -45,7 +46,7 @@ PINGED_MAX: Final = 16
 
 _RARE_KEYS: Final = (
     "shard_outgoing", "unordered_writes", "fixed_replicas", "shard_failures", "shard_stalls", "handovers",
-    "collection_deferred", "stuck_leases",
+    "collection_deferred", "mechanisms", "stuck_leases",
 )  # fmt: skip
 """The keys that a status has only while they apply."""
 
@@ -204,6 +205,7 @@ class AdminService(ControlService):
             },
             "leaders": self._config.db.leaders,
             "placement": view.policy.name if view.policy else "HashRing",
+            "mechanisms": {slot: source["name"] for slot, source in self._config.policies.items() if slot in METHODS},
             "members": {name: _describe(member) for name, member in view.members.items()},
             "shard_count": self._config.db.shards,
             "limits": self._limits,

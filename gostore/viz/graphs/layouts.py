@@ -49,7 +49,8 @@ def drawing_of(scene: Scene) -> Drawing:
 
 def tell(scene: Scene, drawing: Drawing) -> dict[str, str]:
     head, more = drawing.story
-    return {"head": head, "more": " ".join([more, *follow_errors(scene), *scene.circumstances()]).strip()}
+    own = [f"Your classes: {classes}."] if (classes := scene.own_classes()) else []
+    return {"head": head, "more": " ".join([more, *follow_errors(scene), *scene.circumstances(), *own]).strip()}
 
 
 def follow_errors(scene: Scene) -> list[str]:

@@ -46,6 +46,7 @@ _FAILURES: Final = {
 _PROBE: Final = ("a probe to go unanswered", "a failed probe", "a probe")
 _VOTES: Final = ("the votes of a majority", "the election", "votes")
 _TIMEOUT: Final = ("the suspicion to time out", "a timeout")
+_FINAL_PROBE: Final = ("the master's final probe", "a final probe", "a probe")
 _JOIN: Final = ("the node to join", "the join")
 _GOSSIP: Final = ("the gossip to spread", "the gossip")
 
@@ -75,13 +76,14 @@ class Timeline:
             steps = self._find_return(rumour.member)
         steps += self._find_election(steps)
         steps += self._find_other_failures(steps)
-        awaited = _TIMEOUT if rumour.state == "offline" else _JOIN
+        verdict = _FINAL_PROBE if scene.class_in("detector") else _TIMEOUT
+        awaited = verdict if rumour.state == "offline" else _JOIN
         words = f"{decision.node} declares {rumour.member} {'gone' if rumour.state == 'left' else rumour.state}"
         steps.sort(key=lambda step: self._past.clock.order(step.event))
         self.steps = [*self._merge_failures(steps), Step(decision, words, awaited)]
         for last in rumour.arrivals[1:][-1:]:
             words = f"{last.node} is the {'last' if is_complete else 'latest'} to hear"
-            self.steps.append(Step(last.event, words, _GOSSIP))
+            self.steps.append(Step(last.event, words, self._awaited("gossip", "to spread it", _GOSSIP)))
         self.height = ROW_PX * (len(self.steps) + 1)
 
     def _since_decision(self, events: list[Event], member: str, state: str) -> list[Event]:
@@ -111,7 +113,13 @@ class Timeline:
         doubts = [one for one in doubts if all(self._past.precedes(step.event, one) for step in failure)]
         # A refutation raises the incarnation, and so ends the earlier suspicions.
         doubts.sort(key=lambda one: (-one.data["incarnation"], self._past.clock.order(one)))
-        return failure + [Step(one, f"{one.node} suspects {member} first", _PROBE) for one in doubts[:1]]
+        awaited = self._awaited("detector", "to suspect it", _PROBE)
+        return failure + [Step(one, f"{one.node} suspects {member} first", awaited) for one in doubts[:1]]
+
+    def _awaited(self, slot: str, action: str, default: tuple[str, ...]) -> tuple[str, ...]:
+        """Return the wordings for a wait that the user's class in ``slot`` decides, if there is one."""
+        name = self._scene.class_in(slot)
+        return (f"{name} {action}", name, slot) if name else default
 
     def _find_return(self, member: str) -> list[Step]:
         """Return the latest event that has let a member join or come back, if there is one."""

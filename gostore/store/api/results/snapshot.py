@@ -222,6 +222,8 @@ class StoreSnapshot(TypedDict):
     """The number of shards."""
     placement: str | None
     """The name of the placement class."""
+    mechanisms: NotRequired[dict[str, str]]
+    """The names of your classes in the slots ``detector``, ``gossip``, ``repair`` and ``reads``, by slot."""
     replication: str | None
     """The name of the shards' replication policy."""
     nodes: list[NodeSnapshot]

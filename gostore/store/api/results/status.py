@@ -185,6 +185,8 @@ class NodeStatus(ServicesStatus):
     """The setting ``db.leaders``."""
     placement: str
     """The name of the placement class."""
+    mechanisms: NotRequired[dict[str, str]]
+    """The names of your classes in the slots ``detector``, ``gossip``, ``repair`` and ``reads``, by slot."""
     members: dict[str, MemberRecord]
     """The members of its view, by name."""
     shard_count: int

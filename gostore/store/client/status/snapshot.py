@@ -72,7 +72,7 @@ def snapshot(
         "copied": sum(repair["copied"] for repair in repairs),
         "without_node": census["missing"] - census["restorable"] if census else 0,
     }
-    return {
+    taken: StoreSnapshot = {
         "version": SCHEMA_VERSION,
         "name": name,
         "world": world,
@@ -84,6 +84,7 @@ def snapshot(
         "replicas": about.get("replicas"),
         "shards": about.get("shard_count"),
         "placement": about.get("placement"),
+        "mechanisms": about.get("mechanisms", {}),
         "nodes": [_node(fact, about.get("members", {}), fresh, lost_disks) for fact in facts],
         "arcs": list(arcs),
         "links": list(links),
@@ -94,6 +95,7 @@ def snapshot(
         "beliefs": {name: _beliefs(status) for name, status in answered.items()},
         "repair": omit_empty(progress, "without_node"),
     }
+    return omit_empty(taken, "mechanisms")
 
 
 def _beliefs(status: Mapping[str, Any]) -> dict[str, str]:

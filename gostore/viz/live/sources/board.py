@@ -198,7 +198,8 @@ class BoardSource(PanesSource):
             scene = replace(self.scene_of(pane), selected=selected, marks=marks_for(pane.kind, self._marks))
             if self._wants_vertices and not problem:
                 problem = f"{len(now.graph):,} vertices exceed {VERTICES_MAX:,}, and are not drawn."
-            return Pane(title, drawing_of(scene), problem, len(scene.rumour.arrivals) if scene.rumour else 0)
+            steps = len(scene.rumour.arrivals) if scene.rumour else 0
+            return Pane(title, drawing_of(scene), problem, steps, scene.own_classes())
         return Pane(title, VertexPane(self._draw_vertices(pane), self._members(now)), problem)
 
     def _members(self, now: Moment) -> dict[str, str]:

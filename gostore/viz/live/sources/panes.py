@@ -439,7 +439,7 @@ class PanesSource(Source):
             was_complete=self.store.was_complete,
             has_own_numbers=kind == "ring" and self.store.has_own_numbers(),
             last_tokens=reader.last_tokens,
-            copied=activity.copies_since(before.graph.graph["time_s"]) if kind == "replicas" else (),
+            copied=activity.copies_since(before.graph.graph["time_s"]) if kind == "replicas" else {},
         )
 
     def _draw_vertices(self, pane: GraphPane) -> Picture:
@@ -478,7 +478,9 @@ class PanesSource(Source):
         decided_s = past.clock.seconds(decision) if past.clock.has_durations else self._first_seen[1]
         if now_s - decided_s >= NEWS_S:
             return None
-        causes = filter(None, [*past.injected[-1:], *map(past.last, ("fault", "node_started"))])
+        # Whoever has replaced the detector wants to see its suspicions at once, also the false ones.
+        doubts = ["suspect"] if "detector" in self.snapshot.get("mechanisms", ()) else []
+        causes = filter(None, [*past.injected[-1:], *map(past.last, ["fault", "node_started", *doubts])])
         return None if any(past.precedes(decision, cause) for cause in causes) else rumour
 
     # what the user asks for
