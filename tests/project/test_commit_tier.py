@@ -33,6 +33,7 @@ SAMPLE_READERS = {
     "random_tokens.json": "formats/test_random_tokens.py",
     "ranked_id_token.json": "formats/test_ranked_id_token.py",
     "retries_token.json": "formats/test_retries_token.py",
+    "mechanisms_v1": "formats/test_stored_mechanisms.py",
     "scrub_v1.json": "store/fs/maintenance/test_scrubber.py",
     "sealed_log": "formats/test_sealed_log.py",
     "seeded_ring_v1": "formats/test_seeded_ring.py",

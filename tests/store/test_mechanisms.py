@@ -4,12 +4,14 @@ import asyncio
 import math
 import random
 import warnings
+from contextlib import ExitStack
 
 import pytest
 
 import gostore as gs
 from gostore.common.errors import PolicyError
-from tests.support.mechanisms import Circle, FixedTimeout, Flood, Rotated, Throttled
+from tests.support.dask_clusters import in_process_cluster
+from tests.support.mechanisms import Circle, FixedTimeout, Flood, Hedged, Rotated, Throttled
 
 SMALL = {"db": {"shards": 1}}
 
@@ -294,3 +296,49 @@ def test_a_fixed_election_timeout_is_not_lengthened_by_a_slow_network():
     assert timeout_s(adaptive=False) == 0.06
     with pytest.warns(gs.MeasurementWarning, match="raft={'adaptive': False}"):
         assert timeout_s() > 0.06
+
+
+async def wait_and_write(cluster):
+    await cluster.sleep(2)
+    await cluster.fs.write("/f", b"1")
+
+
+class FailsLater:
+    def suspects(self, peer, silent_s):
+        return self.me.now > 1 and 1 / 0
+
+
+@pytest.mark.parametrize(
+    ("detector", "text"), [(gs.role(FixedTimeout, timeout_s=1), ""), (FailsLater, "FailsLater, line")]
+)
+def test_the_fault_search_runs_a_class_and_reports_its_error(detector, text):
+    options = {"seeds": 1, "faults": "none", "policies": {"detector": detector}, **SMALL}
+    result = gs.search_faults(3, wait_and_write, **options)
+    assert (result.outcome == "violated", text in result.violation) == (bool(text), True)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+@pytest.mark.parametrize("on_workers", [False, True], ids=["processes", "dask"])
+def test_all_four_classes_work_on_real_processes(on_workers, tmp_path):
+    policies = {
+        "detector": gs.role(FixedTimeout, timeout_s=1),
+        "gossip": Flood,
+        "repair": gs.role(Throttled, bytes_per_s=1e6),
+        "reads": gs.role(Hedged, after_s=0.003),
+    }
+    with ExitStack() as stack:
+        options = {}
+        if on_workers:
+            workers = stack.enter_context(in_process_cluster(4, local_directory=tmp_path))
+            options["on"] = stack.enter_context(workers.get_client())
+        cluster = stack.enter_context(gs.launch(4, policies=policies, **options, **SMALL))
+        cluster.fs.write_sync("/f", bytes(100_000))
+        cluster.db.create_container_sync("t")
+        cluster.db.set_sync("t", "k", 1, consistency="all")
+        victim = cluster.locate_file_sync("/f")["chunks"][0]["held"][0]
+        cluster.faults.kill_sync(victim)
+        cluster.wait_settled_sync()
+        assert len(set(cluster.locate_file_sync("/f")["chunks"][0]["held"]) - {victim}) == 3
+        assert [cluster.db.get_sync("t", "k", consistency="one") for _ in range(5)] == [1] * 5
+        assert cluster.snapshot_sync()["mechanisms"].keys() == policies.keys()
