@@ -30,6 +30,7 @@ SAMPLE_READERS = {
     "library_v4": "formats/test_restored_programs.py",
     "liveness_tokens.json": "formats/test_liveness_tokens.py",
     "log_v1": "formats/test_log_entries.py",
+    "peer_logs_v1": "store/raft/test_log_witness.py",
     "random_tokens.json": "formats/test_random_tokens.py",
     "ranked_id_token.json": "formats/test_ranked_id_token.py",
     "retries_token.json": "formats/test_retries_token.py",

@@ -18,6 +18,9 @@ expires, which is much cheaper than rescheduling on every message. Quiescent gro
 *Addresses.* A message names its source and target replicas (:mod:`gostore.store.raft.replica_identity`). A node that
 lost its data directory has a new replica, which ignores messages addressed to the old one.
 
+*Lost logs.* Each packet also says how long its sender's log is, so that a peer notices if the log has shrunk
+(:mod:`gostore.store.raft.log_witness`).
+
 *Long logs.* After a restart, every group may have many entries to apply. A turn therefore applies a bounded number of
 them, and the loop's other callbacks run before the next turn.
 
@@ -49,6 +52,7 @@ from gostore.store.comm.endpoint import Endpoint
 from gostore.store.comm.service_decorators import Call, current_call, remote, service
 from gostore.store.raft.future_deadlines import Deadlines
 from gostore.store.raft.group import Compaction, Group, StateMachine
+from gostore.store.raft.log_witness import CLAIM, LogClaim, LogWitness
 from gostore.store.raft.messages import OF_LEADERS, Append, Chunk, Message, TimeoutNow, message_from_wire, size_of
 from gostore.store.raft.raft import Raft
 from gostore.store.raft.ready import LEADER, Ready
@@ -123,6 +127,7 @@ class Groups:
         self.is_closed = is_closed
         """Whether this node is about to leave its cluster, and must not become a member of any further group."""
         self._endpoint = endpoint
+        self._witness = LogWitness(env, wal)
         self.pace = endpoint.pace
         self.pace.on_forget.append(self._limit_election_timers)
         endpoint.entry_counters[b"raft.messages"] = _count_entries
@@ -169,6 +174,8 @@ class Groups:
         """
         self._running = True
         self._schedule()
+        for replica in self._witness.replicas():
+            self._present_log(replica)
 
     async def hand_over(self, timeout_s: float, running: Container[str] = ()) -> None:
         """Transfer this node's Raft leaderships before a shutdown, so that its groups need not wait for a timeout.
@@ -193,7 +200,10 @@ class Groups:
 
     async def stop(self) -> None:
         """Stop running this node's Raft groups and fail all pending calls. Calling it again has no effect."""
+        was_running = self._running
         self._end("this node is stopping")
+        if was_running:
+            await self._witness.save()
 
     def _end(self, why: str) -> None:
         if not self._running:
@@ -244,6 +254,8 @@ class Groups:
         """Receive a batch of Raft messages from another node. ``items`` is ``[[group number, message], ...]``."""
         if not self._running or target != self.replicas.me or node_of(source) != call.source:
             return
+        if len(call.data) == CLAIM.size and not self._admit(source, bytes(call.data)):
+            return
         # Process them now instead of in the next turn: replies leave sooner and still share packets.
         current_call.set(None)  # work for all groups must not inherit this call's deadline
         scheduled = self._scheduled
@@ -255,6 +267,30 @@ class Groups:
         finally:
             self._scheduled = scheduled
         self._turn()
+
+    def _admit(self, source: str, packed: bytes) -> bool:
+        """Check a peer's claim about its log, and return whether its messages may count."""
+        claim = LogClaim(*CLAIM.unpack(packed))
+        has_restarted = self._witness.has_restarted(source, claim)
+        if not self._witness.accept(source, claim):
+            self._endpoint.cast(node_of(source), "raft", "log_lost", list(claim), source)
+            return False
+        if has_restarted:  # It was down when this node presented its own log.
+            self._present_log(source)
+        return True
+
+    def _present_log(self, replica: str) -> None:
+        """Let a peer check this node's log at once. Otherwise a majority could form without its knowledge."""
+        self._endpoint.cast(
+            node_of(replica), "raft", "messages", [], self.replicas.me, replica, data=self._witness.claim()
+        )
+
+    @remote
+    async def log_lost(self, call: Call, claim: list[int], target: str) -> None:
+        """Stop this node, because the caller knows that its log was longer than its ``claim`` says."""
+        if self._running and target == self.replicas.me and self._witness.is_own(LogClaim(*claim)):
+            self._end("this node's log has lost its end")
+            await self._witness.give_up(call.source)
 
     def _receive(self, source: str, items: list[Any]) -> None:
         for item in items:
@@ -470,7 +506,10 @@ class Groups:
         self._messages += len(batch.items)
         token = None if batch.cause is current_cause.get() else current_cause.set(batch.cause)
         try:
-            self._endpoint.cast(node_of(to), "raft", "messages", batch.items, self.replicas.me, to, now=True)
+            claim = self._witness.claim()
+            self._endpoint.cast(
+                node_of(to), "raft", "messages", batch.items, self.replicas.me, to, data=claim, now=True
+            )
         except GoStoreError as error:
             self.env.log.warning("%d messages to %s are not sent: %s", len(batch.items), to, error.message)
         except Exception as error:  # Raft tolerates lost messages, and the turn must still write the entries

@@ -11,8 +11,8 @@ File systems reuse the inode numbers of deleted files, so a restored backup may 
 generations, the inode number alone is compared. On Windows, only the inode number (the file id) counts, which
 includes a generation on NTFS: Python reports the creation time as ctime there, and robocopy preserves that.
 
-Two cases are not detected, because the anchor is preserved: files copied over the existing ones, and a volume that is
-rolled back.
+Two cases preserve the anchor: files copied over the existing ones, and a volume that is rolled back. Only the node's
+peers can detect them (:mod:`gostore.store.raft.log_witness`).
 
 A node refuses to start from a copy of its directory (:func:`refuse_copy`). The original may be running under the same
 name, or may have cast votes and acknowledged writes that the copy lacks. The same applies to a restored backup.
