@@ -8,7 +8,8 @@ part            client operations                             property checked
 ``files``       write, read and delete files, also in         linearizability of each file
                 directories that are created and removed;
                 choose and change their numbers of copies;
-                recursive copies of a fixed directory
+                recursive copies of a fixed directory;
+                concurrent writes, reads and moves
 ``cells``       transactions that read some objects, or a     strict serializability: no dependency cycle
                 range, and write some of those objects;
                 half of the objects are in one shard
@@ -34,6 +35,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 from gostore.check import Access, History, Outcome, Transaction
@@ -43,6 +45,7 @@ from gostore.common.errors import Conflict, GoStoreError, NotEmpty, NotFound
 from gostore.store.api.keyvalue import prefix_end
 from gostore.store.api.ring_tokens import token_of
 from gostore.store.client.objects import DbHandle, TransactionHandle
+from gostore.store.client.operations import TASK_OBSERVERS, Operation, Proceed
 
 REGISTERS: Final = 6
 ACCOUNTS: Final = 5
@@ -136,6 +139,7 @@ class Workload:
         self.refused = 0
         self.directories_deleted = 0
         self.copies_changed = 0
+        self.file_batches = 0.0  # A call adds its share of the request that has served it.
 
     async def prepare(self) -> None:
         """Create the workload's containers (named key-value collections) and the initial account balances.
@@ -168,6 +172,7 @@ class Workload:
             *(self._transfer, self._sum, self._transact, self._transact, self._count, self._chase_token),
             *(self._scan_accounts, self._list_tokens),
             *(self._store, self._store, self._load, self._load, self._remove, self._copy_tree, self._change_copies),
+            self._share_requests,
         )
         while (left_s := stop_s - loop.time()) > 0:
             try:
@@ -401,12 +406,45 @@ class Workload:
 
     # files
 
-    async def _store(self, client: str) -> None:
-        name = self._rng.choice(FILES)
+    async def _store(self, client: str, name: str = "", replicas: int | None = None) -> int:
+        name = name or self._rng.choice(FILES)
         value = self._unique()
         data = f"{value}:".encode().ljust(self._rng.choice(FILE_SIZES), b".")
-        replicas = self._rng.choice(self._numbers) if self._rng.random() < 0.5 else None
+        replicas = replicas or (self._rng.choice(self._numbers) if self._rng.random() < 0.5 else None)
         await self.files.record(client, "write", name, value, self._write_file(name, data, replicas))
+        return value
+
+    async def _share_requests(self, client: str) -> None:
+        """Write, read or replace the files of one directory at once, so that the calls form batches."""
+
+        async def count(operation: Operation, proceed: Proceed) -> Any:
+            result = await proceed()
+            self.file_batches += (operation.batch_size > 1) / operation.batch_size
+            return result
+
+        async def run(name: str) -> None:
+            TASK_OBSERVERS.set((*TASK_OBSERVERS.get(), count))
+            await job(f"{client}.{name}", name)
+
+        # A batch declines a file that has its own number of copies, unless the write gives one.
+        overwrite = partial(self._store, replicas=self._rng.choice(self._numbers))
+        jobs: list[Callable[[str, str], Awaitable[object]]] = [overwrite, self._load, self._replace]
+        job = self._rng.choice(jobs)
+        for error in await asyncio.gather(*(run(name) for name in FILES if "/" not in name), return_exceptions=True):
+            if error is not None:
+                raise error
+
+    async def _replace(self, client: str, name: str) -> None:
+        """Write a new file, and move it over the file ``name``."""
+        draft = f"drafts/{self._unique()}"
+        self._copies.append(draft)
+        value = await self._store(client, draft)
+        writes = self.files.invoke(client, "write", name, value), self.files.invoke(f"{client}.", "write", draft, None)
+        await self._testbed.fs.move(
+            f"/load/{draft}", f"/load/{name}", overwrite=True
+        )  # After an error, they stay open.
+        for write in writes:
+            self.files.ok(write)
 
     async def _write_file(self, name: str, data: bytes, replicas: int | None = None) -> None:
         await self._testbed.fs.write(f"/load/{name}", data, replicas=replicas)
@@ -422,8 +460,8 @@ class Workload:
         name = path.removeprefix("/load/")
         await self.files.record("operator", "write", name, None, self._delete_file(name))
 
-    async def _load(self, client: str) -> None:
-        name = self._rng.choice(FILES)
+    async def _load(self, client: str, name: str = "") -> None:
+        name = name or self._rng.choice(FILES)
         await self.files.record(client, "read", name, None, self._read_file(name))
 
     async def _read_file(self, name: str) -> int | None:
@@ -518,5 +556,6 @@ def describe(workload: Workload) -> dict[str, Any]:
         "sums": workload.sums,
         "scans": workload.scans,
         "copies_changed": workload.copies_changed,
+        "file_batches": round(workload.file_batches),
         "refused": workload.refused,
     }

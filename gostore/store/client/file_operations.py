@@ -379,10 +379,8 @@ class FileOperations(ObservedHandle):
         Raises:
             AlreadyExists: ``target`` exists, unless ``overwrite`` is set and both are files.
         """
-        options = write_options(if_match=if_match)
-        target = stored_path(target)
-        return cast(
-            FileHeader, await self._writer.change(target, "rename", stored_path(path), target, overwrite, options)
+        return await self._writer.move(
+            stored_path(path), stored_path(target), overwrite, write_options(if_match=if_match)
         )
 
     move_sync = sync_twin(move)
@@ -565,7 +563,7 @@ class FileOperations(ObservedHandle):
     @dispatches_itself
     async def write_many(
         self,
-        files: Iterable[tuple[str, Content]] | AsyncIterable[tuple[str, Content]],
+        files: Mapping[str, Content] | Iterable[tuple[str, Content]] | AsyncIterable[tuple[str, Content]],
         *,
         in_flight: int = IN_FLIGHT,
         replicas: int | None = None,
@@ -576,14 +574,17 @@ class FileOperations(ObservedHandle):
         files were not written.
 
         Args:
-            files: Pairs of a path and its content, as for :meth:`write`. Each content is stored as it was when it was
-                yielded, so a generator may reuse a buffer or a scratch file. If another task produces the files, pass
-                an asynchronous iterator, because a plain one blocks the caller's event loop while it waits. Files are
-                sent in batches, so the latest ones may not be stored until the iterator yields more or ends.
+            files: A mapping of paths to contents (as for :meth:`write`), or such pairs. Each content is stored as it
+                was when it was yielded, so a generator may reuse a buffer or a scratch file. If another task produces
+                the files, pass an asynchronous iterator, because a plain one blocks the caller's event loop while it
+                waits. Files are sent in batches, so the latest ones may not be stored until the iterator yields more
+                or ends.
             in_flight: The number of transfers that run at the same time.
             replicas: The number of copies of each file, as for :meth:`write`.
         """
-        return await many_files.write_many(self, files, in_flight, replicas)
+        return await many_files.write_many(
+            self, files.items() if isinstance(files, Mapping) else files, in_flight, replicas
+        )
 
     write_many_sync = sync_twin(write_many)
 

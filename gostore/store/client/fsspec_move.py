@@ -21,8 +21,8 @@ from gostore.store.client.fsspec_literal_paths import LiteralPaths
 from gostore.store.client.transfer.bounded_tasks import run_all
 from gostore.store.client.tree.partial_failure import skipping_unreadable
 
-IN_FLIGHT: Final = 32
-"""The most renames, or checks of paths, at a time. Concurrent ones share the messages and syncs of the logs."""
+IN_FLIGHT: Final = 128
+"""The most renames, or checks of paths, at a time. Concurrent renames share requests and commits."""
 
 
 class CheckedMove(LiteralPaths):

@@ -47,6 +47,8 @@ class Operation:
     """The operation on whose behalf this one runs."""
     nodes: list[str] = field(default_factory=list)
     """The nodes that have been asked, each once. The last one has answered, or is being asked."""
+    batch_size: int = 1
+    """The number of file calls that one request has served, if this call was among them."""
 
     def note_attempt(self, node: str) -> None:
         self.nodes[:] = [*(other for other in self.nodes if other != node), node]

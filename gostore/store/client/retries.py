@@ -67,6 +67,7 @@ class Request:
     late: int = 0  # the number of attempts that have used up their allowance
     may_have_run: bool = False
     has_second_opinion: bool = False  # whether another node was sought after the refusal of a consistency level
+    is_outdated: bool = False  # whether a caller of this batch has left, so that it must not be sent anew
     last_error: GoStoreError | None = None
     refusal: str = ""  # the latest reason that a node has given, which a later timeout must not hide
     lacks_chunk: bool = False  # whether that reason concerns only the holders of one chunk
@@ -131,7 +132,8 @@ class Request:
     def may_repeat(self, error: GoStoreError) -> bool:
         """Return whether another attempt is safe, and could succeed."""
         is_safe = error.definite or self.declaration.kind is not Kind.UNSAFE
-        return is_safe and retry_hints.IS_FINAL not in error.details
+        is_wanted = self.may_have_run or not self.is_outdated  # An attempt in doubt must be resolved.
+        return is_safe and is_wanted and retry_hints.IS_FINAL not in error.details
 
     def record(self, error: GoStoreError) -> None:
         """Record the error of an attempt."""

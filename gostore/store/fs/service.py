@@ -40,7 +40,7 @@ from gostore.store.api.results.files import (
 from gostore.store.comm import Call, Reply, current_call, remote, service
 from gostore.store.fs.attributes import ALWAYS, Attributes
 from gostore.store.fs.attributes import options as parse
-from gostore.store.fs.cluster_interfaces import owners_of
+from gostore.store.fs.cluster_interfaces import gather_bounded, owners_of
 from gostore.store.fs.content.chunks import KEYS_MAX, checked_key
 from gostore.store.fs.filesystem import READ_ATTEMPTS_MAX, READ_SIZE_BYTES_MAX, FileSystem
 from gostore.store.fs.header import Chunk
@@ -57,9 +57,9 @@ from gostore.store.fs.ops.batch_listing import (
     list_together,
 )
 from gostore.store.fs.ops.batch_read import FILES_MAX as FILES_READ_MAX
-from gostore.store.fs.ops.batch_write import SmallFile, write_file_batch
+from gostore.store.fs.ops.batch_write import BatchWrite, SmallFile, write_file_batch
 from gostore.store.fs.ops.entry_changes import EntryChange, header_of_new_directory
-from gostore.store.fs.ops.renames import copy_together
+from gostore.store.fs.ops.renames import copy_together, move_together
 from gostore.store.fs.ops.write_path import WritePosition, Writer
 from gostore.store.fs.path import ROOT
 from gostore.store.ring.member_state import GLOBAL_RING
@@ -152,6 +152,25 @@ class FsService(FileSystem):
         self.counts["writes"] += len(small_files)
         self.counts["written_bytes"] += len(call.data)
         return True if client_request.better is None else {"log": client_request.better}
+
+    @remote
+    async def store_each(
+        self, call: Call, first: str, files: list[Any], request: list[Any], repeated: bool
+    ) -> Mapping[str, object]:
+        """Write the files of concurrent calls like :meth:`store_together`, and return their ``headers``.
+
+        ``first`` is the path of the first file, by which the request is queued. After a definite error, nothing was
+        written.
+        """
+        small_files = SmallFile.all_from_wire(files, memoryview(call.data))
+        change = EntryChange(self.tree, first, request, repeated)
+        assert change.request is not None, "the request has an id"
+        batch = BatchWrite(self.writer_context, change.request)
+        write = batch.find_written if await change.has_committed("a batch of writes") else batch.write
+        headers = await write(small_files)
+        self.counts["writes"] += len(small_files)
+        self.counts["written_bytes"] += len(call.data)
+        return change.reply({"headers": [header.to_wire() for header in headers]})
 
     @_remote_with_hints
     async def receive(
@@ -435,6 +454,24 @@ class FsService(FileSystem):
         return await EntryChange(self.tree, target, request, repeated).run("the move", move)
 
     @remote
+    async def rename_each(
+        self, call: Call, first: str, pairs: builtins.list[builtins.list[str]], overwrite: bool,
+        request: builtins.list[Any], repeated: bool,
+    ) -> Mapping[str, object]:  # fmt: skip
+        """Move files of one directory, given as ``[[path, target], ...]``, to one directory, like :meth:`store_each`.
+
+        ``first`` is the first target.
+        """
+        _check_pairs(pairs)
+        change = EntryChange(self.tree, first, request, repeated)
+        assert change.request is not None, "the request has an id"
+        if await change.has_committed("a batch of moves"):
+            headers = await gather_bounded([partial(change.committed_header, target) for _, target in pairs])
+        else:
+            headers = await move_together(self.writer_context, pairs, overwrite, change.request)
+        return change.reply({"headers": [header.to_wire() for header in headers]})
+
+    @remote
     async def duplicate_together(
         self, call: Call, folder: str, pairs: builtins.list[builtins.list[str]], overwrite: bool,
         request: builtins.list[Any], repeated: bool = False,
@@ -443,9 +480,7 @@ class FsService(FileSystem):
 
         The reply is that of :meth:`store_together`, with ``file_ids`` (see :class:`ClientRequest`).
         """
-        is_pair = [type(pair) is list and [*map(type, pair)] == [str, str] for pair in pairs]
-        if not 1 <= len(pairs) <= FILES_READ_MAX or not all(is_pair):
-            raise BadRequest(f"pairs: expected a list of 1 to {FILES_READ_MAX} pairs [name, target path]")
+        _check_pairs(pairs)
         client_request = ClientRequest.from_wire(request, repeated)
         if not await copy_together(self.writer_context, folder, pairs, overwrite, client_request):
             return False
@@ -591,9 +626,9 @@ class FsService(FileSystem):
         self._turns.note_contention(path, call.source)
 
     @remote
-    async def recount(self, call: Call, with_headers: bool = False) -> None:
+    async def recount(self, call: Call) -> None:
         """Tell the node that takes the census that new chunks may lack copies; see :meth:`.Census.recount`."""
-        self.chunk_census.recount(with_headers=with_headers)
+        self.chunk_census.recount()
 
     @_remote_with_hints
     async def flush(self, call: Call, path: str = "/") -> int:
@@ -641,6 +676,12 @@ class FsService(FileSystem):
             return {**await self.collector.check(skipped), "skipped_shards": skipped}
         except NotFound:
             raise Unavailable(f"no files are known while the shards {skipped} are down; see `gostore status`") from None
+
+
+def _check_pairs(pairs: list[Any]) -> None:
+    is_pair = [type(pair) is list and [*map(type, pair)] == [str, str] for pair in pairs]
+    if not 1 <= len(pairs) <= FILES_READ_MAX or not all(is_pair):
+        raise BadRequest(f"pairs: expected a list of 1 to {FILES_READ_MAX} pairs [source, target path]")
 
 
 def _is_text(value: Any) -> bool:

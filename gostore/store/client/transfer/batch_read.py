@@ -7,9 +7,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.store.api.results.files import FileHeader
 from gostore.store.client.operations import observed
+from gostore.store.client.retries import Request
 from gostore.store.client.transfer.batch_write import batch_small_files
 from gostore.store.client.transfer.bounded_tasks import run_all
+from gostore.store.client.transfer.shared_requests import ODD_NAMES, BatchFormat
 from gostore.store.client.transfer.upload import stored_path
+from gostore.store.comm import Reply
 
 if TYPE_CHECKING:
     from gostore.store.client.file_operations import FileOperations
@@ -17,9 +20,6 @@ if TYPE_CHECKING:
 
 Known = tuple[FileHeader, bytes] | None
 """The header and content of a file from a batched read, or None if the file must be read individually."""
-
-ODD_NAMES: Final = ("", ".", "..")
-"""Final path components that do not name a directory entry. Paths that end in one are never batched."""
 
 
 async def read_together(fs: FileOperations, paths: Sequence[str]) -> list[Known]:
@@ -32,19 +32,31 @@ async def read_together(fs: FileOperations, paths: Sequence[str]) -> list[Known]
 
 @observed("fs.read_together", is_read=True)
 async def _read_together(fs: FileOperations, paths: Sequence[str]) -> list[Known]:
-    folder = stored_path(paths[0]).rpartition("/")[0] or "/"
-    wanted = [stored_path(path).rpartition("/")[2] for path in paths]
-    reply = await fs._connection().call("fs", "read_together", folder, wanted, near=f"{folder}/")
-    results: list[Known] = []
+    reply = await fs._connection().send(_request_for([*map(stored_path, paths)]))
+    return [part and (part.value, bytes(part.data)) for part in _split(reply)]
+
+
+def _request_for(paths: Sequence[str]) -> Request:
+    folder = paths[0].rpartition("/")[0] or "/"
+    return Request("fs", "read_together", (folder, [path.rpartition("/")[2] for path in paths]), near=f"{folder}/")
+
+
+def _split(reply: Reply) -> list[Reply | None]:
+    """Return for each file the reply that a read of it alone would have got, or None if it was left out."""
+    results: list[Reply | None] = []
     offset = 0
     for header in reply.value:
         if header is None:
             results.append(None)
             continue
         end = offset + header["size"]
-        results.append((header, bytes(reply.data[offset:end])))
+        results.append(Reply(header, reply.data[offset:end]))
         offset = end
     return results
+
+
+WHOLE_READS: Final = BatchFormat(lambda reads: _request_for([read.args[0] for read in reads]), _split)
+"""The format in which concurrent reads of whole files share a request."""
 
 
 def folder_of(path: Any) -> tuple[str, int] | None:

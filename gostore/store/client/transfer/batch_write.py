@@ -110,8 +110,7 @@ def _checked_pair(file: Any) -> tuple[str, Content]:
     try:
         path, content = [file] if isinstance(file, str) else file  # A path of two letters would pass for a pair.
     except (TypeError, ValueError) as error:
-        remedy = "for a dictionary, pass files.items()"
-        raise type(error)(f"write_many takes pairs (path, content), got {file!r:.60}; {remedy}") from None
+        raise type(error)(f"write_many takes a mapping, or pairs (path, content), got {file!r:.60}") from None
     return path, content
 
 

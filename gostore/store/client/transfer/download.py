@@ -10,9 +10,12 @@ from typing import Final
 from gostore.common.errors import BadRequest, Conflict, Corrupt
 from gostore.store.api.results.files import FileHeader
 from gostore.store.client.connection import Connection
+from gostore.store.client.retries import Request
+from gostore.store.client.transfer.batch_read import WHOLE_READS
 from gostore.store.client.transfer.bounded_tasks import map_in_order
 from gostore.store.client.transfer.consistent_read import check_same, read_verified
 from gostore.store.client.transfer.range_reads import ReadRange, owners_of, pieces, read_parts
+from gostore.store.client.transfer.shared_requests import SharedRequests
 from gostore.store.client.transfer.upload import stored_path
 
 READS_AHEAD: Final = 8
@@ -27,6 +30,7 @@ class FileReader:
 
     def __init__(self, connection: Callable[[], Connection]) -> None:
         self._connection = connection
+        self._whole_reads = SharedRequests(WHOLE_READS)
 
     async def read(self, path: str, offset: int, size: int | None, version: int, local: bool, via: str | None) -> bytes:
         """Return the bytes of a file, or of a part of it. The arguments are those of ``fs.read``."""
@@ -115,8 +119,11 @@ class FileReader:
         The node may return only the beginning of a large range.
         """
         connection = self._connection()
-        near = None if local or offset else stored_path(path)
-        reply = await connection.call("fs", "read", stored_path(path), offset, size, version, local, via=via, near=near)
+        path = stored_path(path)
+        near = None if local or offset else path
+        request = Request("fs", "read", (path, offset, size, version, local), via=via, near=near)
+        is_whole = (offset, size, version, local) == (0, -1, 0, False)
+        reply = await (self._whole_reads.send(connection, request, path) if is_whole else connection.send(request))
         return reply.value, bytes(reply.data)
 
 

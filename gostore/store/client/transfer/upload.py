@@ -29,6 +29,7 @@ from gostore.store.client.connection import Connection
 from gostore.store.client.operations import observed
 from gostore.store.client.retries import IF_FAILED, Numbering, Request
 from gostore.store.client.transfer.batch_write import SmallFile
+from gostore.store.client.transfer.shared_requests import BatchFormat, SharedRequests
 from gostore.store.client.transfer.upload_sources import (
     PIECE_SIZE_BYTES,
     known_rest,
@@ -87,6 +88,22 @@ class _FileWrite(NamedTuple):
     request: list[Any]
 
 
+def _join_writes(writes: list[Request]) -> Request:
+    files = [[*write.args[:3], len(write.data)] for write in writes]
+    return Request("fs", "store_each", (writes[0].args[0], files), b"".join(write.data for write in writes))
+
+
+def _join_moves(moves: list[Request]) -> Request:
+    _, target, overwrite, _ = moves[0].args
+    return Request("fs", "rename_each", (target, [move.args[:2] for move in moves], overwrite))
+
+
+def _split_headers(reply: Reply) -> list[Reply]:
+    """Return the reply that each call of a batch would have got alone: its header, perhaps with the hint ``log``."""
+    headers = reply.value.pop("headers")
+    return [Reply(header | reply.value) for header in headers]
+
+
 class FileWriter:
     """Uploads the content of files to the cluster, failing over between nodes."""
 
@@ -96,6 +113,8 @@ class FileWriter:
         self._logs: OrderedDict[str, int] = OrderedDict()
         """The log that commits the writes in each directory, where a node has named another than the path implies."""
         self._allows_replicas = False
+        self._writes = SharedRequests(BatchFormat(_join_writes, _split_headers))
+        self._moves = SharedRequests(BatchFormat(_join_moves, _split_headers))
 
     async def require_replicas(self, replicas: int | None) -> None:
         """Raise ``BadRequest`` or ``NotSupported`` if a number of copies is given that a file cannot have."""
@@ -124,6 +143,18 @@ class FileWriter:
         if isinstance(reply.value, dict):
             self._learn(path, reply.value)
         return reply.value
+
+    async def move(self, path: str, target: str, overwrite: bool, options: dict[str, Any]) -> FileHeader:
+        """Move an entry, and return its header. Concurrent moves without conditions share requests."""
+        connection = self._connection()
+        request = self.new_change(target, "rename", (path, target, overwrite, options), None, 0.0)
+        if options:
+            reply = await connection.send(request)
+        else:
+            reply = await self._moves.send(connection, request, path, target, variant=bool(overwrite))
+        self._learn(target, reply.value)
+        header: FileHeader = reply.value
+        return header
 
     def _learn(self, path: str, reply: dict[str, Any]) -> None:
         """Remove the ``log`` hint from a write's reply, and cache it for later writes in the same directory.
@@ -158,12 +189,22 @@ class FileWriter:
             await refuse_if_at_end(source, path)
         rest = await read_piece(source, 1) if len(first) == PIECE_SIZE_BYTES else b""
         connection = self._connection()
-        with connection.file_requests.pending() as (client, *numbers):
-            write = _FileWrite(path, type_, options, place, [client + self._log_suffix(path), *numbers])
-            if rest:
-                return await self._upload(connection, write, source, first + rest, via, progress)
-            header = await self._store(connection, write, first, via)
+        if len(first) <= ROUTED_SIZE_BYTES_MAX and not rest:
+            request = self.new_change(path, "store", (path, type_, options, place), via, 0.0)
+            request.data = first
+            is_plain = place is None and options.keys().isdisjoint(("if_match", "if_none_match"))
+            reply = await (self._writes.send(connection, request, path) if is_plain else connection.send(request))
+        else:
+            with connection.file_requests.pending() as (client, *numbers):
+                write = _FileWrite(path, type_, options, place, [client + self._log_suffix(path), *numbers])
+                if rest:
+                    return await self._upload(connection, write, source, first + rest, via, progress)
+                send = partial(connection.call, "fs", "store", *write, data=first, via=via)
+                has_choice = via is None and len(connection.members) > 1
+                reply = await (self._store_large(connection, send) if has_choice else send())
+        self._learn(path, reply.value)
         progress(len(first))
+        header: FileHeader = reply.value
         return header
 
     @observed("fs.write_together", is_read=False)
@@ -209,18 +250,6 @@ class FileWriter:
         if isinstance(reply.value, dict):
             self._learn(path, reply.value)
         return reply.value
-
-    async def _store(self, connection: Connection, write: _FileWrite, data: bytes, via: str | None) -> FileHeader:
-        send = partial(connection.call, "fs", "store", *write, data=data, via=via)
-        if via is not None or len(connection.members) < 2:
-            reply = await send()
-        elif len(data) <= ROUTED_SIZE_BYTES_MAX:
-            reply = await send(near=write.path)
-        else:
-            reply = await self._store_large(connection, send)
-        self._learn(write.path, reply.value)
-        header: FileHeader = reply.value
-        return header
 
     async def _store_large(self, connection: Connection, send: Callable[..., Awaitable[Reply]]) -> Reply:
         """Send a write that a slow link may hold up. Like a streamed upload, it leaves a late node once."""

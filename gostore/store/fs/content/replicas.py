@@ -178,7 +178,7 @@ class Replicas:
             keys = [sources[chunk].key for chunk in owned], [chunk.key for chunk in owned]
             with suppress(GoStoreError), self._abandoning():
                 reply = await self.transfer(node, "duplicate", *keys, patience_s=PUT_TIMEOUT_S)
-                for key in reply.value or ():  # A node of the last release does not say what it has stored.
+                for key in reply.value:
                     holders[key].append(node)
 
         nodes = dict.fromkeys(node for names in owners.values() for node in names)

@@ -109,15 +109,9 @@ class Census:
         """End the pause before the next round."""
         self._wake.set()
 
-    def recount(self, *, with_headers: bool = False) -> None:
-        """Make the next round list all chunks, because a node may have new ones that lack copies.
-
-        ``with_headers``: also scan the headers again, because a new one may name a chunk without any copy. Only a
-        writer of the last release asks for that.
-        """
+    def recount(self) -> None:
+        """Make the next round list all chunks, because a node may have new ones that lack copies."""
         self._is_listing_due = True
-        if with_headers:
-            self._require_scan()
 
     def note_failure(self) -> None:
         """Scan the headers again, because the view has lost a member. It may have got chunks while it was suspected."""

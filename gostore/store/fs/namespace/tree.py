@@ -483,7 +483,7 @@ class Tree:
         async def attempt() -> tuple[Header, Header | None]:
             entry = await self.entry_for(names, condition)
             before = entry.header
-            if request is not None and repeated and (written := _written_by(write_id, before)) is not None:
+            if request is not None and repeated and (written := written_by(write_id, before)) is not None:
                 request.done_before = True
                 return written, None
             if before is not None and before.is_directory:
@@ -531,7 +531,7 @@ class Tree:
         if new and not request.repeated:
             return header, before
         try:
-            now = _written_by(request.write_id, (await self.entry(names, absent=True)).header)
+            now = written_by(request.write_id, (await self.entry(names, absent=True)).header)
         except GoStoreError:
             now = None
         if now is not None and now.mtime == header.mtime:
@@ -630,6 +630,10 @@ class Tree:
 
         return await self.transactions.retry(attempt, paths.join(paths_used[0]), forget)
 
+    def is_contended(self, names: tuple[str, ...]) -> bool:
+        """Return whether the changes of a file take turns, so that a batch would overtake those that wait."""
+        return self._turns is not None and self._turns.arbiter_of(paths.join(names)) is not None
+
     async def retry_change[T](
         self, attempt: Callable[[], Awaitable[T]], *paths_used: tuple[str, ...], starts_slowly: bool = False
     ) -> T:
@@ -659,7 +663,7 @@ async def _same(directory_id: str) -> str:
     return directory_id
 
 
-def _written_by(write_id: str, header: Header | None) -> Header | None:
+def written_by(write_id: str, header: Header | None) -> Header | None:
     """Return the metadata of the file version that the write ``write_id`` created, or None if there is none.
 
     ``header`` is the file's current metadata, which includes its previous versions.

@@ -91,7 +91,7 @@ class TurnArbiter:
         if (has_lost or not turn.is_set()) and self._announced.sender(path) is None:
             self._announced.add(path, self._peers.name)
             for name in self._cls.view.online:
-                self._peers.cast(name, "fs", "contended", path)  # A node of the last release ignores this.
+                self._peers.cast(name, "fs", "contended", path)
         with suppress(TimeoutError):
             async with asyncio.timeout(POLL_S):
                 await turn.wait()

@@ -10,6 +10,9 @@ affects only its own file.
 The client may retry the call on another node (see :class:`ClientRequest`). Each commit attempt has its own request ID,
 which is the same on every node. Before a node replies that nothing was written, it fences off all these IDs. An earlier
 attempt that is still in flight on a seemingly dead node therefore cannot overwrite later writes.
+
+Concurrent calls of one client use the same batches (:mod:`gostore.store.client.transfer.shared_requests`). Each needs
+its file's header, so a repeat of such a batch only looks for the first attempt's commit (:class:`.EntryChange`).
 """
 
 from __future__ import annotations
@@ -22,8 +25,10 @@ from functools import partial
 from hashlib import blake2b
 from typing import Any, Final, Protocol, Self
 
+from gostore.common import retry_hints
 from gostore.common.errors import BadRequest, Conflict, GoStoreError, IsADirectory
 from gostore.store.api.keyvalue import PointRead, Read, Write
+from gostore.store.fs import path as paths
 from gostore.store.fs.attributes import ALWAYS
 from gostore.store.fs.attributes import options as parse
 from gostore.store.fs.cluster_interfaces import gather_bounded
@@ -31,7 +36,7 @@ from gostore.store.fs.content.intents import Intent
 from gostore.store.fs.header import Chunk, Header
 from gostore.store.fs.namespace.sharding import ENTRIES, entry_key, own_key
 from gostore.store.fs.namespace.transactions import ClientRequest
-from gostore.store.fs.namespace.tree import EntryLookup
+from gostore.store.fs.namespace.tree import EntryLookup, written_by
 from gostore.store.fs.ops.write_path import Writer, WriterContext
 
 FILES_MAX: Final = 256
@@ -115,33 +120,75 @@ class BatchWrite:
             return await self._end_attempts()
         return True
 
-    async def write(self, files: Sequence[SmallFile]) -> None:
-        """Store the chunks and commit the metadata of all files of a batch."""
+    async def write(self, files: Sequence[SmallFile]) -> list[Header]:
+        """Store the chunks and commit the metadata of all files of a batch, and return that metadata."""
         started_s = asyncio.get_running_loop().time()
         writers = [self._writer(file) for file in files]
-        headers = await self.commit(writers, partial(self._store, writers))
+        return self._publish(await self.commit(writers, partial(self._store, writers)), started_s)
+
+    async def find_written(self, files: Sequence[SmallFile]) -> list[Header]:
+        """Return the headers that an earlier attempt has committed.
+
+        That of a file which has been replaced since is an estimate, whose ETag matches no version.
+        """
+
+        async def find(number: int, writer: Writer) -> Header:
+            write_id = self._id_of(number)
+            current = None
+            with suppress(GoStoreError):
+                current = await self._context.tree.find(writer.path)
+            return written_by(write_id, current) or writer.header_after(None, write_id)
+
+        started_s = asyncio.get_running_loop().time()
+        writers = [self._writer(file) for file in files]
+        self._prepare(writers)
+        self._request.done_before = True
+        self._context.collector.release()  # The earlier attempt may have replaced files.
+        return self._publish(await gather_bounded([partial(find, *one) for one in enumerate(writers)]), started_s)
+
+    def _id_of(self, number: int) -> str:
+        return blake2b(f"{number} {self._write_id}".encode(), digest_size=12).hexdigest()
+
+    def _publish(self, headers: list[Header], started_s: float) -> list[Header]:
         duration_s = asyncio.get_running_loop().time() - started_s
         for header in headers:
             self._context.env.events.publish(
                 "fs_write", path=header.path, size=header.size, version=header.version, chunks=len(header.chunks),
-                write=header.write_id, repeated=self._request.repeated, done_before=False,
+                write=header.write_id, repeated=self._request.repeated, done_before=self._request.done_before,
                 commit=self._request.committed, duration_s=duration_s,
             )  # fmt: skip
+        return headers
 
-    async def commit(self, writers: Sequence[NewFile], protect: Callable[[], Awaitable[Intent | None]]) -> list[Header]:
-        """Commit and return the files' headers. ``protect`` puts their chunks in place, and returns the intent."""
-        folder = writers[0].names[:-1]
-        if any(writer.names[:-1] != folder for writer in writers) or len({w.names for w in writers}) < len(writers):
+    def folder_of(self, files: Sequence[tuple[str, ...]]) -> tuple[str, ...]:
+        """Return the directory of the files with these path components. Raises an error unless they suit a batch."""
+        folder = files[0][:-1]
+        if any(names[:-1] != folder for names in files) or len(set(files)) < len(files):
             raise BadRequest("files that are written together need different names in one directory")
+        if any(map(self._context.tree.is_contended, files)):
+            raise Conflict("the changes of one of these files take turns")
+        return folder
+
+    async def commit(
+        self,
+        writers: Sequence[NewFile],
+        protect: Callable[[], Awaitable[Intent | None]],
+        sources: Sequence[PointRead] = (),
+    ) -> list[Header]:
+        """Commit and return the files' headers. ``protect`` puts their chunks in place, and returns the intent.
+
+        The same transaction deletes the entries ``sources``, which must be unchanged.
+        """
         tree = self._context.tree
-        self._request.log = tree.transactions.logs.deciding(self._request.client, folder)
+        targets = [writer.names for writer in writers]
+        self._request.log = tree.transactions.logs.deciding(self._request.client, targets[0][:-1])
+        folder = self.folder_of(targets)
         intent = await protect()
         old: Sequence[EntryLookup] = ()
         try:
-            while (headers := await self._commit(writers, old, folder, intent)) is None:
+            while (headers := await self._commit(writers, old, folder, intent, sources)) is None:
                 if self._request.attempts >= ATTEMPTS:
                     raise Conflict("other writers keep changing these files")
-                old = await tree.retry(lambda: self._look(writers, folder), folder)
+                old = await tree.retry(lambda: self.look(targets), folder)
         except BaseException:
             self._give_up(intent)
             raise
@@ -169,14 +216,19 @@ class BatchWrite:
         """
         if any(writer.replicas is not None for writer in writers):
             await self._context.cls.allow_file_replicas()
+        pieces = self._prepare(writers)
+        store = partial(self._context.replicas.store, pieces)
+        return await self.under_intent(writers[0].names, [chunk for chunk, _ in pieces], store)
+
+    def _prepare(self, writers: Sequence[Writer]) -> list[tuple[Chunk, bytes]]:
+        """Decide which contents go into their headers, and return the chunks of the others."""
         budget = INLINE_SIZE_BYTES_MAX
         pieces: list[tuple[Chunk, bytes]] = []
         for writer in writers:
             inline = writer.size <= min(budget, self._context.config.inline_size_bytes_max)
             budget -= writer.size * inline
             pieces += writer.prepare(inline=inline)
-        store = partial(self._context.replicas.store, pieces)
-        return await self.under_intent(writers[0].names, [chunk for chunk, _ in pieces], store)
+        return pieces
 
     async def under_intent(
         self, names: tuple[str, ...], chunks: Sequence[Chunk], work: Callable[[], Awaitable[object]]
@@ -188,8 +240,10 @@ class BatchWrite:
         intent = await self._context.intents.open(directory_id, chunks)
         try:
             await work()
-        except BaseException:
+        except BaseException as error:
             self._give_up(intent)
+            if isinstance(error, GoStoreError):  # The chunks of some files may be within reach, so each tries alone.
+                error.with_hint(retry_hints.IS_FINAL)
             raise
         return intent
 
@@ -202,29 +256,29 @@ class BatchWrite:
         await self._context.intents.give_up(intent)
         self._context.collector.release(intent.chunks())
 
-    async def _look(self, writers: Sequence[NewFile], folder: tuple[str, ...]) -> list[EntryLookup]:
-        """Return the current directory entries for the batch's file names, or an empty list if their directory is
-        missing.
+    async def look(self, files: Sequence[tuple[str, ...]]) -> list[EntryLookup]:
+        """Return the entries of the files with these path components, or an empty list if their directory is missing.
 
         Does not retry. Raises ``IsADirectory``.
         """
         tree = self._context.tree
-        directory = await tree.folder(folder)
+        directory = await tree.folder(files[0][:-1])
         if directory.making is not None:
             return []
-        keys = [entry_key(directory.directory_id, writer.names[-1]) for writer in writers]
+        keys = [entry_key(directory.directory_id, names[-1]) for names in files]
         entries = await gather_bounded([partial(tree.kv.get, ENTRIES, key) for key in keys])
         existing = []
-        for writer, entry in zip(writers, entries, strict=True):
-            header = Header.from_value(writer.path, entry.value) if entry.found else None
+        for path, entry in zip(map(paths.join, files), entries, strict=True):
+            header = Header.from_value(path, entry.value) if entry.found else None
             if header is not None and header.is_directory:
-                raise IsADirectory(f"{writer.path} is a directory")
+                raise IsADirectory(f"{path} is a directory")
             existing.append(EntryLookup(directory.directory_id, header, entry.version))
         return existing
 
     async def _commit(
-        self, writers: Sequence[NewFile], old: Sequence[EntryLookup], folder: tuple[str, ...], intent: Intent | None
-    ) -> list[Header] | None:
+        self, writers: Sequence[NewFile], old: Sequence[EntryLookup], folder: tuple[str, ...], intent: Intent | None,
+        sources: Sequence[PointRead],
+    ) -> list[Header] | None:  # fmt: skip
         """Make one attempt to commit the metadata of a batch of files, and return it, or None after a conflict.
 
         ``old`` holds the directory entries to be replaced. If it is empty, the files are assumed not to exist.
@@ -243,20 +297,23 @@ class BatchWrite:
             writes = list(directory.making.writes)
         headers = []
         for number, (writer, entry) in enumerate(zip(writers, old, strict=True)):
-            write_id = blake2b(f"{number} {self._write_id}".encode(), digest_size=12).hexdigest()
-            header = writer.header_after(entry.header, write_id)
+            header = writer.header_after(entry.header, self._id_of(number))
             key = entry_key(directory.directory_id, writer.names[-1])
             if directory.making is None:
                 reads.append(PointRead(ENTRIES, key, entry.version))
             writes.append(Write("set", ENTRIES, key, header.to_value()))
             headers.append(header)
+        reads += sources
+        writes += [Write("delete", ENTRIES, source.key) for source in sources]
         if intent is not None:
             more_reads, more_writes = await self._context.intents.consume(intent, headers)
             reads += more_reads
             writes += more_writes
         try:
             await self._context.transactions.commit(reads, writes, self._request)
-        except Conflict:
+        except Conflict as error:
+            if retry_hints.ENDED in error.details:  # A repeat has told the client that no attempt will commit.
+                raise
             tree.lookup.forget(folder)
             return None
         if not self._request.repeated:

@@ -61,18 +61,22 @@ class EntryChange:
         better = None if self.request is None else self.request.better
         return result if better is None else {**result, "log": better}
 
-    async def committed_header(self, *, before: bool = False) -> Header:
-        """Return the header that the committed change has written, or with ``before`` the one that it has replaced."""
+    async def committed_header(self, path: str = "", *, before: bool = False) -> Header:
+        """Return the header that the committed change has written, or with ``before`` the one that it has replaced.
+
+        ``path`` chooses another entry of a batch than the first.
+        """
         assert self.request is not None, "only a repeat reads an earlier result"
         log, index = self.request.log, self.request.committed
+        names = self._tree.parts(path) if path else self._names
         with suppress(*_CHANGED_SINCE):
-            key = entry_key(await self._tree.directory(self._names[:-1]), self._names[-1])
+            key = entry_key(await self._tree.directory(names[:-1]), names[-1])
             stored = await self._tree.kv.get(ENTRIES, key, snapshot={log: index})
             # The commit's index in another shard is unknown, and the path may lead to another directory by now.
             if (stored.shard, stored.version) == (log, index):
                 if before:
                     stored = await self._tree.kv.get(ENTRIES, key, snapshot={log: index - 1})
-                return Header.from_value(paths.join(self._names), stored.value)
+                return Header.from_value(paths.join(names), stored.value)
         raise lost_result(self._what)
 
     async def count_removed(self) -> int:

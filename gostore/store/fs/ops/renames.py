@@ -14,7 +14,7 @@ from functools import partial
 from typing import Final
 
 from gostore.common import retry_hints
-from gostore.common.errors import AlreadyExists, BadRequest, GoStoreError, IsADirectory, is_unreadable
+from gostore.common.errors import AlreadyExists, BadRequest, Conflict, GoStoreError, IsADirectory, is_unreadable
 from gostore.store.api.keyvalue import PointRead, Read, Write
 from gostore.store.fs import path as paths
 from gostore.store.fs.attributes import ALWAYS, Condition
@@ -194,6 +194,44 @@ class _Copy:
         mtime = self.tree.transactions.stamp()
         header = replace(self.origin.alone(), path=self.path, version=version, write_id=write_id, mtime=mtime)
         return self.tree.with_past(header, before)
+
+
+class _Move(_Copy):
+    """The file ``origin`` after its move to ``path``."""
+
+    def header_after(self, before: Header | None, write_id: str) -> Header:
+        if before is not None and not self.overwrite:
+            raise AlreadyExists(f"{self.path} exists")
+        return replace(self.origin, path=self.path)
+
+
+async def move_together(
+    context: WriterContext, pairs: Sequence[Sequence[str]], overwrite: bool, request: ClientRequest
+) -> list[Header]:
+    """Move files of one directory to one directory with one commit, and return their headers.
+
+    ``pairs`` has the path and the target of each. A definite error means that none was moved.
+    """
+    tree = context.tree
+    batch = BatchWrite(context, request)
+    olds, news = zip(*(_both(context, *pair) for pair in pairs), strict=True)
+    if not set(olds).isdisjoint(news):
+        raise BadRequest("the target of one of these moves is the source of one")
+    origins = await tree.retry(partial(batch.look, olds), batch.folder_of(olds))
+    found = [origin.header for origin in origins if origin.header is not None]
+    if len(found) < len(olds):
+        raise Conflict("not all of these files exist")
+    moves = [_Move(tree, one, new, paths.join(new), overwrite) for one, new in zip(found, news, strict=True)]
+    sources = [
+        PointRead(ENTRIES, entry_key(origin.directory_id, old[-1]), origin.version)
+        for origin, old in zip(origins, olds, strict=True)
+    ]
+    chunks = [chunk for header in found for chunk in header.referenced()]
+    pin = partial(context.replicas.hold, chunks)
+    headers = await batch.commit(moves, partial(batch.under_intent, news[0], chunks, pin), sources)
+    for origin, header in zip(found, headers, strict=True):
+        context.env.events.publish("fs_move", path=origin.path, target=header.path)
+    return headers
 
 
 async def copy_together(
