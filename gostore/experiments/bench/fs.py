@@ -1,133 +1,148 @@
-"""``gostore bench fs``: throughput for one large file and many small ones, compared with a local baseline.
+"""``gostore bench fs``: writes and reads of one large file and of many smaller ones, beside SeaweedFS.
 
-The baseline ("plain code") gives the same guarantees in one process: it hashes the content, writes three copies and
-syncs them, and reads one copy back and verifies it. GoStore has three nodes, so it also moves each byte between
-processes. Rounds alternate between the two and use new content each time, because a cluster deduplicates content that
-it has already stored.
+Each file is one call, and :data:`IN_FLIGHT` calls run at a time. Rounds alternate between the stores, and use new
+content each time, because GoStore deduplicates content that it has already stored. Both keep three copies, in three
+processes on this machine. They guarantee different things:
+
+*GoStore* acknowledges a write when a majority has synced its content and its name. It encrypts every packet, and every
+holder verifies the content's SHA-256.
+
+*SeaweedFS* has a master, three volume servers and a filer. It is asked to sync each write (``fsync=true``), and
+acknowledges it when all three volume servers have the content. The filer keeps the names in one store, which is not
+replicated. Nothing is encrypted.
 """
 
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import os
-import random
 import statistics
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack
-from functools import partial
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import AsyncExitStack, ExitStack
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
-from gostore.common.errors import BadRequest
-from gostore.experiments.bench.result_format import Case, case
+import aiohttp
+
+from gostore.common.errors import Timeout
+from gostore.experiments.bench.processes import START_TIMEOUT_S, free_ports, need_program, run_program
+from gostore.experiments.bench.result_format import Case, case, check_peers
 from gostore.launch import launch
 from gostore.store.client.files import FsHandle
 
-LARGE_BYTES: Final = 256 * 1024 * 1024
-PIECE_BYTES: Final = 1024 * 1024
 COPIES: Final = 3
-SMALL_BYTES: Final = 4098
-"""Size of the small files: just over one page of 4 KiB."""
-SMALL_FILES: Final = 1024
-IN_FLIGHT: Final = 64
-TARGETS: Final = {"write": 0.7, "read": 0.5}
-"""The project's target throughput for the large file, as a fraction of the local baseline's."""
+IN_FLIGHT: Final = 32
+FILES: Final = {"128 MiB": (1, 128 * 2**20), "100 files of 1 MiB": (100, 2**20), "1,000 files of 20 kB": (1000, 20_000)}
+"""The number and the size of the files of each case."""
+QUIET_S: Final = 0.3
+"""The pause after a case, in which the replicas finish its work, so that the next case does not pay for it."""
+
+
+class SeaweedFs:
+    """A SeaweedFS cluster on loopback, and its HTTP client."""
+
+    name = "seaweedfs"
+
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        need_program("weed", "conda install -c conda-forge seaweedfs")
+        ports = iter(free_ports(2 * (COPIES + 2)))
+
+        def start(role: str, folder_option: str, *options: str) -> str:
+            port, grpc_port = next(ports), next(ports)
+            folder = directory / f"{role}{port}"
+            addresses = ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-port={port}", f"-port.grpc={grpc_port}"]
+            run_program(stack, folder, ["weed", role, *addresses, f"{folder_option}={folder}", *options])
+            return f"127.0.0.1:{port}.{grpc_port}"
+
+        master = start("master", "-mdir", "-peers=none", "-telemetry=false", f"-defaultReplication=00{COPIES - 1}")
+        for _ in range(COPIES):
+            start("volume", "-dir", "-max=20", f"-master={master}")
+        filer = start("filer", "-defaultStoreDir", f"-master={master}", f"-localSocket={directory / 'filer.sock'}")
+        self._url = f"http://{filer.rpartition('.')[0]}"
+
+    async def connect(self, stack: AsyncExitStack) -> None:
+        """Wait until the cluster accepts writes. Raises ``Timeout``."""
+        self._session = await stack.enter_async_context(aiohttp.ClientSession(self._url, raise_for_status=True))
+        deadline_s = time.monotonic() + START_TIMEOUT_S
+        while True:
+            try:
+                return await self.write("/ready", os.urandom(10_000))
+            except aiohttp.ClientError as error:
+                if time.monotonic() > deadline_s:
+                    raise Timeout(f"SeaweedFS accepts no write after {START_TIMEOUT_S:g} s: {error}") from None
+            await asyncio.sleep(QUIET_S)
+
+    async def write(self, path: str, content: bytes) -> None:
+        async with self._session.put(f"{path}?fsync=true", data=content):
+            pass
+
+    async def read(self, path: str) -> bytes:
+        async with self._session.get(path) as response:
+            return await response.read()
 
 
 def bench_fs(peers: Sequence[str], *, rounds: int, progress: Callable[[str], None]) -> list[Case]:
     """Run the file system benchmark and return its result rows, as medians of ``rounds`` rounds.
 
-    Raises ``BadRequest`` if ``peers`` is not empty, because the only comparison is the local baseline.
+    A row's ``spread`` has GoStore's lowest and highest rate, and ``peer_spread`` those of the peer. Raises
+    ``BadRequest`` for an unknown peer, and ``NotSupported`` if it is not installed.
     """
-    if peers:
-        raise BadRequest(f"--vs {','.join(peers)}: `bench fs` is always compared with plain code; leave out --vs")
-    rates: dict[str, list[float]] = {}
-
-    def note(name: str, amount: float, seconds: float, unit: str) -> None:
-        rates.setdefault(name, []).append(amount / seconds)
-        progress(f"{name}: {amount / seconds:,.1f} {unit}")
-
-    with tempfile.TemporaryDirectory(prefix="gostore-bench-") as where, launch(COPIES) as cluster:
-        source = Path(where, "source")
-        for number in range(rounds):
-            progress(f"round {number + 1} of {rounds}")
-            fill(source, LARGE_BYTES)
-            for name, job in (
-                ("plain write", lambda: plain_write(source, Path(where))),
-                ("write", lambda: cluster.fs.write_sync("/large", source)),
-                ("plain read", lambda: plain_read(Path(where, "copy0"))),
-                ("read", lambda: count(cluster.fs.stream_sync("/large"))),
-            ):
-                note(name, LARGE_BYTES / 1e6, timed(job), "MB/s")
-            files = {f"/small{number}/{index}": random.randbytes(SMALL_BYTES) for index in range(SMALL_FILES)}
-            cluster.fs.mkdir_sync(f"/small{number}")
-            create = partial(cluster.fs.write_many_sync, files.items(), in_flight=IN_FLIGHT)
-            note("creates", SMALL_FILES, timed(create), "files/s")
-            note("reads", SMALL_FILES, asyncio.run(read(cluster.fs, files)), "files/s")
-    return _cases({name: statistics.median(samples) for name, samples in rates.items()})
-
-
-def _cases(rates: dict[str, float]) -> list[Case]:
-    cases: list[Case] = []
-    for operation, target in TARGETS.items():
-        ours = rates[operation]
-        peer = rates[f"plain {operation}"]
-        name = f"{operation} {LARGE_BYTES // 2**20} MiB"
-        cases.append(case(name, "MB/s", ours, peer, "plain code", digits=1) | {"target": target})
-    for operation in ("creates", "reads"):
-        name = f"{operation} of {SMALL_BYTES:,} B, {IN_FLIGHT} in flight"
-        cases.append({"name": name, "unit": "1/s", "ours": round(rates[operation]), "peer": None, "ratio": None})
+    check_peers(peers, [SeaweedFs.name])
+    with tempfile.TemporaryDirectory(prefix="gostore-bench-") as where, ExitStack() as stack:
+        peer = SeaweedFs(Path(where), stack) if peers else None
+        rates = asyncio.run(_measure(stack.enter_context(launch(COPIES)).fs, peer, rounds, progress))
+    cases = []
+    for name, by_store in rates.items():
+        ours, theirs = by_store["gostore"], by_store.get(SeaweedFs.name)
+        row = case(
+            name, "MB/s", statistics.median(ours), theirs and statistics.median(theirs), peer and peer.name, digits=1
+        )
+        cases.append(row | {"spread": _spread(ours), "peer_spread": theirs and _spread(theirs)})
     return cases
 
 
-def timed(job: Callable[[], object]) -> float:
-    """Call ``job`` and return the elapsed time in seconds."""
+def _spread(rates: list[float]) -> list[float]:
+    return [round(min(rates), 1), round(max(rates), 1)]
+
+
+async def _measure(
+    fs: FsHandle, peer: SeaweedFs | None, rounds: int, progress: Callable[[str], None]
+) -> dict[str, dict[str, list[float]]]:
+    """Return the rate of each round in MB/s, by case and store."""
+    rates: dict[str, dict[str, list[float]]] = {}
+    stores: dict[str, FsHandle | SeaweedFs] = {"gostore": fs}
+    async with AsyncExitStack() as stack:
+        if peer is not None:
+            await peer.connect(stack)
+            stores[peer.name] = peer
+        for number in range(rounds):
+            for what, (count, size) in FILES.items():
+                files = {f"/{number}/{size}/{index}": os.urandom(size) for index in range(count)}
+                for name, store in stores.items():
+                    write_s, _ = await _time_calls(store.write, files.items())
+                    read_s, contents = await _time_calls(store.read, zip(files))
+                    if contents != list(files.values()):
+                        raise AssertionError(f"{name} has not returned what was written")
+                    for operation, seconds in (("write", write_s), ("read", read_s)):
+                        rate = count * size / seconds / 1e6
+                        rates.setdefault(f"{operation} {what}", {}).setdefault(name, []).append(rate)
+                        progress(f"round {number + 1}, {name}, {operation} {what}: {rate:,.1f} MB/s")
+    return rates
+
+
+async def _time_calls(
+    call: Callable[..., Awaitable[Any]], arguments: Iterable[Sequence[Any]]
+) -> tuple[float, list[Any]]:
+    """Make one call for each of the ``arguments``. Return the seconds that they took, and their results."""
+    slots = asyncio.Semaphore(IN_FLIGHT)
+
+    async def call_in_turn(args: Sequence[Any]) -> Any:
+        async with slots:
+            return await call(*args)
+
+    await asyncio.sleep(QUIET_S)
     started_s = time.perf_counter()
-    job()
-    return time.perf_counter() - started_s
-
-
-def fill(file: Path, size: int) -> None:
-    """Fill ``file`` with ``size`` random bytes, rounded up to a whole MiB, so that it cannot be deduplicated."""
-    with file.open("wb") as out:
-        for _ in range(0, size, PIECE_BYTES):
-            out.write(os.urandom(PIECE_BYTES))
-
-
-def plain_write(source: Path, where: Path) -> None:
-    with ExitStack() as stack:
-        content = stack.enter_context(source.open("rb"))
-        checksums = stack.enter_context((where / "checksums").open("wb"))
-        copies = [stack.enter_context(open(where / f"copy{number}", "wb")) for number in range(COPIES)]
-        while piece := content.read(PIECE_BYTES):
-            checksums.write(hashlib.sha256(piece).digest())
-            for copy in copies:
-                copy.write(piece)
-        for copy in copies:
-            copy.flush()
-            os.fsync(copy.fileno())
-
-
-def plain_read(copy: Path) -> None:
-    checksums = (copy.parent / "checksums").read_bytes()
-    with copy.open("rb") as content:
-        for start in range(0, len(checksums), 32):
-            if hashlib.sha256(content.read(PIECE_BYTES)).digest() != checksums[start : start + 32]:
-                raise AssertionError(f"{copy} is damaged")
-
-
-def count(pieces: Iterable[bytes]) -> None:
-    if sum(map(len, pieces)) != LARGE_BYTES:
-        raise AssertionError("the size of the file read back differs from the size written")
-
-
-async def read(fs: FsHandle, files: Mapping[str, bytes]) -> float:
-    """Read and verify all ``files``, and return the elapsed time in seconds."""
-    started_s = time.perf_counter()
-    async for path, content in fs.read_many(files, in_flight=IN_FLIGHT):
-        if content != files[path]:
-            raise AssertionError(f"{path} does not hold what was written")
-    return time.perf_counter() - started_s
+    results = await asyncio.gather(*map(call_in_turn, arguments))
+    return time.perf_counter() - started_s, results
