@@ -8,21 +8,27 @@ from __future__ import annotations
 
 import errno
 import posixpath
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
 from fsspec.asyn import sync
 
+from gostore.common.errors import NotADirectory, NotFound
 from gostore.store.client.file_operations import FileOperations
 from gostore.store.client.fsspec_arguments import Pair, Paths, as_sources_and_targets, refuse_replicas
 from gostore.store.client.fsspec_batches import collecting_failures
 from gostore.store.client.fsspec_literal_paths import LiteralPaths
 from gostore.store.client.transfer.bounded_tasks import run_all
+from gostore.store.client.transfer.upload import stored_path
 from gostore.store.client.tree.partial_failure import skipping_unreadable
 
 IN_FLIGHT: Final = 128
 """The most renames, or checks of paths, at a time. Concurrent renames share requests and commits."""
+
+LISTED_FROM: Final = 16
+"""The number of targets in one directory from which a page of its listing is cheaper than a lookup of each."""
 
 
 class CheckedMove(LiteralPaths):
@@ -121,18 +127,35 @@ class CheckedMove(LiteralPaths):
                 reason = f"both {files[target]} and {source} would be moved there; give them different targets"
                 raise FileExistsError(errno.EEXIST, reason, target)
 
+        flat: set[str] = set()  # the targets' directories in which no target needs a lookup of its own
+
+        async def check_parent(parent: str) -> None:
+            if await _lacks_subdirectories(await self._fs(), parent):
+                flat.add(parent)
+
         async def check_target(target: str) -> None:
             source = files[target]
-            if target in directories or await self._isdir(target):
+            if target in directories or (posixpath.dirname(target) not in flat and await self._isdir(target)):
                 raise IsADirectoryError(errno.EISDIR, f"the file {source} cannot replace a directory", target)
             if target in moves and target != source:
                 reason = f"{source} would replace this target, which is to be moved too; move it first"
                 raise FileExistsError(errno.EEXIST, reason, target)
 
+        counts = Counter(map(posixpath.dirname, files))
+        await run_all([parent for parent, count in counts.items() if count >= LISTED_FROM], check_parent, IN_FLIGHT)
         await run_all(files, check_target, IN_FLIGHT)
         for directory in sorted(directories):
             if await self._isfile(directory):
                 raise NotADirectoryError(errno.ENOTDIR, "it is a file, but the move needs a directory", directory)
+
+
+async def _lacks_subdirectories(fs: FileOperations, path: str) -> bool:
+    """Return whether the first page of a listing proves that there is no directory directly below ``path``."""
+    try:
+        page = await fs._runner.run(fs._ask("list", stored_path(path)))
+    except NotFound, NotADirectory:
+        return True
+    return page["next_start"] is None and not any(entry["directory"] for entry in page["children"])
 
 
 async def _remove_if_empty(path: str, fs: FileOperations) -> None:

@@ -140,7 +140,12 @@ def test_no_call_on_many_files_sends_a_request_for_each(cluster, tmp_path):
     assert fs.info("/put/m/d0/f0").keys() == {*fs.info("/m/d0/f0"), "mode"}
     requests.clear()
     fs.mv("/m/d0/*", "/moved/")
-    assert requests["header"] < requests["rename"] + 10
+    assert requests.total() < 20, requests
+    assert fs.cat("/moved/*") == {path.replace("/m/d0", "/moved"): MANY[path] for path in MANY if "/d0/" in path}
+    fs.mkdir("/target/f8")
+    with pytest.raises(IsADirectoryError, match="/target/f8"):
+        fs.mv("/moved/*", "/target/")
+    assert fs.ls("/target", detail=False) == ["/target/f8"]
 
 
 class Progress(Callback):

@@ -29,14 +29,14 @@ def cluster() -> Iterator[Testbed]:
 def asked(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The functions of fs that the client called."""
     connection, found = cluster.fs._connection(), list[str]()
-    call = connection.call
+    send = connection.send
 
-    async def counted(service: str, function: str, *args: Any, **options: Any) -> Any:
-        if service == "fs":
-            found.append(function)
-        return await call(service, function, *args, **options)
+    async def counted(request: Any, *args: Any) -> Any:
+        if request.service == "fs":
+            found.append(request.function)
+        return await send(request, *args)
 
-    monkeypatch.setattr(connection, "call", counted)
+    monkeypatch.setattr(connection, "send", counted)
     return found
 
 
