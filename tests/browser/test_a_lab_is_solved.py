@@ -182,7 +182,7 @@ def test_a_failure_on_the_store_tells_its_story_and_replays(tools: ModuleType, l
         tools.wait_for("the story", lambda: "cell 2, line 13" in tools.text(page, ".gs-shown"))
         assert page.script(TOO_WIDE) <= 0
         tools.wait_for("the button", lambda: page.click(page.find(".gs-graded button")[1]))
-        tools.wait_for("the board", lambda: "This run ends at" in tools.text(page, ".gs-shown"), 100)
+        tools.wait_for("the board", lambda: "This run lasts" in tools.text(page, ".gs-shown"), 100)
         page.run_to_end(3, 300)
         page.expect_output(3, "1 of 2 points")
         page.script(WRITE, 1, right)

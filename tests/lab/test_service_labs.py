@@ -33,6 +33,7 @@ from gostore.lab.service_under_test import ServiceSubject
 from gostore.lab.submissions import extract_class_source, read_submission
 from gostore.lab.ui.live_program import capture_program
 from gostore.lab.ui.notebook_interface import redraw_failure
+from gostore.lab.ui.service_run import ServiceRun
 
 STORE = {"db": {"shards": 1}}
 HEAD = "import asyncio, os, sys, threading, time\nimport gostore as gs\n"
@@ -346,6 +347,13 @@ def test_a_scenario_gives_the_students_next_fitting_call_a_fault(fault, outcome,
     assert seen == [outcome, value, "db.add('c', 'k', 1)"]
     assert ("<<< FAULT" in wrong.story, not wrong.withheld_hint) == (bool(fault), bool(fault))
     assert "raise Wrong" not in wrong.story
+
+
+def test_the_replay_of_a_single_node_follows_the_programs_keys():
+    source = extract_class_source("async def work(db):\n    await db.set('c', 'total', 7)", "work")
+    with closing(ServiceRun(source, Check("one", 1, "", calling()), 1)) as run, closing(run.view()) as view:
+        view.step(1)
+        assert "total is 7" in view.picture["subject"]
 
 
 def test_a_missing_part_fails_only_the_checks_that_need_it():

@@ -21,6 +21,9 @@ if TYPE_CHECKING:
 PANES: Final = ("ring", "replicas", "gossip")
 """The graphs on the board of a replay."""
 
+FOLLOWED_KEYS_MAX: Final = 4
+KEY_CHARACTERS_MAX: Final = 60
+
 AFTER_FAULT_S: Final = 0.01
 """How long after the first fault the picture of a feedback page is taken."""
 
@@ -45,6 +48,8 @@ class ServiceRun:
         self._found = self._subject.found
         self._headline = self.wrong.text.partition("\n")[0] if self.wrong else "The check passes. This is its last run."
         self._focus = self.wrong.focus if self.wrong else ()
+        keys = (call.arguments.get("key") for call in reversed(self._subject.calls))
+        self._keys = list(dict.fromkeys(key for key in keys if isinstance(key, str) and len(key) <= KEY_CHARACTERS_MAX))
 
     @property
     def story(self) -> list[StoryRow]:
@@ -55,10 +60,16 @@ class ServiceRun:
         """Replay the run on the board, which is paused at its start. ``play`` and ``step`` advance it.
 
         Args:
-            graph: The graphs to show, as for ``cluster.view``. None gives the live view with its messages.
+            graph: The graphs to show, as for ``cluster.view``. None gives the live view with its messages. That is
+                the default for a single node, which has no gossip to show. It follows the program's latest keys.
             **options: Further options of ``cluster.view``.
         """
-        return self._found.view(graph=list(graph) if graph is PANES else graph, caption=self._headline, **options)
+        if graph is PANES:
+            graph = list(PANES) if len(self._found.cluster.nodes) > 1 else None
+        view = self._found.view(graph=graph, caption=self._headline, **options)
+        if graph is None:
+            view.follow(", ".join(self._keys[:FOLLOWED_KEYS_MAX]))
+        return view
 
     def close(self) -> None:
         """End the sandbox, after which the run cannot be replayed."""
@@ -66,7 +77,8 @@ class ServiceRun:
 
     def still(self) -> str:
         """Return the story as HTML."""
-        return f"<p><b>{escape(self._headline)}</b></p>{self._found.story_html(self._focus)}"
+        headline = f'<p style="overflow-wrap: anywhere"><b>{escape(self._headline)}</b></p>'
+        return headline + self._found.story_html(self._focus)
 
     def board_at_fault(self) -> str:
         """Return a picture of the board just after the first fault, or else at the end of the story, as HTML."""

@@ -91,7 +91,7 @@ class StoreSearchResult(FaultSearchResult):
     def view(self, *, caption: str = "", **options: Any) -> ClusterView:
         """Repeat the run in a live view, paused at the start of its workload. ``play`` and ``step`` advance it.
 
-        Its caption names each fault at a call when it occurs.
+        Its caption names each fault at a call when it occurs, with its time in the story. It pauses at the run's end.
 
         Args:
             caption: What the caption says at the start, by default the verdict.
@@ -108,11 +108,18 @@ class StoreSearchResult(FaultSearchResult):
         def show(text: str) -> None:
             view.caption(shorten(text, _CAPTION_CHARACTERS, placeholder=" ..."))
 
-        show(f"This run ends at {self.cluster.sim.now:.0f} s. {caption or self.summary}")
+        def end() -> None:
+            show(f"The run has ended after {lasts_s:.0f} s. {caption or self.summary}")
+            view.pause()
+
+        reader, lasts_s = OutsideReader(cluster), self.cluster.sim.now - self._run.began_s
+        show(f"This run lasts {lasts_s:.0f} s. {caption or self.summary}")
         for row in self.story:
             if row.fault and row.lines:
-                text = f"{row.client}, {row.lines[0].place}: {row.text:.80} {row.fault}."
-                OutsideReader(cluster).observe_in(row.time_s - cluster.sim.now, partial(show, text))
+                at_s = row.time_s - self._run.began_s
+                text = f"At {at_s:.1f} s, {row.client}, {row.lines[0].place}: {row.text:.80} {row.fault}."
+                reader.observe_in(row.time_s - cluster.sim.now, partial(show, text))
+        reader.observe_in(self.cluster.sim.now - cluster.sim.now, end)
         return view
 
     def _remedy(self) -> str:

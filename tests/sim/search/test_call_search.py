@@ -321,7 +321,9 @@ def test_the_view_names_the_fault_when_it_occurs(found):
         assert "not added once" in str(view.picture)
         view.step(2)
         assert "takes effect, but times out" in str(view.picture)
-        assert view._source.db.get_sync("c", "k") == 2
+        assert view.cluster.db.get_sync("c", "k") == 2
+        view.step(found.cluster.sim.now)
+        assert "The run has ended" in str(view.picture)
     finally:
         view.close()
 

@@ -74,7 +74,7 @@ def test_the_view_plays_the_same_run(found):
     try:
         for _ in range(8):
             view.step(1)
-        assert calls(view._source) == calls(found.cluster)
+        assert calls(view.cluster) == calls(found.cluster)
     finally:
         view.close()
 
