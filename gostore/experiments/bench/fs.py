@@ -15,6 +15,7 @@ replicated. Nothing is encrypted.
 from __future__ import annotations
 
 import asyncio
+import io
 import os
 import statistics
 import tempfile
@@ -75,7 +76,8 @@ class SeaweedFs:
             await asyncio.sleep(QUIET_S)
 
     async def write(self, path: str, content: bytes) -> None:
-        async with self._session.put(f"{path}?fsync=true", data=content):
+        body = io.BytesIO(content) if len(content) > 2**20 else content  # aiohttp warns of larger bytes.
+        async with self._session.put(f"{path}?fsync=true", data=body):
             pass
 
     async def read(self, path: str) -> bytes:
