@@ -428,13 +428,19 @@ class Sequential:
 
     reads = ("balance",)
 
-    def __init__(self, initial):
-        self.initial = initial
+    def __init__(self, model):
+        self.initial = self.state_of(model)
 
-    def step(self, model, operation):
+    def state_of(self, model):
+        """Return the model's tables in sorted order, so that the search meets the same shop only once."""
+        return tuple((name, tuple(sorted(table.items()))) for name, table in vars(model).items())
+
+    def step(self, state, operation):
+        model = Model()
+        vars(model).update((name, dict(table)) for name, table in state)
         expected = model.apply(operation.argument)
         is_possible = operation.kind == "attempt" or is_answer(operation.argument, operation.result, expected)
-        return model if is_possible else gs.check.REFUSED
+        return self.state_of(model) if is_possible else gs.check.REFUSED
 
 
 class Round:
@@ -487,7 +493,7 @@ class Round:
             self.begun.append(request)
         # Only a patient client sees the reply of an attempt that a fault has held up.
         timeout_s = PATIENCE_S if node == self.alone else self.rng.choice([TIMEOUT_S, PATIENCE_S])
-        first = None
+        first, changes_nothing = None, is_read or request in self.confirmed
         for _ in range(ATTEMPTS):
             operation = self.history.invoke(len(self.history), request[0], node, request)
             try:
@@ -497,9 +503,10 @@ class Round:
                 last = f"{type(error).__name__} from {node}: {error.message}"
             if is_read and node == self.alone:
                 return
-            if first is None and not is_read:
-                first = operation
             await self.cluster.sleep(PAUSE_S)
+            # A node that is still cut off has written nothing. Few open operations keep the search short.
+            if first is None and not (changes_nothing or node == self.alone):
+                first = operation
             node = self.rng.choice([other for other in NODES if other not in (node, self.alone)])
             timeout_s = TIMEOUT_S
         else:
@@ -552,7 +559,7 @@ class Round:
             await Client(self.cluster).expect_alone(node, read, [self.model.apply(read)], MIXED, silence_hint=BLOCKED)
 
     async def end_partition(self):
-        await self.cluster.sleep(PATIENCE_S + 5)
+        await self.cluster.sleep(PATIENCE_S + 8)
         self.alone = None
         await self.cluster.faults.heal()
 
@@ -561,9 +568,11 @@ class Round:
         rng, cluster = self.rng, self.cluster
         self.changes_price = any(request[0] == "set_price" for request in requests)
         async with self.tasks:
-            if "cut off" in faults:
+            if faults[:1] in (["cut off"], ["just cut off"]):
                 await self.cut_off()
-            injection = asyncio.create_task(self.inject_at_calls(fault for fault in faults if fault != "cut off"))
+                await cluster.sleep(3 * (faults[0] == "cut off"))  # The node notices it, and its calls fail at once.
+                faults = faults[1:]
+            injection = asyncio.create_task(self.inject_at_calls(faults))
             for request in requests:
                 node = rng.choice([node for node in NODES if node != self.alone])
                 delay_s = rng.choice([0, 1, 3]) + rng.uniform(0, 0.003)
@@ -587,6 +596,7 @@ class Round:
             culprits = [self.history.operations[one.id] for one in found.about][-3:]
             replies = ", ".join(f"{listed([one.argument], [one.result])} at {one.key}" for one in culprits)
             names = {name for one in culprits for name in one.argument[1:] if isinstance(name, str)}
+            names.discard("tea")  # It never sells out, so it relates no orders.
             related = [one for one in self.begun if names & {*one[1:], *self.model.sales.get(one[1], ())}]
             text = f"no sequential order explains {replies}; the related writes since the last audit are "
             text += ", ".join(map(shown, related)) or "none"
@@ -631,7 +641,7 @@ def any_mix_fits_the_model(program, rng):
         await client.expect(*(("add_item", item, count, rng.randint(1, 3)) for item, count in items.items()))
         await cluster.sleep(LAG_S)
         rounds = [
-            *[(["cut off"], None), (["cut off", "slow"], None), (["cut off", "timeout"], "jam")],
+            *[(["cut off"], None), (["just cut off", "slow"], None), (["cut off", "timeout"], "jam")],
             *[(["slow"] * 4, None), (["slow", "late", "slow"], None), (["timeout", "refused", "late"], None)],
             *[(["crash", "slow"], None), (["late", "crash"], None), (["timeout", "slow", "crash"], "tea")],
         ]
