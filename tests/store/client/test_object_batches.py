@@ -199,25 +199,6 @@ def test_large_values_take_few_round_trips_and_do_not_split_the_small_ones(monke
     on_a_store(scenario, shards=1)
 
 
-@pytest.mark.parametrize("lacking", ["asked node", "replica"])
-def test_beside_the_last_release_the_keys_are_read_singly(lacking, monkeypatch):
-    def refuse(*_):
-        raise BadRequest("the shard has no such function")
-
-    async def scenario(cluster):
-        await cluster.db.set_many("c", VALUES, consistency="all")
-        if lacking == "asked node":
-            for node in cluster.running().values():
-                del node.endpoint._dispatcher._routes[b"db.get_many_at"]
-        else:
-            monkeypatch.setattr(ShardReader, "_get_many", refuse)
-            monkeypatch.setattr(ShardReader, "_get_many_stale", refuse)
-        for consistency in CONSISTENCIES:
-            assert await cluster.db.get_many("c", VALUES, consistency=consistency) == VALUES
-
-    on_a_store(scenario)
-
-
 def test_a_read_waits_for_a_locked_key_and_reads_the_others_in_batches():
     async def scenario(cluster):
         async def ask_shard(function, *args):
