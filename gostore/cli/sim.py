@@ -55,6 +55,10 @@ from gostore.common.verdict import EXIT_STATUS
     "--failover", is_flag=True, help="Add a consumer that restarts from stored positions, and leaders that step down."
 )
 @click.option(
+    "--apps", is_flag=True,
+    help="Add apps and connected clients with watches and a lock, and replace nodes beside them after the faults.",
+)  # fmt: skip
+@click.option(
     "--stale-reads/--no-stale-reads", default=True, show_default=True,
     help="Add clients that write a new key through one node, and at once read it through all others.",
 )  # fmt: skip
@@ -81,7 +85,7 @@ from gostore.common.verdict import EXIT_STATUS
 def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
     tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None, leases: bool,
-    failover: bool, stale_reads: bool, zones: int | tuple[str, ...] | None = None,
+    failover: bool, stale_reads: bool, apps: bool, zones: int | tuple[str, ...] | None = None,
 ) -> None:  # fmt: skip
     """Run deterministic simulations with faults and all checks.
 
@@ -95,11 +99,11 @@ def sim(
         summary = sim_command.replay_run(token, moment, save, say)
     elif moment is not None:
         raise BadRequest("--at requires --replay: it stops the replayed run at that event")
-    elif (leases or failover) and replication != "raft":
-        flag = "--leases" if leases else "--failover"
+    elif (leases or failover or apps) and replication != "raft":
+        flag = "--leases" if leases else "--failover" if failover else "--apps"
         raise BadRequest(f"{flag} needs --replication raft, not {replication}")
     else:
-        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover, zones, stale_reads)
+        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover, zones, stale_reads, apps)
         summary = sim_command.run_seeds(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )

@@ -127,14 +127,14 @@ class Administrator(Nemesis):
 
     def _is_possible(self, episode: Episode) -> bool:
         """Return whether the cluster has the nodes for an episode. In a minimized schedule, it may not."""
-        nodes = list(self._cluster.nodes)
+        nodes = self._cluster.store_nodes()
         if episode.add in nodes or episode.remove not in ("", episode.add, *nodes):
             return False
         return len(nodes) >= CLUSTER_SIZE_MIN or not (episode.fault or episode.remove)
 
     async def _perform(self, episode: Episode, lasting_s: float) -> None:
         cluster = self._cluster
-        remaining = len(cluster.nodes) + bool(episode.add) - bool(episode.remove)
+        remaining = len(cluster.store_nodes()) + bool(episode.add) - bool(episode.remove)
         await self._set_syncs(episode.sync_s)
         if episode.crashed:
             await self.inject("kill", node=episode.remove)

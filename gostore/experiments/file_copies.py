@@ -50,7 +50,7 @@ class CopiesCheck:
 
     def _wanted(self, header: FileHeader) -> int:
         usual = next(iter(self._cluster.running().values())).config.ring.replicas
-        return min(int(header.get("replicas", usual)), len(self._cluster.nodes))
+        return min(int(header.get("replicas", usual)), len(self._cluster.store_nodes()))
 
     async def judge_losses(self) -> list[str]:
         """Return a violation for each loss that no fault explains, and for a wrong report of the losses."""

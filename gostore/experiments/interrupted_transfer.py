@@ -72,7 +72,7 @@ class InterruptedTransfer:
         self._rng = rng
         self._transfer = rng.choice(TRANSFERS)
         self._fault = rng.choice(FAULTS)
-        self._victim = rng.choice(list(cluster.nodes))
+        self._victim = rng.choice(cluster.store_nodes())
         self._chunks = CHANGED_CHUNKS if self._transfer.function == "update" else UPLOADED_CHUNKS
         self._chunks_before_fault = rng.randint(1, self._chunks)
         self._is_fault_due = asyncio.Event()
@@ -180,7 +180,7 @@ class InterruptedTransfer:
         if not self._absent(keys):
             return
         self.counts["transfers_with_loss"] = 1
-        others = [name for name in self._cluster.nodes if name != self._victim]
+        others = [name for name in self._cluster.store_nodes() if name != self._victim]
         known_s = max(self._noticed_s.get(name, math.inf) for name in others)
         stored_s = max(self._stored_s.get(key, -math.inf) for key in keys)
         if header["replicas"] > 1:
