@@ -1,6 +1,7 @@
 """A graceful stop gives an app's tasks a bounded time to clean up, during which they can use the store."""
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
@@ -11,7 +12,7 @@ from tests.support.apps import wait_for
 SMALL = {"db": {"shards": 1}}
 REAL = pytest.param(gs.launch, id="real", marks=[pytest.mark.processes, pytest.mark.slow])
 both = pytest.mark.parametrize("start", [pytest.param(gs.simulate, id="simulated"), REAL])
-WAYS = ["bare", "call", "group", "on_start", "restarted", "started"]
+WAYS = ["bare", "call", "group", "on_start", "restarted", "started", "survivor"]
 
 
 @gs.service("keeper")
@@ -23,6 +24,13 @@ class Keeper:
         self.node.start(self.hold_and_fail, restart=True)
         self.node.start(self.hold_in_group())
         self.task = asyncio.create_task(self.hold("bare"))
+        self.node.start(self.hold_after_cancellation())
+
+    async def hold_after_cancellation(self):
+        asyncio.current_task().cancel()
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(0)
+        await self.hold("survivor")
 
     async def hold_and_fail(self):
         try:

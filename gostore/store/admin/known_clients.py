@@ -2,9 +2,9 @@
 
 It announces each new epoch to the clients that follow the membership through it, which then fetch the members.
 
-An app also listens at a fixed address, which it tells every member. The members pass these addresses on to each node
-that comes online, and that node introduces itself to the apps. So an app finds the store even if all nodes were
-replaced while it was paused or cut off.
+An app also listens at a fixed address, which it tells every member in each epoch. The members pass these addresses on
+to each node that comes online, and that node introduces itself to the apps. So an app finds the store even if all nodes
+were replaced while it was paused or cut off.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from gostore.store.comm.call_constants import FOLLOW_S, FRESH_S, TIMEOUT_S
 from gostore.store.ring import View
 
 INTRODUCTION_S_MAX: Final = 24 * 3600.0
-"""For how long a node tries to reach an app. It cannot tell a paused app from one that has been removed."""
+"""For how long the nodes remember an app that has missed an epoch. They cannot tell a paused one from a dead one."""
 
 
 class KnownClients:
@@ -32,6 +32,7 @@ class KnownClients:
         self._endpoint = endpoint
         self._tasks = endpoint.env.tasks
         self.apps: dict[str, Address] = {}
+        self._forget_s: dict[str, float] = {}  # when each app that is overdue will be forgotten
         self._followers: OrderedDict[str, float] = OrderedDict()  # the time of each one's last ping, oldest first
 
     def note_follower(self, name: str) -> None:
@@ -42,9 +43,13 @@ class KnownClients:
             self._followers.popitem(last=False)
 
     def on_view(self, old: View, new: View, _changes: object) -> None:
+        now_s = asyncio.get_running_loop().time()
         for name, pinged_s in self._followers.items():
-            if pinged_s >= asyncio.get_running_loop().time() - FRESH_S:
+            if pinged_s >= now_s - FRESH_S:
                 self._endpoint.cast(name, "cls", "changed", new.epoch)
+        for name in list(self.apps):
+            if self._forget_s.setdefault(name, now_s + INTRODUCTION_S_MAX) <= now_s:
+                del self.apps[name], self._forget_s[name]
         if self.apps:
             earlier = {(name, old.members[name].incarnation) for name in old.online}
             for name in new.online:
@@ -53,27 +58,33 @@ class KnownClients:
                         self._tasks.start(self._pass_on(name), name=f"tell {name} the apps")
 
     async def _pass_on(self, node: str) -> None:
-        addresses = {name: address.to_wire() for name, address in self.apps.items()}
+        now_s = asyncio.get_running_loop().time()
+        apps = {
+            name: [address.to_wire(), self._forget_s.get(name, now_s + INTRODUCTION_S_MAX) - now_s]
+            for name, address in self.apps.items()
+        }
         with suppress(GoStoreError):  # The other members tell it too.
-            await self._endpoint.call(node, "admin", "learn_apps", addresses, timeout_s=TIMEOUT_S)
+            await self._endpoint.call(node, "admin", "inherit_apps", apps, timeout_s=TIMEOUT_S)
 
-    def learn(self, source: str, addresses: Mapping[str, Any]) -> None:
-        """Record the addresses of apps. An app's own word replaces what another node has passed on."""
-        for name, address in addresses.items():
-            if name == source:
+    def greet(self, app: str, address: list[Any] | None) -> None:
+        """Record an app's own word for its address, which is None once it stops."""
+        self._forget_s.pop(app, None)
+        self.apps.pop(app, None)
+        if address is not None:
+            self.apps[app] = Address.from_wire(address)
+
+    def inherit(self, apps: Mapping[str, Any]) -> None:
+        """Record the apps that another node passes on, each as [address, seconds until it is forgotten]."""
+        for name, (address, left_s) in apps.items():
+            if name not in self.apps:
                 self.apps[name] = Address.from_wire(address)
-            elif name not in self.apps:
-                self.apps[name] = Address.from_wire(address)
+                self._forget_s[name] = asyncio.get_running_loop().time() + left_s
                 self._tasks.start(self._introduce(name), name=f"greet {name}")
 
     async def _introduce(self, app: str) -> None:
-        now = asyncio.get_running_loop().time
-        deadline_s = now() + INTRODUCTION_S_MAX
-        while now() < deadline_s:
-            try:
+        """Call an app until it answers, has greeted this node, or is to be forgotten."""
+        while asyncio.get_running_loop().time() < self._forget_s.get(app, 0.0):
+            with suppress(GoStoreError):
                 await self._endpoint.call(app, "admin", "meet", self._endpoint.address.to_wire(), timeout_s=FOLLOW_S)
-            except GoStoreError:
-                await asyncio.sleep(FRESH_S)
-            else:
                 return
-        del self.apps[app]
+            await asyncio.sleep(FRESH_S)

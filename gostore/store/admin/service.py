@@ -235,9 +235,13 @@ class AdminService(ControlService):
         return omit_empty(status, *_RARE_KEYS)
 
     @remote
-    async def learn_apps(self, call: Call, addresses: dict[str, Any]) -> None:
-        """Record the addresses of apps, by name, so that this node's services can call them."""
-        self.clients.learn(call.source, addresses)
+    async def greet(self, call: Call, address: list[Any] | None) -> None:
+        """Record the address of the calling app, so that this node's services can call it, or forget it."""
+        self.clients.greet(call.source, address)
+
+    @remote
+    async def inherit_apps(self, call: Call, apps: dict[str, Any]) -> None:
+        self.clients.inherit(apps)
 
     @remote
     async def forget_faults(self, call: Call, has_lagged: bool, keeps_pace: bool) -> None:

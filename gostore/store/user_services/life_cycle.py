@@ -39,6 +39,9 @@ HEALTHY_S: Final = 60.0
 CANCEL_POLL_S: Final = 0.01
 """The interval at which a stopping app looks for further tasks to cancel."""
 
+EARLIER_CANCEL_S: Final = 1.5
+"""The time that it leaves a task which other code has cancelled. That task may also have ignored it, and work on."""
+
 REPORT_CHARACTERS: Final = 2_000
 
 _is_in_start: Final[ContextVar[bool]] = ContextVar("is_in_start", default=False)
@@ -161,12 +164,17 @@ class LifeCycle:
     async def end_tasks(self) -> None:
         """Refuse further calls, cancel the user's tasks, and wait for them. The caller limits the time.
 
-        No task is cancelled twice, which would interrupt its cleanup. So a task group gets to cancel its own tasks.
+        A second cancellation would interrupt a task's cleanup. So a task group gets to cancel its own tasks.
         """
         self.is_stopping = True
+        now = asyncio.get_running_loop().time
+        patient_until_s = now() + EARLIER_CANCEL_S
+        cancelled: set[asyncio.Task[Any]] = set()
         while self._tasks:
             for task, creator in self._tasks.items():
-                if creator not in self._tasks and not task.cancelling():
+                may_be_cleaning_up = task.cancelling() and now() < patient_until_s
+                if not (creator in self._tasks or task in cancelled or may_be_cleaning_up):
+                    cancelled.add(task)
                     task.cancel()
             await asyncio.sleep(CANCEL_POLL_S)
 

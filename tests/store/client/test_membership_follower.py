@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 import gostore as gs
+from gostore.store.admin import known_clients
 from gostore.store.admin.known_clients import KnownClients
 from gostore.store.client.membership_follower import MembershipFollower
 from gostore.store.comm.call_constants import FOLLOW_S
@@ -107,6 +108,23 @@ def test_apps_and_later_nodes_call_each_other_also_after_a_restart_of_all_nodes(
         cluster.wait_settled_sync()
         cluster.sleep_sync(2 * FOLLOW_S)
         cluster.run(call_each_other())
+
+
+def test_the_nodes_forget_a_stopped_app_at_once_and_a_dead_one_although_they_pass_it_on(monkeypatch):
+    def known():
+        return [sorted(node.admin.clients.apps) for node in cluster.running().values()]
+
+    monkeypatch.setattr(known_clients, "INTRODUCTION_S_MAX", 10.0)
+    with gs.simulate(3, apps={"front": gs.role(Front, 3)}, **SMALL) as cluster:
+        cluster.sleep_sync(1)
+        cluster.faults.stop_sync("front1")
+        cluster.faults.kill_sync("front2")
+        cluster.sleep_sync(1)
+        assert known() == [["front2", "front3"]] * 3
+        for name in ("n1", "n2", "n3", "n1"):
+            cluster.faults.restart_sync(name)
+            cluster.sleep_sync(4)
+        assert known() == [["front3"]] * 3
 
 
 def test_an_idle_client_or_app_costs_less_than_a_request_per_second():
