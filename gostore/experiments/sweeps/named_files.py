@@ -8,6 +8,7 @@ The packages that a row has loaded are completed here too, with their versions.
 from __future__ import annotations
 
 import ast
+import gc
 import os
 import sys
 import types
@@ -16,7 +17,7 @@ from typing import Any, Final, TypeGuard
 
 from gostore.common.errors import ConfigError
 from gostore.common.usercode.capture.source_lookup import module_text
-from gostore.common.usercode.capture.value_identity import ValueIdentity, modules_of
+from gostore.common.usercode.capture.value_identity import ValueIdentity, globals_and_imports, modules_of
 from gostore.common.usercode.imported_code import imported_in
 from gostore.common.usercode.literals import is_plain
 from gostore.common.usercode.module_origin import home_of
@@ -119,11 +120,14 @@ def _may_be_path(text: str) -> bool:
 
 
 def _modules_in(identity: ValueIdentity) -> Iterator[str]:
-    """Yield the names of the modules to which a hashed value refers."""
-    yield from map(home_of, identity.reached)
+    """Yield the names of the modules to which a hashed value refers. The insides of a DataFrame do not count."""
+    yield from map(home_of, identity.reached[:1])
     for thing in identity.used:
         if isinstance(thing, types.FunctionType):
             yield from modules_of(thing)
+            names, _ = globals_and_imports(thing.__code__)
+            cells = gc.get_referents(*thing.__closure__ or ())
+            yield from map(home_of, [*map(thing.__globals__.get, names), *cells, *(thing.__defaults__ or ())])
         elif _is_module(thing) and getattr(thing, "__file__", None) and (known := module_text(thing)) is not None:
             yield from imported_in(thing.__name__, known[0], is_package=hasattr(thing, "__path__"))
 
