@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Sequence
-from fractions import Fraction
 from statistics import NormalDist, fmean, stdev
 from typing import Final
 
 LEVEL: Final = 0.95
-
-TRIALS_MAX: Final = 1_000
-"""The largest number of trials that :func:`infer_trials` infers. Beyond it, any number looks like a proportion."""
 
 RUNS_MAX: Final = 1_000
 
@@ -42,11 +38,11 @@ def t_quantile(p: float, freedom: int) -> float:
 
 
 def mean_interval(
-    values: Sequence[float], trials: int = 0, level: float = LEVEL, others: float = math.inf
+    values: Sequence[float], is_share: bool = False, level: float = LEVEL, others: float = math.inf
 ) -> tuple[float, float, float]:
     """Return ``(mean, low, high)`` for the mean of the values' distribution. One value gives infinite ends.
 
-    This is Student's t interval or, with ``trials``, :func:`proportion_interval`. Its end on the side of the longer
+    This is Student's t interval or, for shares, :func:`proportion_interval`. Its end on the side of the longer
     tail is moved out by the first term of the Cornish-Fisher expansion (Johnson 1978). No interval allows for an
     outcome so rare that no value hints at it. With a finite ``others``, the result is a prediction interval for the
     mean of that many further values.
@@ -58,47 +54,33 @@ def mean_interval(
     t = t_quantile((1 + level) / 2, count - 1)
     spread = stdev(values)
     half = t * spread * math.sqrt(1 / count + 1 / others)
-    _, low, high = proportion_interval(values, trials, level, others) if trials else (mean, mean - half, mean + half)
-    if count > 2 and spread and not (trials and {*values} <= {0, 1}):
+    is_binary = is_share and {*values} <= {0, 1}
+    is_wilson = is_binary or (is_share and spread)
+    _, low, high = proportion_interval(values, level, others) if is_wilson else (mean, mean - half, mean + half)
+    if count > 2 and spread and not is_binary:
         skewness = count / ((count - 1) * (count - 2)) * sum(((value - mean) / spread) ** 3 for value in values)
         # The expansion fails for very few values, so the shift is at most t standard deviations.
         shift = max(-t, min(t, SKEW_FACTOR * skewness * (2 * t**2 + 1) / (6 * count))) * spread
         low, high = min(low, mean - half + shift), max(high, mean + half + shift)
-    return (mean, max(0.0, low), min(1.0, high)) if trials else (mean, low, high)
-
-
-def infer_trials(shares: Iterable[float]) -> int:
-    """Infer the minimum number of trials behind each proportion from their common denominator.
-
-    For example, 0.94 and 0.5 imply 50 trials. Return 1 if there is no denominator up to ``TRIALS_MAX``.
-    """
-    parts = {share: Fraction(share).limit_denominator(TRIALS_MAX) for share in {*map(float, shares)}}
-    if any(abs(part - share) > 1e-9 for share, part in parts.items()):
-        return 1
-    trials = math.lcm(*(part.denominator for part in parts.values()))
-    return trials if trials <= TRIALS_MAX else 1
+    return (mean, max(0.0, low), min(1.0, high)) if is_share else (mean, low, high)
 
 
 def proportion_interval(
-    values: Sequence[float], trials: int = 1, level: float = LEVEL, others: float = math.inf
+    values: Sequence[float], level: float = LEVEL, others: float = math.inf
 ) -> tuple[float, float, float]:
     """Return ``(mean, low, high)`` for proportions between 0 and 1, using the Wilson score interval.
 
-    The interval stays within 0 and 1, and has a nonzero width at both ends. ``trials`` is the minimum number of trials
-    behind each value. It counts only if all values are equal and strictly between 0 and 1, because the trials of a run
-    that has served all or nothing may have had one cause. Otherwise, the spread of the values determines the effective
-    sample size (Korn and Graubard 1998). ``others`` is as in :func:`mean_interval`.
+    The interval stays within 0 and 1, and has a nonzero width at both ends. If all values are 0 or 1, each counts as
+    one trial. Otherwise they must differ, and their spread determines the effective sample size (Korn and Graubard
+    1998). ``others`` is as in :func:`mean_interval`.
     """
     mean = fmean(values)
     count = float(len(values))
     z = NormalDist().inv_cdf((1 + level) / 2)
-    spread = stdev(values) if count > 1 else 0.0
     is_binary = {*values} <= {0, 1}
-    if not is_binary and not spread:
-        count *= trials
-    elif not is_binary:
+    if not is_binary:
         z = t_quantile((1 + level) / 2, len(values) - 1)
-        count = max(count, mean * (1 - mean) * count / spread**2)
+        count = max(count, mean * (1 - mean) * count / stdev(values) ** 2)
     count = 1 / (1 / count + 1 / others)
     middle = (mean + z**2 / (2 * count)) / (1 + z**2 / count)
     half = z / (1 + z**2 / count) * math.sqrt(mean * (1 - mean) / count + z**2 / (4 * count**2))

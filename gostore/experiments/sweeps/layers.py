@@ -64,7 +64,7 @@ class Layer:
     """Whether the values of x can be their own positions."""
     ordered: bool
     """Whether x is a categorical column, whose order must be kept."""
-    trials: int
+    is_share: bool
     y_label: str
     integers: tuple[bool, bool]
     """Whether the x and y columns hold integers."""
@@ -240,7 +240,7 @@ def _draw(ax: Axes, layer: Layer, places: dict[Any, float], slots: dict[Series, 
         series.legend_text = _hidden_label(number)
         runs = {places[value]: each for value, each in series.runs.items()}
         pen = choose_series_style(number, ax, layer.look)
-        curve = curves[series] = Curve(series.legend_text, pen, runs, series.percentile, layer.trials)
+        curve = curves[series] = Curve(series.legend_text, pen, runs, series.percentile, layer.is_share)
         curve.slots = slots[series]
         curve.x_errors = {places[value]: layer.x_errors[value] for value in series.runs if value in layer.x_errors}
         DRAW[layer.kind](ax, curve, layer.y or layer.x)

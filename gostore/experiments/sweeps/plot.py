@@ -32,11 +32,11 @@ from gostore.experiments.sweeps.measured_x import average_x, infer_along
 from gostore.experiments.sweeps.samples import (
     SAMPLES,
     check_columns,
-    count_proportion_trials,
     describe_total_failure,
     drop_missing,
     find_varying_settings,
     hashable,
+    holds_shares,
     runs_of,
 )
 from gostore.experiments.sweeps.series_drawing import check_percentiles
@@ -149,13 +149,13 @@ def plot(
     look = COLUMN if width == "column" else PAGE
     if earlier:
         look = earlier[0].look
-    trials = count_proportion_trials(value, rows) if kind in ("mean", "bar") and percentile is None else 0
-    layer = _new_layer(rows, kind, x, y, label, look, trials)
+    is_share = kind in ("mean", "bar") and percentile is None and holds_shares(value, rows)
+    layer = _new_layer(rows, kind, x, y, label, look, is_share)
     layer.x_errors = x_errors
     _add_series(layer, _groups(rows, grouping, unnamed), grouping, percentiles, theory)
     if published is not None:
         _add_published(layer, published, categories_of([*([] if ax is None else layers_sharing_x(ax)), layer]))
-    layer.phrases = [_method(kind, percentiles, rows) + (" (Wilson)" if trials else ""), _counts(layer.series, kind)]
+    layer.phrases = [_method(kind, percentiles, rows) + (" (Wilson)" if is_share else ""), _counts(layer.series, kind)]
     layer.phrases += [f"a point for each value of {along}"] if along else []
     layer.phrases += [*omitted.words(), *(f"a line for each {name}" for name in unnamed)]
     layer.interruptions = omitted.interruptions
@@ -238,7 +238,7 @@ def _columns_in(by: Any) -> list[str]:
 
 
 def _new_layer(
-    rows: pd.DataFrame, kind: str, x: str, y: str | None, label: str | None, look: PlotDimensions, trials: int
+    rows: pd.DataFrame, kind: str, x: str, y: str | None, label: str | None, look: PlotDimensions, is_share: bool
 ) -> Layer:
     """Return a layer that describes the axes of a plot of ``rows``, and has no series yet."""
     ordered = y is not None and is_categorical(rows[x])
@@ -247,7 +247,8 @@ def _new_layer(
     many = any(len(each) > 1 for each in rows[SAMPLES])
     share_label = "share of samples" if many else "share of runs"
     return Layer(
-        kind, x, y, label, look, [], values, numeric=y is None or is_number(rows[x]), ordered=ordered, trials=trials,
+        kind, x, y, label, look, [], values, numeric=y is None or is_number(rows[x]), ordered=ordered,
+        is_share=is_share,
         y_label=share_label if y is None else label_of(y),
         integers=(rows[x].infer_objects().dtype.kind in "iu", y is not None and rows[y].dtype.kind in "iu"),
     )  # fmt: skip

@@ -19,7 +19,6 @@ from dataclasses import dataclass, field
 from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.common.confidence_intervals import infer_trials
 from gostore.common.errors import BadRequest, GoStoreError
 from gostore.common.plural import plural
 from gostore.experiments.sweeps.columns import (
@@ -287,19 +286,14 @@ def values_of(runs: Iterable[Sequence[float]], measure: Callable[[Sequence[float
     return [samples[0] if len(samples) == 1 else measure(samples) for samples in valid_runs]
 
 
-def count_proportion_trials(column: str, rows: pd.DataFrame) -> int:
-    """Infer how many yes/no trials, at least, lie behind each run's value in a column of proportions.
-
-    Returns 0 if the column does not hold proportions.
-    """
+def holds_shares(column: str, rows: pd.DataFrame) -> bool:
+    """Return whether a column of runs holds proportions."""
     import pandas
 
     raw = rows[column].dropna()
     values = pandas.Series(values_of(rows[SAMPLES], fmean), dtype=float)
     is_boolean = not raw.empty and all(type(value).__name__ in ("bool", "bool_") for value in raw)
-    if is_boolean or (len(values) and is_proportion(column, values)):
-        return infer_trials(values)
-    return 0
+    return is_boolean or (not values.empty and bool(is_proportion(column, values)))
 
 
 def hashable(value: Any) -> Any:

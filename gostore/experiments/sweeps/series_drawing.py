@@ -32,8 +32,7 @@ class Curve:
     pen: SeriesStyle
     runs: dict[float, list[Sequence[float]]]
     percentile: float | None = None
-    trials: int = 0
-    """The number of trials behind each value if the values are proportions, otherwise 0."""
+    is_share: bool = False
     open_ends: int = field(default=0)
     """The number of points with too few runs for a confidence interval. It is counted while drawing."""
     slots: dict[float, tuple[float, float]] = field(default_factory=dict)
@@ -91,7 +90,7 @@ def _estimate(group: Curve, position: float, column: str) -> tuple[float, float,
         middle, low, high = _percentile(group, position, column, group.percentile)
     else:
         values = require_finite(group.values(position), column, "Draw a percentile, kind='distribution' or kind='cdf'")
-        middle, low, high = mean_interval(values, group.trials)
+        middle, low, high = mean_interval(values, group.is_share)
     if not (math.isfinite(low) and math.isfinite(high)):
         group.open_ends += 1
         return middle, 0.0, 0.0

@@ -13,7 +13,7 @@ import pandas as pd
 import pytest
 
 import gostore as gs
-from gostore.common.confidence_intervals import infer_trials, mean_interval, t_quantile
+from gostore.common.confidence_intervals import mean_interval, t_quantile
 from gostore.common.errors import BadRequest
 
 mpl.use("agg")
@@ -117,12 +117,6 @@ def test_runs_that_serve_all_or_nothing_count_once_whatever_other_settings_show(
     alone, beside = (pd.concat([shares(*served), shares(*other).assign(nodes=5)]) for other in ([0, 1], [0.13, 0.3]))
     assert ends(gs.plot(beside, x="nodes", y="answered")) == ends(gs.plot(alone, x="nodes", y="answered"))
     assert gs.compare(beside, "nodes", "answered", {3: 0.3}, statistic="mean").high[0] > 0.35
-
-
-def test_equal_shares_of_many_trials_are_surer():
-    tens = pd.concat([shares(*[0.5] * 10), shares(0.1, 0.3, 0.2).assign(nodes=5)])
-    assert ends(gs.plot(tens, x="nodes", y="answered")) == pytest.approx((0.404, 0.596), abs=1e-3), "a hundred trials"
-    assert [infer_trials(values) for values in ([0, 1], [0.94, 0.5], [0.123456789], [1 / 3, 0.25])] == [1, 50, 1, 12]
 
 
 def test_a_share_far_from_both_ends_has_the_usual_interval():
