@@ -58,6 +58,11 @@ from gostore.common.verdict import EXIT_STATUS
     "--apps", is_flag=True,
     help="Add apps and connected clients with watches and a lock, and replace nodes beside them after the faults.",
 )  # fmt: skip
+@click.option("--trees", is_flag=True, help="Add a client that copies, syncs and lists trees while their files move.")
+@click.option(
+    "--latency", "latency_s", metavar="S", type=click.FloatRange(0, 0.2, min_open=True),
+    help="The delay of every message in seconds, instead of that of a local network.",
+)  # fmt: skip
 @click.option(
     "--stale-reads/--no-stale-reads", default=True, show_default=True,
     help="Add clients that write a new key through one node, and at once read it through all others.",
@@ -85,7 +90,8 @@ from gostore.common.verdict import EXIT_STATUS
 def sim(
     nodes: int, seed: int, seeds: int, seconds: float, profile: str, replication: str, shards: int, jobs: int,
     tally: Path | None, tries: int, token: str | None, moment: int | None, save: Path | None, leases: bool,
-    failover: bool, stale_reads: bool, apps: bool, zones: int | tuple[str, ...] | None = None,
+    failover: bool, stale_reads: bool, apps: bool, trees: bool, latency_s: float | None,
+    zones: int | tuple[str, ...] | None = None,
 ) -> None:  # fmt: skip
     """Run deterministic simulations with faults and all checks.
 
@@ -103,7 +109,10 @@ def sim(
         flag = "--leases" if leases else "--failover" if failover else "--apps"
         raise BadRequest(f"{flag} needs --replication raft, not {replication}")
     else:
-        plan = SoakPlan(nodes, seconds, profile, replication, shards, leases, failover, zones, stale_reads, apps)
+        plan = SoakPlan(
+            nodes, seconds, profile, replication, shards, leases, failover, zones, stale_reads, apps,
+            trees=trees, latency_s=latency_s,
+        )  # fmt: skip
         summary = sim_command.run_seeds(
             range(seed, seed + seeds), plan, jobs, tally, tries, save, say, hashed=wants_json()
         )

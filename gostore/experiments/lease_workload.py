@@ -3,7 +3,8 @@
 Its checks use only replies and the clients' common clock:
 
 * A lease and its keys last for a time to live after the last acknowledged renewal was sent, unless it is revoked.
-* The keys of a revoked lease are gone, those of an abandoned one disappear, and a watch reports it.
+* The keys of a revoked lease are gone. Those of an abandoned one disappear, in however many shards they lie, and a
+  watch reports it, at most :data:`EXPIRY_S` after the cluster has settled and the time to live has passed.
 * A key that was overwritten without its lease stays.
 * The lock has one holder at a time, its tokens are unique and increase, and fenced writes commit in their order.
 """
@@ -25,12 +26,16 @@ from gostore.store.client.watch import Watch
 
 CONTAINER: Final = "leased"
 TTL_S: Final = (0.5, 2.5)
+TTL_READS: Final = 5
+"""A time to live is longer by the time of this many reads, so that a lease is usable on a slow network too."""
+WIDE_KEYS: Final = 64
+"""The number of keys of one lease that is abandoned during the faults."""
 LASTING_TTL_S: Final = 86_400.0
 LASTING_LEASES: Final = 4
 """The number of leases that outlast the run, and so pass through its leader changes and snapshots."""
 
-EXPIRY_S: Final = TTL_S[1] + 10.0
-"""The time within which a settled cluster must have expired all abandoned leases."""
+EXPIRY_S: Final = 10.0
+"""The time within which a settled cluster must end a lease that is overdue, at any latency up to 0.2 s."""
 
 
 @dataclass(slots=True)
@@ -54,7 +59,9 @@ class LeaseWorkload:
         self._rng = rng
         self.violations: list[str] = []
         self.counts = dict.fromkeys(("leases", "renewals", "watched_expiries", "lock_acquisitions", "fenced"), 0)
+        self._slack_s = 0.0
         self._lasting: list[_Holder] = []
+        self._wide: _Holder
         self._holders: dict[str, _Holder] = {}
         self._permanent: list[str] = []
         self._watch: Watch | None = None
@@ -67,10 +74,15 @@ class LeaseWorkload:
         await self._db.create_container(CONTAINER)
         self._watch = await self._db.watch(CONTAINER, prefix="ephemeral/").open()
         self._lasting = [await self._grant(LASTING_TTL_S) for _ in range(LASTING_LEASES)]
+        began_s = _now_s()
+        await self._db.exists(CONTAINER, "last token")
+        self._slack_s = TTL_READS * (_now_s() - began_s)
+        self._wide = await self._grant(TTL_S[1] + self._slack_s, WIDE_KEYS)
 
     async def run(self, seconds: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds), asyncio.TaskGroup() as group:
+                group.create_task(self._abandon_wide(self._rng.uniform(0, seconds)))
                 for job in (self._hold_lease, self._hold_lease, self._hold_lock, self._hold_lock, self._poll_watch):
                     group.create_task(self._repeat(job))
 
@@ -82,12 +94,20 @@ class LeaseWorkload:
 
     # leases
 
-    async def _grant(self, ttl_s: float) -> _Holder:
+    def _draw_ttl(self) -> float:
+        return self._rng.uniform(*TTL_S) + self._slack_s
+
+    async def _abandon_wide(self, after_s: float) -> None:
+        await asyncio.sleep(after_s)
+        await self._wide.lease.stop_renewing()
+
+    async def _grant(self, ttl_s: float, key_count: int = 0) -> _Holder:
+        """Grant a lease with one or two keys, or a renewed one with ``key_count``."""
         safe_until_s = _now_s() + ttl_s
-        holder = _Holder(await self._db.lease(ttl_s), safe_until_s)
+        holder = _Holder(await self._db.lease(ttl_s).grant(keep_alive=bool(key_count)), safe_until_s)
         self._holders[holder.lease.id] = holder
         self.counts["leases"] += 1
-        keys = [f"ephemeral/{holder.lease.id}/{number}" for number in range(self._rng.randrange(1, 3))]
+        keys = [f"ephemeral/{holder.lease.id}/{number}" for number in range(key_count or self._rng.randrange(1, 3))]
         async with self._db.transaction() as t:
             for key in keys:
                 t.set(CONTAINER, key, 1, lease=holder.lease)
@@ -124,7 +144,7 @@ class LeaseWorkload:
                 self.violations.append(f"revocation: {key} exists after its lease was revoked")
 
     async def _hold_lease(self) -> None:
-        holder = await self._grant(self._rng.uniform(*TTL_S))
+        holder = await self._grant(self._draw_ttl())
         if self._rng.random() < 0.3:
             key = f"permanent/{holder.lease.id}"
             await self._db.set(CONTAINER, key, 1, lease=holder.lease)
@@ -158,7 +178,7 @@ class LeaseWorkload:
     # the lock
 
     async def _hold_lock(self) -> None:
-        ttl_s = self._rng.uniform(*TTL_S)
+        ttl_s = self._draw_ttl()
         earlier = max(self._tokens, default=0)
         async with self._db.lock("lock", ttl_s=ttl_s) as lock:
             assert lock.lease is not None
@@ -204,7 +224,8 @@ class LeaseWorkload:
         for holder in self._lasting:
             if await self._renew(holder):
                 await self._revoke(holder)
-        deadline_s = _now_s() + EXPIRY_S
+        bound_s = TTL_S[1] + self._slack_s + EXPIRY_S
+        deadline_s = _now_s() + bound_s
         while (left := await self._db.scan(CONTAINER, "ephemeral/")) or self._watched:
             if _now_s() > deadline_s:
                 self.violations += [f"expiry: {key} has outlived its lease" for key, _ in left]
@@ -216,7 +237,7 @@ class LeaseWorkload:
         if self._watch is not None:
             await self._watch.close()
         lock = self._db.lock("lock")
-        await lock.acquire(EXPIRY_S)
+        await lock.acquire(bound_s)
         await lock.release()
         kept = dict(await self._db.scan(CONTAINER, "permanent/"))
         self.violations += [f"expiry: the permanent key {key} is gone" for key in self._permanent if key not in kept]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Any
 from unittest.mock import patch
 
@@ -16,11 +17,12 @@ from gostore.store.client import watch
 from gostore.store.client.coordination import locks
 from gostore.store.client.coordination.leases import Lease
 from gostore.store.client.watching.positions import ShardPosition, shard_text
-from gostore.store.db import state_machine
+from gostore.store.db import lease_keeper, state_machine
 from gostore.store.db.lease_keeper import LeaseKeeper
 
 PLAN = SoakPlan(3, 8.0, "full", shards=2, leases=True)
 FAILOVER = SoakPlan(3, 8.0, "full", shards=2, failover=True)
+SLOW_NETWORK = SoakPlan(3, 8.0, "full", leases=True, latency_s=0.2)
 SEEDS = range(1, 41)
 
 
@@ -44,6 +46,19 @@ def lease_lost_in_a_snapshot() -> Any:
         return original(header, {name: rows[name] for name in rows if name != LEASES}, small)
 
     return patch.object(state_machine, "_pieces", pieces)
+
+
+def one_deadline_for_an_expiry() -> Any:
+    """An expiry reads shard after shard within one deadline, and begins again when that has passed."""
+    original = lease_keeper.read_attachments
+
+    async def read(shards: Any, lease: str, numbers: list[int], turn: Any) -> Any:
+        deadline_s = asyncio.get_running_loop().time() + lease_keeper.ATTEMPT_S
+        for number in numbers:
+            async for found in original(shards, lease, [number], lambda _: nullcontext(deadline_s)):
+                yield found
+
+    return patch.object(lease_keeper, "read_attachments", read)
 
 
 def repeated_fencing_token() -> Any:
@@ -86,6 +101,7 @@ def position_repeats_its_version() -> Any:
     [
         (early_expiry_after_a_leader_change, PLAN, "early expiry"),
         (lease_lost_in_a_snapshot, PLAN, "early expiry"),
+        (one_deadline_for_an_expiry, SLOW_NETWORK, "expiry"),
         (repeated_fencing_token, PLAN, "fencing"),
         (renewal_after_a_reported_loss, FAILOVER, "election: nobody can lead"),
         (position_skips_the_rest_of_its_version, FAILOVER, "position: the orders"),
