@@ -2,7 +2,7 @@
 
 Each call takes its own turn in the client's window, and keeps its own deadline. One without company is sent at once.
 The others gather until the iteration of the event loop ends. A busy client waits until as many calls have gathered as
-are in flight, but at most ``HOLD_S``, so that two batches alternate. Nothing joins a batch that has been sent.
+are in flight, but only briefly (:data:`HOLD_SHARE`), so that two batches alternate. Nothing joins a sent batch.
 
 A batch of changes is one transaction. If it certainly had no effect, each call is sent by itself, so that an error
 reaches only the call that has caused it. The same happens at a node of the last release, which lacks these functions.
@@ -22,12 +22,15 @@ from gostore.store.client.operations import CURRENT, Operation
 from gostore.store.client.retries import Request, after_uncertain_attempt
 from gostore.store.comm import Reply
 from gostore.store.comm.admission import lane_of
-from gostore.store.comm.call_constants import BATCH_MAX, CROWD, FRESH_S, HOLD_S, UNIT_BYTES
+from gostore.store.comm.call_constants import BATCH_MAX, CROWD, FRESH_S, HOLD_S, RETURNING_HOLD_S, UNIT_BYTES
 from gostore.store.comm.call_table import Kind
 from gostore.store.comm.flow_control import UNANSWERED, Turn
 
 SIZE_BYTES_MAX: Final = 1024 * 1024
 """The most content in a shared request. With more, the first call would wait longer, and little would be saved."""
+
+HOLD_SHARE: Final = 0.25
+"""The longest wait for further calls, as a share of the latest batch's duration. A longer one gives larger batches."""
 
 ODD_NAMES: Final = ("", ".", "..")
 """Final path components that do not name a directory entry. Paths that end in one are never batched."""
@@ -58,6 +61,7 @@ class _Group:
     size_bytes: int = 0
     timer: asyncio.Handle | None = None
     is_due: bool = False
+    hold_s: float = HOLD_S
     unshared_until_s: float = 0.0  # after a batch that has served few of its calls, such as reads of large files
 
     async def ask(self, path: str, request: Request, turn: Turn) -> Reply | GoStoreError | None:
@@ -80,7 +84,7 @@ class _Group:
             self.is_due = True
             loop.call_soon(self._flush)
         elif self.timer is None:
-            self.timer = loop.call_later(HOLD_S, self._flush)
+            self.timer = loop.call_later(self.hold_s, self._flush)
 
     def _flush(self) -> None:
         if self.timer is not None:
@@ -105,6 +109,7 @@ class _Group:
 
     async def _send(self, request: Request, calls: list[_Call]) -> None:
         now = self.connection.window.loop.time
+        began_s = now()
         CURRENT.set([operation for call in calls for operation in call.operations])
         try:
             reply = await self.connection.send(request, min(call.deadline_s for call in calls) - now())
@@ -113,6 +118,7 @@ class _Group:
             _answer_all(calls, after_uncertain_attempt(error.message) if is_in_doubt else error)
             self.unshared_until_s = now() + FRESH_S
             return
+        self.hold_s = min(max(HOLD_SHARE * (now() - began_s), HOLD_S), RETURNING_HOLD_S)
         parts = self.format.split(reply)
         served = sum(part is not None for part in parts)
         if 2 * served < len(calls):
