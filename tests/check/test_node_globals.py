@@ -8,6 +8,7 @@ import pprint
 import re
 import subprocess
 import sys
+from fractions import Fraction
 
 import networkx as nx
 import numpy as np
@@ -567,3 +568,21 @@ def test_an_attribute_that_the_nodes_write_does_not_reach_the_graph():
     assert "'leader' of graph" in search(lambda nodes: len(nx.get_node_attributes(graph, "leader")) <= 1).reason
     assert "'used' of graph" in search(lambda nodes: not graph[0][1].get("used")).reason
     assert search(lambda nodes: all(nodes[one].rank == graph.nodes[one]["rank"] for one in graph))
+
+
+balances = dict.fromkeys(range(2000), 0)
+prices = {"tea": Fraction(1)}
+
+
+class Bank:
+    def on_request(self, request):
+        balances[1999] -= 100
+        prices["tea"] -= 2
+        return True
+
+
+@pytest.mark.parametrize(
+    "is_sound", [lambda nodes: min(balances.values()) >= 0, lambda nodes: prices["tea"] >= 0], ids=["large", "fraction"]
+)
+def test_any_change_of_a_table_is_seen(is_sound):
+    assert gs.explore(Bank, 1, ask={"n1": ["withdraw"]}, always=is_sound).outcome == "inconclusive"

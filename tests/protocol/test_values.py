@@ -7,6 +7,7 @@ import datetime
 import decimal
 import enum
 import math
+from builtins import frozendict
 from collections import Counter, OrderedDict, defaultdict, deque, namedtuple
 from typing import Any
 
@@ -212,3 +213,22 @@ def test_the_line_is_named(kind: str, line: str) -> None:
     told = pytest.raises(Unavailable, match=rf"TypeError: .*cannot be sent: .*\n +line \d+: {line}")
     with gs.simulate(2, protocol=Returning if kind == "return" else Careless) as cluster, told:
         cluster.ask_sync("n1", kind)
+
+
+@pytest.mark.parametrize(
+    "wrap",
+    [
+        lambda it: it,
+        lambda it: [1, {"a": [it]}],
+        lambda it: (1, (it,)),
+        lambda it: {it: 1},
+        lambda it: {it},
+        lambda it: frozendict(inner=it),
+        lambda it: Pair(1, it),
+        Vote,
+    ],
+)
+def test_a_frozendict_stays_one_wherever_it_is(wrap: Any) -> None:
+    value = wrap(frozendict(n1=1))
+    for _ in range(2):  # A class that has been sent before takes a shortcut.
+        assert repr(unpack(pack(value))) == repr(value)

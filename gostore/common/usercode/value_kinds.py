@@ -13,14 +13,13 @@ import dataclasses
 import datetime
 import enum
 import numbers
-import os
+import pathlib
 import re
 import sys
 import types
 from collections.abc import Iterable
 from typing import Any, Final
 
-from gostore.common.system.original_functions import find_original
 from gostore.common.usercode.literals import ATOMS
 
 # The browser's Python 3.14 lacks these three types.
@@ -39,10 +38,10 @@ HOLDERS: Final = (
 """The other types of the standard library that only hold a program's data."""
 
 SCALARS: Final = (
-    *ATOMS, range, slice, re.Pattern, find_original(datetime, "date"), datetime.time, datetime.timedelta,
-    datetime.tzinfo, numbers.Number, os.PathLike,
+    *ATOMS, range, slice, re.Pattern, type(datetime.date.min), datetime.time, datetime.timedelta,
+    datetime.tzinfo, numbers.Number, pathlib.PurePath,
 )  # fmt: skip
-"""The types whose values cannot change, and are equal to their copies."""
+"""The types whose values cannot change, and are equal to their copies. A simulation replaces ``datetime.date``."""
 
 _CODE: Final = (type, types.ModuleType, types.MethodType, types.BuiltinFunctionType, types.GenericAlias)
 _STATELESS: Final = frozenset({"__future__", "_abc", "_struct", "logging", "typing"})
@@ -87,6 +86,11 @@ def is_mutable_data(value: object) -> bool:
     if getattr(getattr(kind, "__dataclass_params__", None), "frozen", False):
         return any(is_mutable_data(getattr(value, field.name, None)) for field in dataclasses.fields(kind))
     return not is_scalar(value)
+
+
+def lazy_module(placeholder: object) -> str:
+    """Return the dotted name that the placeholder of a lazy import stands for. Only its representation has it."""
+    return repr(placeholder).split("'")[1]
 
 
 def resolve_lazy_imports(scope: dict[str, Any], names: Iterable[str]) -> None:

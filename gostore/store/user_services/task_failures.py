@@ -55,7 +55,7 @@ def watch_failures(loop: Any, lives: Collection[LifeCycle]) -> None:
         if module == "__main__" or not lives:  # A handler of a signal ends the surrounding program.
             return False
         life = next((life for life in lives if type(life.app).__module__ == module), next(iter(lives)))
-        life.report(frame.f_code.co_name if frame else "callback", error)
+        loop.call_soon(life.report, frame.f_code.co_name if frame else "callback", error)  # It may have stopped.
         return True
 
     loop.on_exit = on_exit

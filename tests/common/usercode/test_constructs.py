@@ -62,8 +62,27 @@ def read_constructs():
 NAMES, DEFINITIONS = read_constructs()
 
 REFUSED = {
-    (place, "an annotation with a module that protocols cannot import"): "a node has no sockets"
-    for place in ("submission", "checked submission")
+    (place, name): remedy
+    for places, names, remedy in [
+        (
+            ["submission", "checked submission"],
+            ["an annotation with a module that protocols cannot import"],
+            "a node has no sockets",
+        ),
+        (
+            ["model checker", "checked submission"],
+            # The last two call getattr or setattr, through which they could reach the others in a module.
+            ["a mapping proxy", "itertools.count", "itertools.cycle", "a descriptor", "a SimpleNamespace"],
+            "store only plain values",
+        ),
+        (
+            ["invariant"],
+            ["a pydantic model", "nested pydantic models", "a pydantic validator", "a pydantic model with an enum"],
+            "Compare an attribute instead",
+        ),
+    ]
+    for place in places
+    for name in names
 }
 """For a place and a construct, the remedy with which it is refused."""
 
@@ -83,6 +102,7 @@ def plain(tmp_path_factory):
 
 def answers_in(folder, origin, places):
     """Return the distinct answers to each construct in each of the ``places``."""
+    places = {place: [case for case, name in NAMES.items() if (place, name) in REFUSED] for place in places}
     driver = (HERE / "construct_places.txt").read_text(encoding="utf-8")
     driver += f"\nDEFINITIONS = {DEFINITIONS!r}\nif __name__ == '__main__':\n    report({places}, CASES, COROUTINES)\n"
     (folder / "definitions.py").write_text(DEFINITIONS, encoding="utf-8")

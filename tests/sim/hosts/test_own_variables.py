@@ -2,12 +2,14 @@
 
 import argparse
 import asyncio
+import configparser
 import functools
 import itertools
 import operator
 import os
 import socket
 import threading
+from builtins import frozendict
 from dataclasses import dataclass, field
 
 import pytest
@@ -197,3 +199,23 @@ def test_so_is_one_that_reads_a_module_which_the_hosts_import_anew(tmp_path, mon
         assert not counting_host.lives
 
     assert "reads lives" in gs.search_faults({"a": gs.Host("counting_host:main")}, wait, check, seeds=1).reason
+
+
+@pytest.mark.parametrize(
+    ("make", "bump"),
+    [
+        (lambda: frozendict(a=[]), lambda it: it["a"].append(1) or len(it["a"])),
+        (lambda: iter([1, 2]), next),
+        (configparser.ConfigParser, lambda it: it.add_section(str(len(it))) or len(it.sections())),
+    ],
+    ids=["frozendict", "iterator", "parser"],
+)
+def test_hosts_do_not_share_other_objects_of_the_standard_library(make, bump):
+    value = make()
+
+    async def main():
+        print(bump(value))
+
+    with gs.simulate_hosts({"a": main, "b": main}) as cluster:
+        cluster.sleep_sync(1)
+        assert [cluster.log_of(host, 1) for host in "ab"] == [["1"], ["1"]]

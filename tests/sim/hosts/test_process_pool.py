@@ -3,11 +3,12 @@
 import asyncio
 import socket
 import time
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import InterpreterPoolExecutor, ProcessPoolExecutor
 
 import pytest
 
 import gostore as gs
+from gostore.sim.machines.errors import DeterminismError
 
 
 def work(number):
@@ -31,3 +32,12 @@ def test_jobs_run_in_parallel_on_the_host_that_submits_them(is_shared):
     with ProcessPoolExecutor(2) as shared, gs.simulate_hosts({"a": main, "b": main}, shared=[results]) as cluster:
         cluster.sleep_sync(5)
     assert results == {name: ((name, 1.0), ZeroDivisionError, 1, [1, 2]) for name in "ab"}
+
+
+@pytest.mark.parametrize(
+    ("use", "remedy"),
+    [(lambda: ProcessPoolExecutor().terminate_workers(), "cancel_futures"), (InterpreterPoolExecutor, "ThreadPool")],
+)
+def test_what_cannot_be_simulated_is_refused_with_a_remedy(use, remedy):
+    with pytest.raises(DeterminismError, match=remedy), gs.simulate_hosts({"a": lambda: use()}) as cluster:  # noqa: PLW0108
+        cluster.sleep_sync(1)

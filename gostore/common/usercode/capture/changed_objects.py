@@ -6,6 +6,7 @@ its module. A part in which two fresh copies differ comes from a clock or a rand
 
 from __future__ import annotations
 
+import ast
 import functools
 import io
 import pickle
@@ -14,24 +15,46 @@ import re
 import sys
 import types
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from gostore.common.usercode import module_bundle
+from gostore.common.usercode.capture.source_match import first_line
 from gostore.common.usercode.endless_iterators import DISPATCH_TABLE
-from gostore.common.usercode.literals import NOTHING, is_plain
+from gostore.common.usercode.free_names import bound_in, names_read
+from gostore.common.usercode.literals import NOTHING, format_literal, is_plain
 from gostore.common.usercode.module_origin import is_own, is_user_code
 from gostore.common.usercode.runtime.environment import ServiceEnvironment
 from gostore.common.usercode.runtime.virtual_random import is_generator
 from gostore.common.usercode.runtime.virtual_time import Clock
+from gostore.common.usercode.syntax_trees import shared_tree
 from gostore.common.usercode.value_kinds import is_mutable_data
 
 DEPTH_MAX: Final = 8
-"""How many levels of the user's objects are compared attribute by attribute. Deeper ones are compared as a whole."""
+"""How many levels of an object are compared part by part. Deeper ones are compared as a whole."""
+
+_WORD: Final = re.compile(r"\w+")
 
 
-def changed_objects(source: str) -> Iterator[tuple[str, str, Any]]:
-    """Yield the module, the dotted path and the value of each changed part, for the modules bundled with ``source``."""
-    modules = [module.name for module in module_bundle.read(source) if is_own(module.name)]
+class Change(NamedTuple):
+    """The ``value`` of the part of a ``module`` at a ``path`` such as ``.RING.names``."""
+
+    module: str
+    path: str
+    value: Any
+    is_refilled: bool
+    """Whether a fresh copy has a built-in container of the same type there, to which other objects may refer."""
+
+
+def changed_objects(source: str) -> Iterator[Change]:
+    """Yield the changed parts of the objects in the modules that are bundled with ``source``."""
+    bundle = [module for module in module_bundle.read(source) if is_own(module.name)]
+    modules = [module.name for module in bundle]
+    objects = [
+        (module, name, value)
+        for module in modules
+        for name, value in vars(sys.modules[module]).items()
+        if not name.startswith("__") and is_mutable_data(value) and not is_plain(value)
+    ]
 
     @functools.cache
     def fresh(is_virtual: bool) -> dict[str, types.ModuleType]:
@@ -40,29 +63,67 @@ def changed_objects(source: str) -> Iterator[tuple[str, str, Any]]:
         environment.note = lambda text: None
         return {name: environment.modules.own_module(sys.modules[name]) for name in modules}
 
-    def changes(module: str, path: list[str], value: Any) -> Iterator[tuple[str, str, Any]]:
-        first = functools.reduce(_attribute, path, fresh(True)[module])
-        if first is value or is_generator(value):
+    def is_repeatable(module: str, steps: list[str], first: Any) -> bool:
+        second = functools.reduce(lambda it, step: _parts_of(it).get(step, NOTHING), steps, fresh(False)[module])
+        return _content_of(first) == _content_of(second)
+
+    def changes(module: str, steps: list[str], first: Any, value: Any) -> Iterator[Change]:
+        if _content_of(first) == _content_of(value) or _belongs_to_process(value):
             return
-        is_same_class = type(first).__qualname__ == type(value).__qualname__
-        if is_same_class and len(path) < DEPTH_MAX and _has_only_attributes(value) and {*vars(first)} <= {*vars(value)}:
-            for name, part in vars(value).items():
-                yield from changes(module, [*path, name], part)
-            return
-        content = _content_of(first)
-        if _content_of(value) != content == _content_of(functools.reduce(_attribute, path, fresh(False)[module])):
-            yield module, ".".join(path), value
+        old, new = _parts_of(first), _parts_of(value)
+        is_extended = type(first).__name__ == type(value).__name__ and list(new)[: len(old)] == list(old)
+        is_divided = is_extended and new and len(steps) < DEPTH_MAX
+        if (is_plain(value) or not is_divided) and is_repeatable(module, steps, first):
+            is_refilled = type(first) is type(value) and type(value) in (list, dict, set)
+            yield Change(module, "".join(steps), value, is_refilled)
+        elif is_divided:  # The other parts keep using the node's own clock, and its own copy of the module.
+            for step, part in new.items():
+                if step in old:
+                    yield from changes(module, [*steps, step], old[step], part)
+                elif not _belongs_to_process(part):
+                    target, added = (step.replace("]", ":]"), [part]) if type(value) is list else (step, part)
+                    yield Change(module, "".join([*steps, target]), added, is_refilled=False)
 
-    for module in modules:
-        for name, value in list(vars(sys.modules[module]).items()):
-            is_object = not name.startswith("__") and is_mutable_data(value) and not is_plain(value)
-            # A name that occurs only in its own definition is not worth loading the modules again.
-            if is_object and len(re.findall(rf"\b{re.escape(name)}\b", source)) > 1:
-                yield from changes(module, [name], value)
+    texts = [module.text for module in bundle]
+    reached = _reached_names(module_bundle.without_bundle(source), texts) if objects else ()
+    for module, name, value in objects:
+        if name in reached:
+            yield from changes(module, [f".{name}"], vars(fresh(True)[module]).get(name, NOTHING), value)
 
 
-def _attribute(owner: Any, name: str) -> Any:
-    return getattr(owner, "__dict__", {}).get(name, NOTHING)
+def _reached_names(source: str, texts: list[str]) -> set[str]:
+    """Return the words of ``source``, and of the modules' statements that it leads to. Nodes use no other variable."""
+    reached = set(_WORD.findall(source))
+    waiting = [statement for text in texts for statement in _statements_of(text)]
+    while found := [words for subjects, words in waiting if not reached.isdisjoint(subjects)]:
+        waiting = [statement for statement in waiting if reached.isdisjoint(statement[0])]
+        reached.update(*found)
+    return reached
+
+
+@functools.lru_cache(maxsize=100)
+def _statements_of(text: str) -> list[tuple[set[str], set[str]]]:
+    """Return the names that each top-level statement may bind or change, and all its words."""
+    lines = text.split("\n")
+    return [
+        (
+            set(bound_in(node)).union(*map(names_read, getattr(node, "decorator_list", ()))) or names_read(node),
+            set(_WORD.findall("\n".join(lines[first_line(node) - 1 : node.end_lineno]))),
+        )
+        for node in shared_tree(text).body
+        if not isinstance(node, ast.Import)
+    ]
+
+
+def _parts_of(value: Any) -> dict[str, Any]:
+    """Return the parts of a value by the text that selects each, if assigning all of them makes the whole value."""
+    if type(value) is list:
+        return {f"[{index}]": part for index, part in enumerate(value)}
+    if type(value) is dict and all(map(is_plain, value)):
+        return {f"[{format_literal(key)}]": part for key, part in value.items()}
+    if type(value) is types.ModuleType or _has_only_attributes(value):
+        return {f".{name}": part for name, part in vars(value).items()}
+    return {}
 
 
 def _has_only_attributes(value: object) -> bool:
@@ -70,6 +131,17 @@ def _has_only_attributes(value: object) -> bool:
     *own, _ = type(value).__mro__
     is_usual = all(is_user_code(cls) and {"__slots__", "__setattr__"}.isdisjoint(vars(cls)) for cls in own)
     return bool(own) and is_usual and is_mutable_data(value) and all(map(str.isidentifier, vars(value)))
+
+
+def _belongs_to_process(value: Any) -> bool:
+    """Return whether a value is a lock, a connection, a random generator or the like, which each node makes itself."""
+    if type(value) in DISPATCH_TABLE or not is_mutable_data(value):
+        return False
+    try:
+        value.__reduce_ex__(pickle.DEFAULT_PROTOCOL)
+    except Exception:  # Each type refuses in its own way.
+        return True
+    return is_generator(value)
 
 
 class _ContentPickler(pickle.Pickler):
@@ -86,9 +158,12 @@ class _ContentPickler(pickle.Pickler):
             return hash(getattr(value, "__qualname__", value.__name__))
         return None
 
+    def reducer_override(self, value: Any) -> Any:
+        return (int, ()) if _belongs_to_process(value) else NotImplemented
+
 
 def _content_of(value: object) -> bytes | None:
-    """Return a description of a value, or None if it has none, as a lock or a connection."""
+    """Return a description of a value, or None if its class fails to give one."""
     try:
         _ContentPickler(stream := io.BytesIO()).dump(value)
     except Exception:  # Pickling runs the class's own code, which may raise anything.

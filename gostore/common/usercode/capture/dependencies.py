@@ -26,6 +26,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NewType, TypeVar
 
 from gostore.common.errors import PolicyError
+from gostore.common.usercode.capture.changed_objects import Change
 from gostore.common.usercode.capture.clock_readings import find_clock_reading
 from gostore.common.usercode.capture.factory_values import results_in, substitute_expressions, with_global_variables
 from gostore.common.usercode.capture.shared_references import AliasTable, without_caches
@@ -64,7 +65,7 @@ from gostore.common.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.common.usercode.runtime.virtual_random import find_random_export, is_generator
 from gostore.common.usercode.stored_names import has_own_stored_name, stored_name, with_stored_modules
 from gostore.common.usercode.syntax_trees import all_nodes, unparse
-from gostore.common.usercode.value_kinds import FROZEN_DICTS, LAZY_IMPORT, SENTINEL, resolve_lazy_imports
+from gostore.common.usercode.value_kinds import FROZEN_DICTS, LAZY_IMPORT, SENTINEL, lazy_module, resolve_lazy_imports
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""
@@ -99,6 +100,9 @@ _SHARING: Final = (
     "{0}.__kwdefaults__ = __made__.__kwdefaults__"
 )
 """A source template that rebuilds a function so that it shares closure cells with functions from the same call."""
+
+_STARS: Final[dict[type, str]] = {TypeVar: "", typing.TypeVarTuple: "*", typing.ParamSpec: "**"}
+"""How each kind of type parameter is marked."""
 
 _NESTED: Final = "if True:\n"
 
@@ -299,14 +303,15 @@ class Collector:
                 self.imports[f"__import__({path!r})"] = self.modules[path] = None
                 self._import_submodules(sys.modules[path], definition)
 
-    def assign_in_module(self, module: str, path: str, value: Any, user: Any) -> None:
+    def assign_in_module(self, change: Change, user: Any) -> None:
         """Generate statements that give a part of an object in one of the user's modules the program's value."""
-        self._add_data(name := f"__changed{len(self.definitions)}__", value, user)
-        imported = f"__import__({module!r}, fromlist=[''])"
-        owner, _, attribute = f"{imported}.{path}".rpartition(".")
-        if type(value) in FILLED:  # Other objects may refer to it.
-            name = f"{reference_to(refilled)}(getattr({owner}, {attribute!r}, None), {name})"
-        self.definitions.append(f"if {_IS_COPY}({imported}, __import__('sys')): {owner}.{attribute} = {name}")
+        is_refilled = change.is_refilled and self.places.find(change.value) is None
+        name = f"__changed{len(self.definitions)}__"
+        self._add(name, change.value, user)
+        module = f"__import__({change.module!r}, fromlist=[''])"
+        target = module + change.path
+        new = f"{reference_to(refilled)}({target}, {name})" if is_refilled else name
+        self.definitions.append(f"if {_IS_COPY}({module}, __import__('sys')): {name} = {target} = {new}")
 
     def _given_again(self) -> list[str]:
         """Return statements for the generated source that reset literal values to those in the user's program.
@@ -510,7 +515,8 @@ class Collector:
 
     def _add_alias(self, name: str, alias: typing.TypeAliasType, user: Any) -> None:
         """Generate a ``type`` statement. Its value is defined afterwards, because that may contain the alias."""
-        parameters = f"[{', '.join(map(str, alias.__type_params__))}]" if alias.__type_params__ else ""
+        names = [_STARS.get(type(one), "") + one.__name__ for one in alias.__type_params__]
+        parameters = f"[{', '.join(names)}]" if names else ""
         statement = f"type {alias.__name__}{parameters} = __value_of_{name}__"
         self.definitions.append(f"def {name}():\n    {statement}\n    return {alias.__name__}\n{name} = {name}()")
         try:
@@ -528,7 +534,7 @@ class Collector:
 
     def _add_value(self, name: str, value: Any, user: Any) -> None:
         if type(value) is LAZY_IMPORT:  # Its import has failed, and fails again if a node uses the name.
-            self.definitions.append(f"lazy import {repr(value).split("'")[1]} as {name}")
+            self.definitions.append(f"lazy import {lazy_module(value)} as {name}")
         elif type(value) is typing.TypeAliasType:
             self._add_alias(name, value, user)
         else:
@@ -665,8 +671,8 @@ class Collector:
 
     def _packed(self, value: Any) -> str:
         """Return an expression that unpickles a library object, such as a compiled pattern or an array."""
-        if isinstance(value, TypeVar):
-            return f"__import__('typing').TypeVar({value.__name__!r})"
+        if type(value) in _STARS:
+            return f"__import__('typing').{type(value).__name__}({value.__name__!r})"
         homes: dict[str, None] = {}
 
         class ModuleRecordingUnpickler(pickle.Unpickler):

@@ -7,7 +7,6 @@ from typing import Any, Final, NamedTuple
 
 from gostore.common.errors import PolicyError
 from gostore.common.policy_slots import PolicySource
-from gostore.common.system.notices import give_notice
 from gostore.common.usage_hints import class_hint
 from gostore.common.usercode.capture.changed_objects import changed_objects
 from gostore.common.usercode.capture.dependencies import Collector, NotSerializable, collect, is_local
@@ -97,14 +96,14 @@ def _with_modules(collector: Collector, user: Any) -> tuple[str, str]:
     """Return the collected source, without and with the user's modules, after adding the changes to their objects."""
     source = with_modules(text := collector.text(), collector.modules)
     changes = list(changed_objects(source))
-    for module, path, value in changes:
+    for change in changes:
         try:
-            collector.assign_in_module(module, path, value, user)
+            collector.assign_in_module(change, user)
         except PolicyError, RecursionError:
-            give_notice(
-                f"{module}.{path} has changed since its import, but a {type(value).__name__} with this content cannot "
-                "be sent, so the nodes get it as the module creates it"
-            )
+            raise PolicyError(
+                f"{change.module}{change.path} has changed since its import, but this {type(change.value).__name__} "
+                "cannot be sent to the nodes; make the change inside the module or the class"
+            ) from None
     return (text := collector.text(), with_modules(text, collector.modules)) if changes else (text, source)
 
 

@@ -41,7 +41,7 @@ from gostore.common.usercode.imported_code import imported_in
 from gostore.common.usercode.module_bundle import install
 from gostore.common.usercode.module_origin import is_user_code
 from gostore.common.usercode.syntax_trees import unparse
-from gostore.common.usercode.value_kinds import SENTINEL, resolve_lazy_imports
+from gostore.common.usercode.value_kinds import LAZY_IMPORT, SENTINEL, lazy_module, resolve_lazy_imports
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,6 +114,8 @@ def pack_calls(
             continue
         if isinstance(thing, type):
             names.append((thing, thing.__qualname__, definition.text))
+            if vars(sys.modules["__main__"]).get(thing.__qualname__) is thing:  # `pickle` looks for it there
+                around.setdefault(thing.__qualname__, thing)
         homes |= dict.fromkeys(imported_in("", unparse(definition.node), is_package=False))
         for text in (definition.text, *texts_that_assign(definition, thing)):
             cells = _as_cell(text) | cells
@@ -238,6 +240,11 @@ def _new_pickler(stream: io.BytesIO) -> Any:
                 weakref.WeakKeyDictionary: lambda value: (weakref.WeakKeyDictionary, (dict(value),)),
                 annotationlib.ForwardRef: lambda value: (annotationlib.ForwardRef, (value.__forward_arg__,)),
                 SENTINEL: _reduce_sentinel,
+                LAZY_IMPORT: lambda value: (_import_lazily, (lazy_module(value),)),  # Its import has failed.
+                functools.partialmethod: lambda value: (
+                    functools.partial(functools.partialmethod, **value.keywords),
+                    (value.func, *value.args),
+                ),
                 **REDUCERS,
             },
             cloudpickle.Pickler.dispatch_table,
@@ -271,6 +278,8 @@ def _new_pickler(stream: io.BytesIO) -> Any:
                 members: dict[str, Any] = dict(value.__members__)
                 held = {name: vars(each) for name, each in members.items()}
                 rest = [(rest[-1], rest[0], held), None, None, _fill_enum]
+            elif isinstance(value, type) and "__slots__" in vars(value):  # cloudpickle would give it a `__dict__`
+                args = (*args[:3], args[3] | {"__slots__": vars(value)["__slots__"]}, *args[4:])
             if not isinstance(value, type):
                 return (make, args, *rest)
             # Without cloudpickle's tracking id, every load creates a new class. A plain exception keeps its id, so that
@@ -329,6 +338,12 @@ def _alias(name: str, parameters: list[str], held: list[Any]) -> Any:
     names = {"held": held}
     exec(f"type {name}{parameters or ''} = held[0]".replace("'", ""), names)
     return names[name]
+
+
+def _import_lazily(module: str) -> Any:
+    names: dict[str, Any] = {}
+    exec(f"lazy import {module} as placeholder", names)
+    return names["placeholder"]
 
 
 def _class(make: Callable[..., type], args: tuple[Any, ...]) -> type:

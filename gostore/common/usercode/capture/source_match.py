@@ -318,6 +318,8 @@ def made_by(function: types.FunctionType, code: types.CodeType) -> bool:
         return True
     if is_rewritten(live, function.__globals__):  # Only the line number and arguments can be compared.
         count = code.co_argcount + code.co_kwonlyargcount
+        if code.co_name == "<lambda>" and not {*code.co_positions()} <= {*live.co_positions()}:
+            return False  # It is another one on the same line.
         return (live.co_firstlineno, live.co_varnames[:count]) == (code.co_firstlineno, code.co_varnames[:count])
     return _same_code(live, code) or _same_code(recompiled(function), code)
 

@@ -45,7 +45,7 @@ from gostore.common.usercode.module_origin import (
 )
 from gostore.common.usercode.stored_names import stored_name
 from gostore.common.usercode.syntax_trees import parse
-from gostore.common.usercode.value_kinds import resolve_lazy_imports
+from gostore.common.usercode.value_kinds import LAZY_IMPORT, resolve_lazy_imports
 
 DIGITS: Final = 32
 ATOMS: Final = frozenset(literals.ATOMS)
@@ -269,7 +269,8 @@ class LiveState(ValueIdentity):
 def objects_in(module: types.ModuleType) -> dict[str, Any]:
     """Return the variables of a module that are neither code nor literals. Its text does not show their changes."""
     code = type | types.FunctionType | types.ModuleType | CACHED
-    return {name: value for name, value in _variables_of(module) if not isinstance(value, code) and not is_plain(value)}
+    variables = (pair for pair in _variables_of(module) if type(pair[1]) is not LAZY_IMPORT)
+    return {name: value for name, value in variables if not isinstance(value, code) and not is_plain(value)}
 
 
 def find_definition(module: str, qualified_name: str) -> Any:

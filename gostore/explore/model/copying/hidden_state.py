@@ -31,8 +31,8 @@ from gostore.common.usercode.value_kinds import (
 from gostore.protocol.value_walk import ATOMS
 
 DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, classmethod, staticmethod,
-                      functools.cached_property, functools._lru_cache_wrapper, types.MemberDescriptorType,
-                      types.GetSetDescriptorType)  # fmt: skip
+                      functools.cached_property, functools.partialmethod, functools._lru_cache_wrapper,
+                      types.MemberDescriptorType, types.GetSetDescriptorType)  # fmt: skip
 """The types of values that are code. A variable that holds one changes only if it is assigned again."""
 
 _IMMUTABLE: Final[tuple[type, ...]] = (*ATOMS, complex, range, Enum)
