@@ -22,7 +22,7 @@ class Limits:
     value_size_bytes_max: int
     transaction_operations_max: int
     transaction_size_bytes_max: int
-    key_size_bytes_max: int = 64 * 1024  # A node of the last release does not report it, so assume the largest.
+    key_size_bytes_max: int
 
     @property
     def stated(self) -> Limits | None:
@@ -34,7 +34,7 @@ class Limits:
 
     @classmethod
     def from_wire(cls, wire: dict[str, int]) -> Self:
-        return cls(**{field.name: int(wire[field.name]) for field in fields(cls) if field.name in wire})
+        return cls(**{field.name: int(wire[field.name]) for field in fields(cls)})
 
     def size_of(self, value: Value) -> int:
         """Return a lower bound of a value's serialized size.
@@ -83,7 +83,7 @@ class ProvisionalLimits(Limits):
 TRANSACTION_SIZE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum serialized size of a transaction's reads and writes, which must fit into one log entry and one message."""
 
-WIDEST: Final = ProvisionalLimits(16 * 1024 * 1024, 100_000, TRANSACTION_SIZE_BYTES_MAX)
+WIDEST: Final = ProvisionalLimits(16 * 1024 * 1024, 100_000, TRANSACTION_SIZE_BYTES_MAX, 64 * 1024)
 """The largest limits that :mod:`gostore.store.config` allows. Clients use them until they know the cluster's own."""
 
 

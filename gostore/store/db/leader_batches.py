@@ -123,7 +123,7 @@ def _answer(shard: int, outcome: Outcome) -> Any:
 async def read_as_leader(database: Database, shards: Sequence[Shard], items: list[Any], deadline_s: float) -> list[Any]:
     """Read each [container, key] linearizably, as :meth:`.ShardReader.read` returns it.
 
-    A third field is the log index of the snapshot to read. The last release declines such a read.
+    A third field is the log index of the snapshot to read.
 
     A declined read gets None, or the name of another leader. A read that would fail is declined too, so
     that an ordinary request reports the error.

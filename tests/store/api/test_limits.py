@@ -16,7 +16,9 @@ from gostore.common.errors import TooLarge
 from gostore.store.api.limits import WIDEST, Limits, size_at_least
 from gostore.store.api.optimistic_transaction import Transaction
 
-LIMITS = Limits(value_size_bytes_max=1000, transaction_operations_max=10, transaction_size_bytes_max=3000)
+LIMITS = Limits(
+    value_size_bytes_max=1000, transaction_operations_max=10, transaction_size_bytes_max=3000, key_size_bytes_max=1024
+)
 
 values = st.recursive(
     st.none() | st.booleans() | st.integers(-(2**63), 2**64 - 1) | st.text(max_size=30) | st.binary(max_size=30),
@@ -87,7 +89,5 @@ def test_a_refusal_before_the_first_status_states_the_true_limit_or_none() -> No
         assert "100000" not in str(raised.value)
 
 
-def test_the_limits_of_the_last_release_allow_the_longest_key() -> None:
-    reported = {"value_size_bytes_max": 1000, "transaction_operations_max": 10, "transaction_size_bytes_max": 3000}
-    assert Limits.from_wire(reported) == Limits(1000, 10, 3000, WIDEST.key_size_bytes_max)
+def test_the_limits_survive_the_wire() -> None:
     assert Limits.from_wire(Limits(1000, 10, 3000, 16).to_wire()).key_size_bytes_max == 16

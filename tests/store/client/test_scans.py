@@ -151,6 +151,7 @@ def test_writes_elsewhere_and_stale_scans_pause_nobody(cluster: SimCluster, gate
 
     async def scenario() -> None:
         await db.set("bank", "other", 1)
+        await cluster.wait_settled(applied=True)  # Any replica may answer a stale scan.
         async with transfers(db):
             for _ in range(10):
                 assert await db.scan("bank", "other") == [("other", 1)]
