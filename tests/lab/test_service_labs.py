@@ -349,6 +349,17 @@ def test_a_scenario_gives_the_students_next_fitting_call_a_fault(fault, outcome,
     assert "raise Wrong" not in wrong.story
 
 
+def test_an_exception_of_where_reaches_the_scenario_and_not_the_student():
+    async def scenario(cluster):
+        struck = asyncio.create_task(program.fault_at_call("slow", 1, lambda call: 1 / 0))
+        await asyncio.sleep(0)
+        return await program.call("work", cluster.db), *await asyncio.gather(struck, return_exceptions=True)
+
+    with subject_for("async def work(db):\n    return await db.exists('c', 'k')") as program:
+        exists, error = program.run(1, scenario, Draws(1), setup=setup, services=[], **STORE)
+    assert (exists, type(error)) == (False, ZeroDivisionError)
+
+
 def test_the_replay_of_a_single_node_follows_the_programs_keys():
     source = extract_class_source("async def work(db):\n    await db.set('c', 'total', 7)", "work")
     with closing(ServiceRun(source, Check("one", 1, "", calling()), 1)) as run, closing(run.view()) as view:

@@ -94,4 +94,7 @@ def _statements(tree: ast.Module) -> list[object]:
 
 
 def _bindings(statement: Any) -> list[tuple[str, object]]:
-    return [(one.asname or one.name, (getattr(statement, "module", ""), one.name)) for one in statement.names]
+    module = getattr(statement, "module", "")
+    return [
+        (f"{module}.*" if one.name == "*" else one.asname or one.name, (module, one.name)) for one in statement.names
+    ]

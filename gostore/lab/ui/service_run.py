@@ -49,7 +49,9 @@ class ServiceRun:
         self._headline = self.wrong.text.partition("\n")[0] if self.wrong else "The check passes. This is its last run."
         self._focus = self.wrong.focus if self.wrong else ()
         keys = (call.arguments.get("key") for call in reversed(self._subject.calls))
-        self._keys = list(dict.fromkeys(key for key in keys if isinstance(key, str) and len(key) <= KEY_CHARACTERS_MAX))
+        short = dict.fromkeys(key for key in keys if isinstance(key, str) and len(key) <= KEY_CHARACTERS_MAX)
+        self._keys = [key for key in short if ", " not in key and key not in self._found.cluster.nodes]
+        """The latest keys first, without those that a view would take for a list or a node."""
 
     @property
     def story(self) -> list[StoryRow]:
