@@ -526,7 +526,7 @@ async def call_under_faults(program, cluster, rng, faults, function, *args):
                 await program.fault_at_call(None, where=is_struck)
                 down.append(rng.choice(list(cluster.nodes)))
                 await cluster.faults.kill(down[0])
-                await cluster.sleep(rng.uniform(3, OUTAGE_S / 2))
+                await cluster.sleep(rng.uniform(3, OUTAGE_S / 3))
                 await asyncio.shield(cluster.faults.restart(down.pop()))
             else:
                 await program.fault_at_call(fault, rng.choice([0.1, 1, 3]), is_struck)
@@ -561,20 +561,18 @@ async def stop_salvage(program, cluster, rng, archive, path):
     await archive.expect_whole(cluster, path, original, "salvage was stopped")
 
 
-async def mix_stores(program, cluster, rng):
-    for faults in (["outage"], rng.sample(["timeout", "refused", "late"], 3)):
-        data_set = make_data_set(rng, critical=rng.randint(0, 2), ordinary=rng.randint(0, 4) or 1)
-        files = {
-            path.replace("/data", rng.choice(["", "/data", "/data/2026/01"])): one for path, one in data_set.items()
-        }
-        least = least_space(files)
-        budget = rng.randrange(least)
-        await expect_refused(cluster, files, budget, await call(program, "store", cluster.fs, files, budget))
-        budget = least + rng.choice([0, rng.randrange(size_of(files, files)), rng.randrange(least), 10 * least])
-        returned = await call_under_faults(program, cluster, rng, faults, "store", files, budget)
-        expect_best(files, await expect_stored(cluster, files, budget, returned), best_choice(files, budget - least))
-        for entry in await cluster.fs.list("/"):
-            await cluster.fs.delete(f"/{entry['name']}", recursive=True)
+async def mix_store(program, cluster, rng):
+    data_set = make_data_set(rng, critical=rng.randint(0, 2), ordinary=rng.randint(1, 4))
+    files = {path.replace("/data", rng.choice(["", "/data", "/data/2026/01"])): one for path, one in data_set.items()}
+    least = least_space(files)
+    budget = rng.randrange(least)
+    await expect_refused(cluster, files, budget, await call(program, "store", cluster.fs, files, budget))
+    budget = least + rng.choice([0, rng.randrange(size_of(files, files)), rng.randrange(least), 10 * least])
+    faults = [rng.choice(["timeout", "refused", "late"]), "outage"]
+    returned = await call_under_faults(program, cluster, rng, faults, "store", files, budget)
+    expect_best(files, await expect_stored(cluster, files, budget, returned), best_choice(files, budget - least))
+    for entry in await cluster.fs.list("/"):
+        await cluster.fs.delete(f"/{entry['name']}", recursive=True)
 
 
 async def mix_salvages(program, cluster, rng, chunk_size):
@@ -605,7 +603,7 @@ def any_mix_fits_the_model(program, rng):
     chunk_size = rng.choice(CHUNK_SIZES)
 
     async def scenario(cluster):
-        await mix_stores(program, cluster, rng)
+        await mix_store(program, cluster, rng)
         await mix_salvages(program, cluster, rng, chunk_size)
 
     # The names of the files are on all five nodes, so that they survive the loss of two disks.

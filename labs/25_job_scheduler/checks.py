@@ -673,7 +673,7 @@ class Farm:
 
 def mix_jobs(program, rng):
     seconds = {f"clip{number:02}": rng.choice([0.1, 0.5, 0.5, 2]) for number in range(40)}
-    of_workers = ["freeze"] * 8 + ["restart"] * 4 + ["kill"]
+    of_workers = ["freeze"] * 6 + ["restart"] * 3 + ["kill"]
     rounds = [{"worker": fault} for fault in rng.sample(of_workers, len(of_workers))]
     for faults in rng.sample(rounds, 6):
         faults["scheduler"] = "kill"

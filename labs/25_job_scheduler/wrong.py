@@ -239,6 +239,12 @@ MISTAKES = [
         ("def take(self, customer):", "def take(self, customer):\n        self.node.redirect_to_owner(customer)"),
     ),
     Mistake(
+        "a reservation outlasts the handover",
+        MIX,
+        checks.INTERRUPTED,
+        ("async with self.turn:\n            blocks,", "if True:\n            blocks,"),
+    ),
+    Mistake(
         "the block is compared before it is returned",
         MIX,
         checks.INTERRUPTED,
