@@ -210,7 +210,7 @@ def global_names_in(code: types.CodeType) -> list[str]:
         for step in dis.get_instructions(inner):
             if step.opname == "EXTENDED_ARG":
                 continue
-            is_global &= step.opname in ("LOAD_ATTR", "LOAD_METHOD")
+            is_global &= step.opname == "LOAD_ATTR"
             is_global |= step.opname == "LOAD_GLOBAL"
             is_global |= step.opname == "LOAD_DEREF" and step.argval in code.co_freevars
             if is_global:

@@ -36,9 +36,9 @@ _ACCEPTED_MAX: Final = 16
 _COMPARED_MAX: Final = 16
 """Up to this many nodes are all compared with each other. In a larger cluster, two stand for each class."""
 _SUBTYPE_TESTS: Final = frozenset({"isinstance", "issubclass"})
-_ATTRIBUTES: Final = ("LOAD_ATTR", "LOAD_METHOD")
+_ATTRIBUTES: Final = ("LOAD_ATTR",)
 _LOADS: Final = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF")
-_SKIPPED: Final = ("PRECALL", "EXTENDED_ARG", "PUSH_NULL", "TO_BOOL")
+_SKIPPED: Final = ("EXTENDED_ARG", "PUSH_NULL", "TO_BOOL")
 _CONSTANTS: Final = ("LOAD_CONST", "LOAD_SMALL_INT", "LOAD_COMMON_CONSTANT")
 _HARMLESS: Final = (*_ATTRIBUTES, *_CONSTANTS, "FORMAT_", "CONVERT_VALUE", "POP_JUMP", "JUMP_IF", "COPY", "UNARY_NOT")
 """The instructions after a value that show that it is not compared with another node's."""

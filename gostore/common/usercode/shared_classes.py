@@ -27,14 +27,20 @@ from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import home_of, is_replaced_on_node
 from gostore.common.usercode.protocol_code import is_foreign, is_protocol_class, is_protocol_code
 from gostore.common.usercode.runtime.original_classes import share_sentinel
-from gostore.common.usercode.value_kinds import frozen_parts, is_fixed, is_scalar, is_sentinel, resolve_lazy_imports
+from gostore.common.usercode.value_kinds import (
+    CACHED,
+    frozen_parts,
+    is_fixed,
+    is_scalar,
+    is_sentinel,
+    resolve_lazy_imports,
+)
 
 _REPLACED_BUILTINS: Final = frozenset(
     {"print", "display", "open", "input", "breakpoint", "help", "globals", "eval", "exec"}
 )
 _WRAPPED: Final = ("__self__", "__func__", "__wrapped__", "func", "fget", "fset", "fdel")
 _FIELD_ACCESSORS: Final = ("member_descriptor", "getset_descriptor", "_tuplegetter")
-_CACHE: Final = type(functools.cache(int))
 _NESTING_MAX: Final = 10
 _OF_PYTHON: Final = ("_field_defaults", "_abc_impl", "_fields", "_is_protocol", "_is_runtime_protocol")
 """The attributes without a dunder name that Python adds to classes and never changes."""
@@ -176,7 +182,7 @@ class _Traversal:
             home = home_of(owner if isinstance(owner, type) else value)
             if not is_foreign(home) or is_replaced_on_node(home.lstrip("_"), {*names, value.__name__}):
                 raise _NotShareable
-        elif kind.__module__ in ("builtins", "enum", "functools") and hasattr(kind, "__get__") and kind is not _CACHE:
+        elif kind.__module__ in ("builtins", "enum", "functools") and hasattr(kind, "__get__") and kind is not CACHED:
             for part in _WRAPPED:
                 self.value(getattr(value, part, None), of_enum=of_enum)
         else:

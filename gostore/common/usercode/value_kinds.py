@@ -12,6 +12,7 @@ import contextlib
 import dataclasses
 import datetime
 import enum
+import functools
 import numbers
 import pathlib
 import re
@@ -26,6 +27,9 @@ from gostore.common.usercode.literals import ATOMS
 SENTINEL: Final[Any] = vars(builtins).get("sentinel")
 FROZEN_DICTS: Final[tuple[Any, ...]] = tuple(filter(None, [vars(builtins).get("frozendict")]))
 LAZY_IMPORT: Final[Any] = vars(types).get("LazyImportType")
+
+CACHED: Final = type(functools.cache(len))
+"""The type of the wrappers that ``functools.cache`` and ``functools.lru_cache`` return."""
 
 DICTS: Final = (dict, *FROZEN_DICTS)
 CONTAINERS: Final = (*DICTS, list, tuple, collections.deque, set, frozenset, bytearray)

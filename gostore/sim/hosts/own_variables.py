@@ -34,7 +34,7 @@ from gostore.common.usercode.endless_iterators import REDUCERS, copy_iterator
 from gostore.common.usercode.free_names import codes_in, names_in
 from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import is_library, is_standard_library, is_third_party
-from gostore.common.usercode.value_kinds import CONTAINERS, HOLDERS, SCALARS, is_sentinel, resolve_lazy_imports
+from gostore.common.usercode.value_kinds import CACHED, CONTAINERS, HOLDERS, SCALARS, is_sentinel, resolve_lazy_imports
 from gostore.sim.hosts.large_values import LargeValues
 
 _DATA: Final = (
@@ -60,7 +60,6 @@ _MAKERS: Final[dict[type, Callable[[Any], object]]] = {
 }
 """How a process gets its own value of the types that ``copy.deepcopy`` cannot copy, or copies slowly."""
 
-_CACHED: Final = type(functools.cache(len))
 _BY_STRING: Final = frozenset({"getattr", "setattr", "globals", "vars"})
 """The functions through which code reaches a variable whose name is one of its strings."""
 
@@ -140,7 +139,7 @@ class OwnVariables:
         self._copies |= {id(value): large_values.copy(value) for value in self._large}
         for value in self._seen.values():
             # A cache cannot be exchanged, so the process gets another function, unless a library has this one.
-            if type(value) is _CACHED and not is_library(value.__module__) and value not in self._held:
+            if type(value) is CACHED and not is_library(value.__module__) and value not in self._held:
                 self._copies[id(value)] = functools.lru_cache(**value.cache_parameters())(value.__wrapped__)
         for value in self._unfilled:
             vars(self._copies[id(value)]).update(self._copy(vars(value), type(value).__name__))
@@ -233,7 +232,7 @@ class OwnVariables:
         elif value is not UNSET:
             held = _user_code_in(value)
             self._waiting += held
-            self._held += [code for code in held if type(code) is _CACHED]
+            self._held += [code for code in held if type(code) is CACHED]
             if _has_own_state(value):
                 self._shared_objects.add(id(value))
                 self._namespaces.append(vars(value))
@@ -341,7 +340,7 @@ def _user_code_in(holder: object) -> list[object]:
             continue
         if kind is types.FunctionType:  # A decorator keeps the user's function in its closure or in `__wrapped__`.
             inner = [*(part.__closure__ or ()), vars(part)]  # type: ignore[attr-defined]
-        elif issubclass(kind, type) or (kind is _CACHED and part is not holder):
+        elif issubclass(kind, type) or (kind is CACHED and part is not holder):
             found.append(part)
             continue
         elif issubclass(kind, _OPAQUE) or kind.__module__.partition(".")[0] in _OPAQUE_PACKAGES:

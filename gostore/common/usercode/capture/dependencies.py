@@ -38,7 +38,6 @@ from gostore.common.usercode.capture.source_lookup import (
     why_missing,
 )
 from gostore.common.usercode.capture.source_match import (
-    CACHED,
     closed_over,
     decorators_make,
     functions_of,
@@ -65,7 +64,14 @@ from gostore.common.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.common.usercode.runtime.virtual_random import find_random_export, is_generator
 from gostore.common.usercode.stored_names import has_own_stored_name, stored_name, with_stored_modules
 from gostore.common.usercode.syntax_trees import all_nodes, unparse
-from gostore.common.usercode.value_kinds import FROZEN_DICTS, LAZY_IMPORT, SENTINEL, lazy_module, resolve_lazy_imports
+from gostore.common.usercode.value_kinds import (
+    CACHED,
+    FROZEN_DICTS,
+    LAZY_IMPORT,
+    SENTINEL,
+    lazy_module,
+    resolve_lazy_imports,
+)
 
 FILLED: Final[dict[type, str]] = {list: "extend", dict: "update", set: "update"}
 """Maps each mutable collection type to the name of the method that adds items to it in bulk."""
@@ -515,9 +521,7 @@ class Collector:
 
     def _add_alias(self, name: str, alias: typing.TypeAliasType, user: Any) -> None:
         """Generate a ``type`` statement. Its value is defined afterwards, because that may contain the alias."""
-        names = [_STARS.get(type(one), "") + one.__name__ for one in alias.__type_params__]
-        parameters = f"[{', '.join(names)}]" if names else ""
-        statement = f"type {alias.__name__}{parameters} = __value_of_{name}__"
+        statement = f"type {alias.__name__}{type_parameters_of(alias)} = __value_of_{name}__"
         self.definitions.append(f"def {name}():\n    {statement}\n    return {alias.__name__}\n{name} = {name}()")
         try:
             value = alias.__value__
@@ -701,6 +705,12 @@ class Collector:
             raise PolicyError(f"{user.__name__} uses {name!r} of the module {module!r}, which the nodes cannot import")
         self.imports[line] = None
         self.modules[module] = None
+
+
+def type_parameters_of(alias: typing.TypeAliasType) -> str:
+    """Return what follows the name of an alias in its ``type`` statement, such as ``[K, *Ts]``."""
+    names = [_STARS[type(one)] + one.__name__ for one in alias.__type_params__]
+    return f"[{', '.join(names)}]" if names else ""
 
 
 def base_with_arguments(value: Any, maker: Any) -> type | None:

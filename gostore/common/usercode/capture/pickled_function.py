@@ -31,17 +31,17 @@ from gostore.common.errors import BadRequest, GoStoreError, NotSupported
 from gostore.common.system.extras import how_to_install
 from gostore.common.usercode.capture.cached_bytecode import recompiled
 from gostore.common.usercode.capture.clock_readings import find_clock_reading
-from gostore.common.usercode.capture.dependencies import base_with_arguments, is_local
+from gostore.common.usercode.capture.dependencies import base_with_arguments, is_local, type_parameters_of
 from gostore.common.usercode.capture.module_collection import with_modules
 from gostore.common.usercode.capture.source_lookup import Definition, definition_of, made_from, texts_that_assign
-from gostore.common.usercode.capture.source_match import CACHED, functions_of, scope_of
+from gostore.common.usercode.capture.source_match import functions_of, scope_of
 from gostore.common.usercode.endless_iterators import REDUCERS
 from gostore.common.usercode.free_names import global_names, names_in
 from gostore.common.usercode.imported_code import imported_in
 from gostore.common.usercode.module_bundle import install
 from gostore.common.usercode.module_origin import is_user_code
 from gostore.common.usercode.syntax_trees import unparse
-from gostore.common.usercode.value_kinds import LAZY_IMPORT, SENTINEL, lazy_module, resolve_lazy_imports
+from gostore.common.usercode.value_kinds import CACHED, LAZY_IMPORT, SENTINEL, lazy_module, resolve_lazy_imports
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,11 +234,13 @@ def _new_pickler(stream: io.BytesIO) -> Any:
                 struct.Struct: lambda value: (struct.Struct, (value.format,)),
                 typing.TypeAliasType: lambda value: (
                     _alias,
-                    (value.__name__, [*map(str, value.__type_params__)], aliases.setdefault(value, [value.__value__])),
+                    (value.__name__, type_parameters_of(value), aliases.setdefault(value, [value.__value__])),
                 ),
                 typing.NewType: lambda value: (typing.NewType, (value.__name__, value.__supertype__)),
                 weakref.WeakKeyDictionary: lambda value: (weakref.WeakKeyDictionary, (dict(value),)),
                 annotationlib.ForwardRef: lambda value: (annotationlib.ForwardRef, (value.__forward_arg__,)),
+                typing.ParamSpec: lambda value: (typing.ParamSpec, (value.__name__,)),
+                typing.TypeVarTuple: lambda value: (typing.TypeVarTuple, (value.__name__,)),
                 SENTINEL: _reduce_sentinel,
                 LAZY_IMPORT: lambda value: (_import_lazily, (lazy_module(value),)),  # Its import has failed.
                 functools.partialmethod: lambda value: (
@@ -333,10 +335,10 @@ def _object(cls: Any, base: Any, *args: Any) -> Any:
     return instance
 
 
-def _alias(name: str, parameters: list[str], held: list[Any]) -> Any:
+def _alias(name: str, parameters: str, held: list[Any]) -> Any:
     """Recreate the type alias ``type NAME = ...``, which may be recursive."""
     names = {"held": held}
-    exec(f"type {name}{parameters or ''} = held[0]".replace("'", ""), names)
+    exec(f"type {name}{parameters} = held[0]", names)
     return names[name]
 
 

@@ -44,9 +44,6 @@ _HOLDERS: Final = (staticmethod, classmethod, property, functools.cached_propert
 _HELD_AS: Final = ("__func__", "fget", "fset", "func")
 """The attributes in which a descriptor such as ``property`` stores its functions."""
 
-CACHED: Final = type(functools.cache(len))
-"""The type of the wrappers that ``functools.cache`` and ``functools.lru_cache`` return."""
-
 _LAYERS_MAX: Final = 10
 """The maximum number of decorator layers that are unwrapped around one function."""
 

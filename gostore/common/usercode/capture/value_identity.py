@@ -31,7 +31,7 @@ from gostore.common.usercode.capture.clock_readings import is_clock_reading
 from gostore.common.usercode.capture.module_assignments import assigned_by_program, assigned_in_module
 from gostore.common.usercode.capture.pickled_function import reduce_value, values_in_definition
 from gostore.common.usercode.capture.source_lookup import module_text
-from gostore.common.usercode.capture.source_match import CACHED, assignments_in
+from gostore.common.usercode.capture.source_match import assignments_in
 from gostore.common.usercode.free_names import codes_in
 from gostore.common.usercode.imported_code import imported_in
 from gostore.common.usercode.literals import is_plain
@@ -45,7 +45,7 @@ from gostore.common.usercode.module_origin import (
 )
 from gostore.common.usercode.stored_names import stored_name
 from gostore.common.usercode.syntax_trees import parse
-from gostore.common.usercode.value_kinds import LAZY_IMPORT, resolve_lazy_imports
+from gostore.common.usercode.value_kinds import CACHED, LAZY_IMPORT, resolve_lazy_imports
 
 DIGITS: Final = 32
 ATOMS: Final = frozenset(literals.ATOMS)
