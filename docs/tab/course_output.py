@@ -65,9 +65,10 @@ class OutputBudget:
         """Return whether the output may be cleared, and if so, give back its writes."""
         written = WRITES_MAX - self.writes
         cleared = self.cleared + written
-        self.pace_update(1 + written // CLEARED_PER_UPDATE)
         if cleared > CLEARED_MAX:
+            self.cleared = cleared
             return self.take(WRITES_MAX + 1)
+        self.pace_update(1 + written // CLEARED_PER_UPDATE)
         self.renew()
         self.cleared = cleared
         return True

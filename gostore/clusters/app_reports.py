@@ -93,7 +93,8 @@ class AppReports:
             state = NOT_ANSWERING
         failures = [activity["last_failure"] for activity in status.get("service_activity", {}).values()]
         if process is ProcessState.CRASHED:
-            failures = [" ".join((self._failures.get(name) or cluster.why_ended(name)).split())]
+            why, error = cluster.why_ended(name), self._failures.get(name, "")
+            failures = [" ".join((why if error in why else f"{why}; last error: {error}").split())]
         return AppReport(
             name=name,
             role=role,

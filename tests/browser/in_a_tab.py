@@ -406,3 +406,24 @@ def test_a_view_that_loads_slowly_comes_alive(tools: ModuleType, chromium: Any, 
     headline = "return document.querySelector('.gs-story')?.textContent ?? ''"
     page.wait("the kill in the view", lambda: "n2 is down" in page.script(headline))
     assert page.script("return window.slowLoads") >= 1
+
+
+def test_apps_hold_their_leases_when_their_board_is_first_shown(tools: ModuleType, chromium: Any, address: str) -> None:
+    set_window(chromium, 1366, 768)
+    page = Notebook(tools, chromium, address, "13_apps.ipynb")
+    for words in ("class Worker", "class Scheduler", "board = cluster.view("):
+        page.run(page.code(words))
+    page.wait("the leader", lambda: "leads scheduler" in page.script("return document.body.textContent"))
+    save_screenshot(chromium, "tab_apps")
+
+
+def test_progress_is_shown_and_a_file_has_the_screen(tools, chromium, address, tmp_path) -> None:
+    chromium.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page = Notebook(tools, chromium, address, "22_your_first_protocol.ipynb")
+    status = "from gostore.common.system.progress_line import StatusLine\nStatusLine().show('<b>half</b> done')"
+    page.run(0, status)
+    page.wait("the progress", lambda: "half done" in page.script("return document.body.textContent"))
+    page.script(f"{CELLS} cells[0].model.sharedModel.setSource('# not saved yet')")
+    page.click("[data-jp-item-name=hand-in] jp-button")
+    file = page.wait("the saved file", lambda: next(tmp_path.glob("*.ipynb"), None))
+    assert "# not saved yet" in [cell["source"] for cell in json.loads(file.read_text(encoding="utf-8"))["cells"]]

@@ -49,7 +49,7 @@ class AppReport(TypedDict):
     attributes: dict[str, str]
     """Its attributes as short texts, by name."""
     last_failure: str
-    """Its latest exception, or the one that has ended its process, as text. It is empty if there was none."""
+    """Its latest exception or, after a crash, why its process has ended, as text. It is empty if there was none."""
     leases: list[HeldLease]
     """Its leases."""
     locks: list[QueuePlace]
