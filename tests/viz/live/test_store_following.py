@@ -240,7 +240,9 @@ def test_chunks_that_move_to_a_new_node_lack_no_copy(view):
     first = view.walkthrough["steps"][0]
     assert "to an owner" in first["caption"]
     assert "alarm" not in first["table"]["rows"]["files"]["ring"]
-    assert not any(line.get("is_troubled") for line in lines(first, "heading"))
+    # A node that has yet to hear of the join may not be promised a read, but no file is short.
+    troubled = [line for line in lines(first, "heading") if line.get("is_troubled")]
+    assert all(line["note"].startswith("readable through") for line in troubled), troubled
 
 
 def test_the_number_of_keys_is_not_stated_if_events_may_omit_some(view):
