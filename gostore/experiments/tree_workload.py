@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import tempfile
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -19,6 +19,7 @@ from gostore.common.errors import GoStoreError
 from gostore.sim.machines import determinism_guard
 from gostore.store.client.file_operations import FileOperations
 from gostore.store.client.transfer.bounded_tasks import cancel_and_wait, run_all
+from gostore.store.client.tree.copy import log
 from gostore.store.client.tree.validated_listing import list_directory
 
 CONTENTS: Final = (b"0", b"1", b"2", b"3")
@@ -95,7 +96,9 @@ class TreeWorkload:
             return not await mover or all(["replicas" in await fs.header(path) for path in places])
         with determinism_guard.suspended():  # The folder's random name does not affect the run.
             folder = tempfile.TemporaryDirectory()
-        with folder as local:
+        with folder as local, ExitStack() as stack:
+            log.addFilter(is_shown := lambda record: False)  # Under faults, incomplete downloads are expected.
+            stack.callback(log.removeFilter, is_shown)
             sync = partial(fs.sync_down, target=local, delete=True, attributes=False)
             if call == "copy":
                 await fs.copy(top, f"{top} copy", recursive=True)
