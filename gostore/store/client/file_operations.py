@@ -536,6 +536,9 @@ class FileOperations(ObservedHandle):
             path: The absolute path in the cluster.
             physical: If true, the result is the space on all disks once repair is done. It counts every copy and every
                 retained version, but a chunk that several files share only once.
+
+        Raises:
+            Unavailable: The tree changes all the time while a shard is down, so that no instant can be read.
         """
         path = stored_path(path)
         header = await self.header(path)

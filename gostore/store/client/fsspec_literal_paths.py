@@ -116,18 +116,23 @@ class LiteralPaths(BatchedCalls):
     ) -> None:
         pairs, infos = await self._plan_copy(*as_sources_and_targets(path1, path2), recursive, maxdepth)
         directories = {source: info.get("mode") for source, info in infos.items() if info.get("type") == "directory"}
-        if _has_file_ids(infos):  # A file may be deleted meanwhile, and the check reports one that was moved.
+        is_checked = _has_file_ids(infos) and not self._intrans
+        if is_checked:  # A file may be deleted meanwhile, and the check reports one that was moved.
             options.setdefault("on_error", "ignore")
         await self._copy_pairs(pairs, directories, **options)
-        if not self._intrans:
+        if is_checked:
             await self._check_not_moved(infos)
 
     async def _check_not_moved(self, infos: Infos) -> None:
         """Raise ``IncompleteCopy`` if a file of a whole tree has moved within it, as its copy may be another file's."""
         if not _has_file_ids(infos):
             return
-        paths = {info.get("file_id"): path for path, info in (await self._whole_tree(min(infos))).items()}
         skipped = SkippedEntries()
+        paths = {}
+        try:
+            paths = {info.get("file_id"): path for path, info in (await self._whole_tree(min(infos))).items()}
+        except FileNotFoundError, NotADirectoryError, Unavailable:
+            skipped.add(min(infos), "it cannot be listed again, so a file that was moved meanwhile may be missing")
         for path, info in infos.items():
             if info.get("file_id") and paths.get(info["file_id"], path) != path:
                 skipped.add(path, f"it was moved to {paths[info['file_id']]} meanwhile")

@@ -95,10 +95,6 @@ class CheckedMove(LiteralPaths):
         self, path1: Paths, path2: Paths, pairs: list[Pair], recursive: bool, maxdepth: int | None
     ) -> dict[str, str]:
         """Return the target of each file and directory that is to be moved, given the ``pairs`` of a copy."""
-        if isinstance(path1, list):
-            for path in path1:
-                if not await self._is_pattern(path):
-                    await self._info(path)  # A recursive expansion would skip a missing path.
         moves: dict[str, str] = {}
         for source, target in pairs:
             if moves.setdefault(source, target) != target:

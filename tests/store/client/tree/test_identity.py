@@ -196,3 +196,20 @@ def test_fsspec_reports_a_rotated_log_but_copies_beside_a_deletion(cluster, monk
         fs.copy("/t", "/first", recursive=True)
     with pytest.raises(gs.IncompleteCopy, match=r"moved to /t/archive/log\.1"):
         getattr(fs, call)("/t", "/copy" if call == "copy" else str(tmp_path), recursive=True)
+
+
+def test_fsspec_reports_a_source_that_is_renamed_during_a_copy_or_before_a_commit(cluster, monkeypatch):
+    fs = cluster.fs.to_fsspec()
+    fs.pipe("/t/a", b"a")
+    check = fsspec_literal_paths.check_distinct_targets
+
+    async def rename_after_listing(*arguments):
+        await cluster.fs.move("/t", "/u")
+        await check(*arguments)
+
+    monkeypatch.setattr(fsspec_literal_paths, "check_distinct_targets", rename_after_listing)
+    with pytest.raises(gs.IncompleteCopy, match="cannot be listed again"):
+        fs.copy("/t", "/copy", recursive=True)
+    cluster.fs.move_sync("/u", "/t")
+    with pytest.raises(FileNotFoundError), fs.transaction:
+        fs.copy("/t", "/copy", recursive=True)
