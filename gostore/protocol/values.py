@@ -27,6 +27,7 @@ import dataclasses
 import enum
 import gc
 import math
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain, islice
@@ -79,8 +80,8 @@ _NO_CONTAINER: Final = bytes(
 )
 """The bytes with which no array, map or extension of MessagePack begins."""
 
-_NO_MAP: Final = bytes(sorted(set(range(256)) - {*range(0x80, 0x90), 0xDE, 0xDF}))
-"""The bytes with which no map begins."""
+_find_map: Final = re.compile(rb"[\x80-\x8f\xde\xdf]").search
+"""Finds a byte with which a map may begin. Data without one has no ``frozendict``."""
 
 _DATACLASS_HEADS: Final[list[bytes]] = [
     msgpack.packb(msgpack.ExtType(DATACLASS, bytes(size))).removesuffix(bytes(size)) for size in range(256)
@@ -119,12 +120,12 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
             encoder = classes.encoders.get(type(value))
             if encoder is None:
                 data: bytes = _packer.pack(value)
-                if data.translate(None, _NO_MAP) and _has_frozendict([value]):
+                if type(value) is not tuple and _find_map(data) and _has_frozendict(value):
                     raise RecursionError
             else:  # a typed message, which msgpack would only hand back through its hook
                 code, parts = encoder(value)
                 data = _pack_fields(parts)
-                if data.translate(None, _NO_MAP) and _has_frozendict(parts):
+                if _find_map(data) and _has_frozendict(parts):
                     raise RecursionError
                 # The head of a small dataclass is in a table. It is within the limits of size and depth.
                 if code == DATACLASS and (size := len(data)) < 256:
@@ -146,10 +147,13 @@ def pack(value: Any, classes: ClassTable = NO_CLASSES) -> bytes:
     return data
 
 
-def _has_frozendict(level: list[Any]) -> bool:
-    """Return whether values, or their lists and dictionaries, have a ``frozendict``. msgpack writes it as a map."""
-    while not ATOMS.issuperset(kinds := set(map(type, level))):
-        if not kinds.isdisjoint(FROZEN_DICTS):
+def _has_frozendict(value: Any) -> bool:
+    """Return whether a value, or its lists and dictionaries, have a ``frozendict``. msgpack writes it as a map."""
+    if not isinstance(value, (list, dict)):
+        return type(value) in FROZEN_DICTS
+    level = gc.get_referents(value)
+    while not ATOMS.issuperset(map(type, level)):
+        if not {*map(type, level)}.isdisjoint(FROZEN_DICTS):
             return True
         level = gc.get_referents(*[part for part in level if isinstance(part, (list, dict))])
     return False
@@ -352,7 +356,7 @@ def _new_converter(depth: int, packer: msgpack.Packer) -> Callable[[Any], Any]:
             return _other(depth, value)
         if len(data) > VALUE_SIZE_BYTES_MAX:
             raise _too_large(data)
-        if data.translate(None, _NO_MAP) and _has_frozendict(parts):
+        if _find_map(data) and _has_frozendict(parts):
             raise RecursionError
         return _new_tuple(_ExtType, (code, data))
 

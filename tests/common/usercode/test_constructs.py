@@ -77,7 +77,12 @@ REFUSED = {
         ),
         (
             ["invariant"],
-            ["a pydantic model", "nested pydantic models", "a pydantic validator", "a pydantic model with an enum"],
+            # Each has an instance of a copied class, or one with its own __eq__.
+            [
+                *("a pydantic model", "nested pydantic models", "a pydantic validator"),
+                *("a pydantic model with an enum", "__slots__", "__init_subclass__ with a registry"),
+                *("a callable object", "__eq__ and __hash__", "total_ordering", "UserDict", "an abstract Mapping"),
+            ],
             "Compare an attribute instead",
         ),
     ]

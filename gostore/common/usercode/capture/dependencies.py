@@ -596,6 +596,9 @@ class Collector:
 
         ``name`` is used if the value is an anonymous function.
         """
+        for part in self.places.sentinels_in(value):  # Nodes share only those that have a global name.
+            if id(part) not in self._making:
+                self._add(f"__sentinel{len(self._seen)}__", part, user)
         for part in self.places.repeated_in(value):
             own = f"__part{len(self.definitions) + len(self._later)}__"
             self._define(f"{own} = {self._expression(part, user, name)}")

@@ -280,7 +280,8 @@ def _new_pickler(stream: io.BytesIO) -> Any:
                 members: dict[str, Any] = dict(value.__members__)
                 held = {name: vars(each) for name, each in members.items()}
                 rest = [(rest[-1], rest[0], held), None, None, _fill_enum]
-            elif isinstance(value, type) and "__slots__" in vars(value):  # cloudpickle would give it a `__dict__`
+            elif isinstance(value, type) and "__slots__" in vars(value) and not issubclass(value, tuple):
+                # cloudpickle would give it a `__dict__`. A named tuple declares its slots itself.
                 args = (*args[:3], args[3] | {"__slots__": vars(value)["__slots__"]}, *args[4:])
             if not isinstance(value, type):
                 return (make, args, *rest)

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.common.usercode.literals import ATOMS, format_literal, is_plain
 from gostore.common.usercode.module_origin import is_third_party
-from gostore.common.usercode.value_kinds import DICTS, FROZEN_DICTS
+from gostore.common.usercode.value_kinds import DICTS, FROZEN_DICTS, is_sentinel
 
 _FIXED: Final = (*ATOMS, tuple, frozenset, *FROZEN_DICTS, enum.Enum, type, types.FunctionType, types.ModuleType)
 
@@ -57,6 +57,10 @@ class AliasTable:
         """
         parts = _all_parts_of(value) if self._known else ()
         return any(id(part) in self._known for part in parts if part is not value)
+
+    def sentinels_in(self, value: Any) -> list[Any]:
+        """Return the sentinels in ``value`` that are not yet in the generated source."""
+        return [part for part in _all_parts_of(value) if is_sentinel(part) and id(part) not in self._known]
 
     def repeated_in(self, value: Any) -> list[Any]:
         """Return the mutable objects that occur repeatedly in ``value`` and are not yet in the generated source.
