@@ -1,10 +1,12 @@
 """Labs of the kind "service": a student's program runs in the sandbox, and the store in the grader."""
 
 import asyncio
+import gc
 import json
 import re
 import runpy
 import sys
+import weakref
 import zipfile
 from contextlib import closing, suppress
 from pathlib import Path
@@ -347,6 +349,23 @@ def test_a_scenario_gives_the_students_next_fitting_call_a_fault(fault, outcome,
     assert seen == [outcome, value, "db.add('c', 'k', 1)"]
     assert ("<<< FAULT" in wrong.story, not wrong.withheld_hint) == (bool(fault), bool(fault))
     assert "raise Wrong" not in wrong.story
+
+
+def test_a_session_keeps_no_earlier_run_alive():
+    text = """
+        async def work(db):
+            async def write(t):
+                t.set("c", "k", 1)
+
+            await db.transact(write)
+    """
+    with subject_for(text) as program:
+        calling()(program, Draws(1))
+        first = weakref.ref(program.found.cluster.sim.scheduler)
+        for _ in range(2):
+            calling()(program, Draws(1))
+        gc.collect()
+        assert first() is None
 
 
 def test_an_exception_of_where_reaches_the_scenario_and_not_the_student():

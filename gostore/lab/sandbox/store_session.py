@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import lru_cache, partial
 from inspect import Parameter
 from operator import length_hint
@@ -69,7 +69,6 @@ class _Usage:
     calls: int = 0
     messages: int = 0
     size_bytes: int = 0
-    record: list[StoreCall] = field(default_factory=list)
 
 
 class StoreSession:
@@ -151,13 +150,14 @@ class StoreSession:
         scheduler = determinism_guard.current_scheduler()
         if scheduler not in self._usages:
             self._usages[scheduler] = _Usage()
-            self.latest_calls = self._usages[scheduler].record
+            self.latest_calls = []  # They refer to their run, which its usage must not keep alive.
         return self._usages[scheduler]
 
     @property
     def calls(self) -> list[StoreCall]:
         """The calls of the present run, even if it has had none yet. Between runs, those of the latest."""
-        return self.latest_calls if determinism_guard.current_scheduler() is None else self._usage.record
+        scheduler = determinism_guard.current_scheduler()
+        return self.latest_calls if scheduler is None or scheduler in self._usages else []
 
     def count_messages(self, count: int) -> None:
         self._usage.messages += count
@@ -205,7 +205,7 @@ class StoreSession:
                 bound.apply_defaults()
                 _, *arguments = bound.arguments.items()
                 call = StoreCall(loop.scheduler.now, loop.name, f"{kind}.{name}", dict(arguments))
-                self._usage.record.append(call)
+                self.latest_calls.append(call)
                 self._limit_work(call, loop.scheduler.count, lines)
 
     # services
