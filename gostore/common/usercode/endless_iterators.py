@@ -10,8 +10,10 @@ import ast
 import copy
 import copyreg
 import gc
+import io
 import itertools
 import operator
+import pickle
 from collections import ChainMap
 from typing import Any, Final
 
@@ -37,6 +39,14 @@ def _reduce_cycle(cycle: itertools.cycle[Any]) -> tuple[Any, ...]:
 REDUCERS: Final[dict[type, Any]] = {itertools.count: _reduce_count, itertools.cycle: _reduce_cycle}
 DISPATCH_TABLE: Final[ChainMap[type, Any]] = ChainMap(REDUCERS, copyreg.dispatch_table)
 """The reductions of one pickler. Those of the process stay as its program has registered them."""
+
+
+def dumps(value: Any) -> bytes:
+    """Pickle a value that may hold counters and cycles."""
+    pickler = pickle.Pickler(stream := io.BytesIO(), protocol=4)
+    pickler.dispatch_table = DISPATCH_TABLE
+    pickler.dump(value)
+    return stream.getvalue()
 
 
 def copy_iterator(iterator: Any) -> Any:

@@ -48,6 +48,23 @@ class Echo:
         return request.kind
 
 
+def test_the_model_checker_copies_a_global_counter():
+    numbers = itertools.count(1)
+
+    class Numbering:
+        number = 0
+
+        def on_request(self, request):
+            self.number = next(numbers)
+            return self.number
+
+    def is_first(nodes):
+        return all(node.number <= 1 for node in nodes.values())
+
+    assert gs.explore(Numbering, 2, ask={"n1": ["a"], "n2": ["a"]}, always=is_first).outcome == "holds"
+    assert gs.explore(Numbering, 2, ask={"n1": ["a", "a"]}, always=is_first).outcome == "violated"
+
+
 def test_a_simulation_leaves_the_reductions_of_the_process_alone():
     with gs.simulate(Echo, 1) as cluster:
         cluster.ask_sync("n1", "hello")

@@ -47,7 +47,7 @@ from gostore.common.usercode.capture.source_match import (
     scope_of,
 )
 from gostore.common.usercode.declarations import ASSUMPTIONS
-from gostore.common.usercode.endless_iterators import DISPATCH_TABLE
+from gostore.common.usercode.endless_iterators import DISPATCH_TABLE, dumps
 from gostore.common.usercode.free_names import (
     OF_EVERY_MODULE,
     annotations_in,
@@ -693,7 +693,7 @@ class Collector:
                 return found
 
         try:
-            data = pickle.dumps(value, protocol=4)
+            data = dumps(value)
             ModuleRecordingUnpickler(io.BytesIO(data)).load()
         except Exception:  # pickling runs the class's own code, which may raise anything
             raise NotSerializable from None

@@ -15,14 +15,13 @@ import builtins
 import copy
 import functools
 import importlib.util
-import io
 import pickle
 import sys
 import types
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from gostore.common.usercode.endless_iterators import DISPATCH_TABLE
+from gostore.common.usercode.endless_iterators import dumps
 from gostore.common.usercode.free_names import mangled
 from gostore.common.usercode.literals import NOTHING, is_plain, refilled
 from gostore.common.usercode.module_origin import GIVEN, SYNCHRONIZATION, imported, is_installed_source
@@ -240,10 +239,7 @@ class IsolatedModules:
         if callable(value):
             return value
         try:
-            pickler = pickle.Pickler(stream := io.BytesIO())
-            pickler.dispatch_table = DISPATCH_TABLE
-            pickler.dump(value)
-            return self.applied(pickle.loads)(stream.getvalue())
+            return self.applied(pickle.loads)(dumps(value))
         except Exception:  # pickling runs user code, which may raise anything
             return copy.deepcopy(value)
 
