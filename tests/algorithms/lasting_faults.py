@@ -167,7 +167,7 @@ def published_rows():
     """Return the cells of the manual's table by entry."""
     lines = TABLE.search(PAGE.read_text("utf-8"))[0].splitlines()[2:]
     rows = [[cell.strip(" `") for cell in line.split("|")[1:-1]] for line in lines]
-    return {name: cells for name, *cells in rows}
+    return {name: cells for names, *cells in rows for name in names.split("`, `")}
 
 
 def write_table(names):
@@ -176,7 +176,10 @@ def write_table(names):
         rows[name] = measure_row(getattr(gs.algorithms, name))
         print(name, *rows[name], flush=True)
     lines = [["entry", *(fault.name for fault in FAULTS)]]
-    lines += [[f"`{name}`", *rows[name]] for name in REPLICATION_ENTRIES if name in rows]
+    alike = {}
+    for name in filter(rows.__contains__, REPLICATION_ENTRIES):
+        alike.setdefault(tuple(rows[name]), []).append(f"`{name}`")
+    lines += [[", ".join(entries), *cells] for cells, entries in alike.items()]
     text = [f"| {' | '.join(line)} |\n" for line in lines]
     text.insert(1, "|---" * len(lines[0]) + "|\n")
     PAGE.write_text(TABLE.sub("".join(text), PAGE.read_text("utf-8")), "utf-8")
