@@ -12,13 +12,15 @@ from __future__ import annotations
 import io
 import random
 import sys
+from collections import ChainMap
 from collections.abc import Collection, Sequence
 from types import FunctionType
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import cloudpickle
 
 from gostore.check.custom_model import CustomModel
+from gostore.common.usercode.endless_iterators import REDUCERS
 from gostore.common.usercode.module_origin import is_own
 from gostore.lab.checks import Check
 from gostore.lab.class_under_test import ProtocolSubject
@@ -67,7 +69,13 @@ def pickle_for_worker(checks: Sequence[Check]) -> bytes:
     return out.getvalue()
 
 
-class _WorkerPickler(cloudpickle.Pickler):  # type: ignore[misc]
+class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Also handles the counters and cycles in a lab's global variables."""
+
+    dispatch_table: ClassVar = ChainMap(REDUCERS, cloudpickle.Pickler.dispatch_table)
+
+
+class _WorkerPickler(_Pickler):
     """Sends a lab's own protocol class unloaded, and lets the worker load and validate it again.
 
     A loaded class refers to its step counter, which is an object of ``itertools``. Python 3.14 cannot pickle those.
@@ -91,7 +99,7 @@ def _serialize(checks: Sequence[Check]) -> bytes:
     return out.getvalue()
 
 
-class _StatePickler(cloudpickle.Pickler):  # type: ignore[misc]
+class _StatePickler(_Pickler):
     """Serializes checks for comparison only.
 
     cloudpickle adds the submodules that are imported at the time to each function, so its own output changes whenever
