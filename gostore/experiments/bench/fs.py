@@ -98,9 +98,8 @@ def bench_fs(peers: Sequence[str], *, rounds: int, progress: Callable[[str], Non
     cases = []
     for name, by_store in rates.items():
         ours, theirs = by_store["gostore"], by_store.get(SeaweedFs.name)
-        row = case(
-            name, "MB/s", statistics.median(ours), theirs and statistics.median(theirs), peer and peer.name, digits=1
-        )
+        peer_rate, peer_name = (statistics.median(theirs), SeaweedFs.name) if theirs else (None, None)
+        row = case(name, "MB/s", statistics.median(ours), peer_rate, peer_name, digits=1)
         cases.append(row | {"spread": _spread(ours), "peer_spread": theirs and _spread(theirs)})
     return cases
 

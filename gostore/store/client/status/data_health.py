@@ -62,8 +62,13 @@ def data_health(
         )  # fmt: skip
         is_certain = is_observed or (erased and shard["state"] == LOST)
         state = shard["state"] if is_certain else UNKNOWN
-        numbered: ShardHealth = {**shard, "stall": stalls.get(number, ""), "shard": number, "state": state}
-        numbered["stuck_leases"] = stuck.get(number, 0)
+        numbered: ShardHealth = {
+            **shard,
+            "stall": stalls.get(number, ""),
+            "stuck_leases": stuck.get(number, 0),
+            "shard": number,
+            "state": state,
+        }
         shards.append(omit_empty(numbered, "stall", "stuck_leases"))
     has_headers = is_observed and all(shard["holders"] for shard in shards)
     chunks = _chunks(answers, known, silent, cut, has_headers=has_headers)

@@ -33,7 +33,7 @@ async def read_together(fs: FileOperations, paths: Sequence[str]) -> list[Known]
 @observed("fs.read_together", is_read=True)
 async def _read_together(fs: FileOperations, paths: Sequence[str]) -> list[Known]:
     reply = await fs._connection().send(_request_for([*map(stored_path, paths)]))
-    return [part and (part.value, bytes(part.data)) for part in _split(reply)]
+    return [None if part is None else (part.value, bytes(part.data)) for part in _split(reply)]
 
 
 def _request_for(paths: Sequence[str]) -> Request:

@@ -65,7 +65,7 @@ class Refresher:
         self.is_suspended = self.has_output = False
         self._is_abandoned = False
         """Whether the view runs only while a page shows it."""
-        self._searches_left = 0
+        self._searches_left: int = 0
         self._last_looks = last_looks(source.cluster)
         self._pages: dict[str, tuple[bool, float]] = {}
         """Maps the id of each displayed copy of the view to (whether it is visible, time of its last report)."""

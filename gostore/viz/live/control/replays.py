@@ -29,7 +29,7 @@ class Replays:
         self._source = source
         self.rumour: Rumour | None = None
 
-    def follow_write(self, target: str = SAMPLE_PATH, *value: object, **options: object) -> FollowedWrite:
+    def follow_write(self, /, target: str = SAMPLE_PATH, *value: object, **options: object) -> FollowedWrite:
         """Perform one write, play its hops in slow motion, and return them.
 
         Args:
@@ -45,7 +45,7 @@ class Replays:
         self.play(write_walkthrough(write, 0))
         return write
 
-    def follow_read(self, target: str, **options: object) -> FollowedRead:
+    def follow_read(self, /, target: str, **options: object) -> FollowedRead:
         """Perform one read, play its hops in slow motion, and return them.
 
         Args:

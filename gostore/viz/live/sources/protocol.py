@@ -70,7 +70,7 @@ class ProtocolSource(SnapshotSource):
             self.navigator.branch()
         return self.cluster
 
-    def encode(self, **encodings: Encoding | Layout) -> None:
+    def encode(self, /, **encodings: Encoding | Layout) -> None:
         """Change what the open view draws, as in ``view.encode(color="term")``.
 
         Args:
