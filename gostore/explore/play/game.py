@@ -57,8 +57,6 @@ class Position:
     step: Step | None
     outcomes: tuple[Outcome, ...]
     walk: Walk
-    arrives: str = ""
-    """The label of the option that led to this position."""
     wrong: str = ""
     kind: str = ""
     children: list[int] = field(default_factory=list)
@@ -195,8 +193,7 @@ class Game:
             raise BadRequest(f"a client of {self.names[step.node]} sends a request before it has its previous reply")
         position = Position(
             number, parent.number, told, text_of(rules, before, step, shows_copy=True), before, step,
-            rules.effects(before, step), walk, self._words(rules, before, step),
-            after_loss=parent.after_loss or step.kind == StepKind.LOSE,
+            rules.effects(before, step), walk, after_loss=parent.after_loss or step.kind == StepKind.LOSE,
         )  # fmt: skip
         try:
             walk.take(step)
@@ -460,7 +457,3 @@ class Game:
             state = position.outcomes[-1].state
             world = world._replace(nodes=(*world.nodes[:node], state, *world.nodes[node + 1 :]))
         return world
-
-    def attributes(self, position: Position) -> dict[str, dict[str, str]]:
-        """Return the attributes of each running protocol node at a ``position`` of the game, as shortened strings."""
-        return position.walk.rules.attributes(self._world(position))

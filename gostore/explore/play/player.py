@@ -12,7 +12,6 @@ from gostore.check.initial_value import FROM_HISTORY
 from gostore.check.predicates import Invariant, Predicate
 from gostore.check.specification import Specification, specification_of
 from gostore.common.errors import BadRequest, GoStoreError
-from gostore.common.events import Event
 from gostore.common.plural import plural
 from gostore.common.usage_hints import suggests_keywords
 from gostore.explore.counterexample_token import Token, budget_of
@@ -46,7 +45,6 @@ from gostore.protocol.recordings.recording import RecordedStep, Recording, as_re
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.viz.debugger.document import packed
 from gostore.viz.debugger.widget import DebuggerWidget
-from gostore.viz.spacetime.labels import state_after
 from gostore.viz.spacetime.model import SpaceTime
 from gostore.viz.static_image import live_image
 
@@ -294,13 +292,9 @@ class Player(DebuggerWidget):
             summary = f"You reached a violation in {plural(steps, 'move' if game.recorded else 'step')}." + (
                 f" {fewer} are enough." if fewer < steps else " Each of them is needed."
             )
-        says = f"{now.words}. {summary}" if summary else now.words
-        before = game.positions[now.parent] if now.parent is not None else now
         lights = lights_of(game, story)
         self.view = {
-            "at": game.at, "steps": steps, "says": says, "note": note, "wrong": self._wrong,
-            "nodes": self._nodes(game.attributes(now), story.events), "before": self._nodes(game.attributes(before)),
-            "flight": self._flight(), "summary": summary,
+            "at": game.at, "note": note, "wrong": self._wrong, "summary": summary,
             "buttons": [self._button_text(option) for option in self._options],
             "options": [[o.node, o.kind, o.words, o.off] for o in self._options],
             "hints": [option.hint for option in self._options],
@@ -322,33 +316,12 @@ class Player(DebuggerWidget):
             landmarks = self.landmarks | dict.fromkeys(reached, REACHED_LANDMARK)
             document, positions = document_of(game, self.title, self._prologue, too_late, landmarks)
             violation = GameJournal(game).sentence()
-        view = {name: value for name, value in self.view.items() if name not in ("nodes", "before", "flight")}
         subjects = [repr(option.step.what) for option in self._options]  # two messages may have the same words
         return document.finished(
             key="game", note=self._note, clock="step", violation=violation, turning=turning,
             canAnalyse=bool(violation) and last not in self._turning, isShort=True,
-            game=view | {"scope": self.scope, "positions": positions, "subjects": subjects},
+            game=self.view | {"scope": self.scope, "positions": positions, "subjects": subjects},
         )  # fmt: skip
-
-    def _nodes(self, held: Mapping[str, Mapping[str, str]], events: Sequence[Event] = ()) -> dict[str, Any]:
-        return {
-            name: {
-                "state": (state_after([e for e in events if e.node == name]) or "") if name in held else "down",
-                "attributes": [list(item) for item in held.get(name, {}).items()],
-            }
-            for name in self.names
-        }
-
-    def _flight(self) -> list[str | None]:
-        """Return [sender, receiver, text] of the message or request that has just arrived."""
-        now = self.game.now
-        if now.step is None or now.step.kind not in ("message", "double", "request"):
-            return [None, None, ""]
-        if now.step.kind == "request":
-            ask = now.walk.rules.clients.next_request(now.before.clients, now.step.what)
-            return [None, self.names[now.step.node], " ".join([ask.kind, *map(str, ask.args)])]
-        sender, content = self.game.message_of(now.walk.rules, now.step)
-        return [sender, self.names[now.step.node], content]
 
     def _button_text(self, option: Option) -> str:
         """Return an option's label. A message's sender comes first, because the end of a long label is cut off."""
@@ -411,10 +384,9 @@ def make_player(
 
 
 def play_recording(
-    recording: Recording | RecordingReplay | str | PathLike[str], protocol: Any, check: Any = None,
-    always: Invariant | None = None, others: Mapping[str, Any] | None = None, step: int | None = None,
-) -> Player:  # fmt: skip
-    """Return a game that replays a recorded run up to its violation. ``protocol`` is a class or a specification.
+    recording: Recording | RecordingReplay | str | PathLike[str], spec: Specification, step: int | None = None
+) -> Player:
+    """Return a game that replays a recorded run up to its violation.
 
     ``step`` is the recorded step at which the game starts. By default the game starts with the nodes' first start,
     provided that all steps fit: a game has no real clocks and uses its own random numbers. Otherwise it starts
@@ -426,7 +398,6 @@ def play_recording(
         raise BadRequest(
             f"this run can be replayed, but not played interactively, as the inputs of {node} are missing: {why}"
         )
-    spec = specification_of(protocol, check=check, always=always, others=others)
     if isinstance(recording, RecordingReplay):
         spec = completed_by_replay(spec, recording.spec)
     if not spec.has_property:

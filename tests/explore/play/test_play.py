@@ -76,6 +76,12 @@ def offered(player: Player) -> list[tuple[int, str, str]]:
     return [(option.node, option.kind, option.words) for option in player._options if option.kind != "restart"]
 
 
+def attributes(player: Player, name: str) -> dict[str, str] | None:
+    """Return the attributes of a node at the game's position, or None if it is down."""
+    walk = player.game.now.walk
+    return walk.rules.attributes(walk.state).get(name)
+
+
 def both_inside(player: Player) -> None:
     for node, other in ((0, 1), (1, 0)):
         act(player, node, "request", "enter")
@@ -88,18 +94,17 @@ def test_what_can_happen_is_offered_and_what_happened_is_told(player: Player) ->
     act(player, 0, "request")
     assert (1, "message", "may I? n1 ← n1") in offered(player)
     act(player, 1, "message")
-    assert player.view["says"] == 'n2 receives "may I? n1" from n1'
-    assert player.view["flight"] == ["n1", "n2", "may I? n1"]
+    assert player.steps[-1] == 'n2 receives "may I? n1" from n1'
+    assert attributes(player, "n1")["oks"] == "0"
     act(player, 0, "message")
-    assert ["oks", "1"] in player.view["nodes"]["n1"]["attributes"]
-    assert ["oks", "0"] in player.view["before"]["n1"]["attributes"]
+    assert attributes(player, "n1")["oks"] == "1"
 
 
 def test_breaking_it_is_told_with_the_steps_that_are_enough(player: Player) -> None:
     act(player, 0, "restart")  # which the failure does not need
     both_inside(player)
     assert player.view["wrong"] == "n1 and n2 both hold the lock"
-    assert player.view["says"].endswith("You reached a violation in 7 steps. 6 are enough.")
+    assert player.view["summary"] == "You reached a violation in 7 steps. 6 are enough."
     assert player.view["lights"] == [["lock", False], ["no exception", True]]
     assert player.view["options"] == []
     diagram = player.space_time()
@@ -172,10 +177,10 @@ def test_timers_and_power_cuts_within_their_budget() -> None:
     player = gs.play(Clock, 1, timers=3, crashes=1)
     for _ in range(3):
         act(player, 0, "timer")
-    assert player.view["nodes"]["n1"]["attributes"] == [["ticks", "3"]]
+    assert attributes(player, "n1") == {"ticks": "3"}
     assert [off for _, kind, _, off in player.view["options"] if kind == "timer"] == ["no more timeouts in this game"]
     act(player, 0, "restart")
-    assert player.view["nodes"]["n1"]["attributes"] == [["ticks", "2"]], "what was saved last"
+    assert attributes(player, "n1") == {"ticks": "2"}, "what was saved last"
     assert [off for _, kind, _, off in player.view["options"] if kind == "restart"] == ["no more crashes in this game"]
 
 
@@ -206,17 +211,10 @@ def test_the_requests_are_found_in_the_class(body: str, kinds: list[str]) -> Non
     assert find_request_kinds(f"class A:\n    def on_request(self, request):\n        {body}\n") == kinds
 
 
-def test_a_card_says_who_is_inside_and_a_node_that_starts_again_has_another_life(player: Player) -> None:
+def test_a_node_that_starts_again_has_another_life(player: Player) -> None:
     act(player, 1, "restart")
-    act(player, 0, "request", "enter")
-    act(player, 1, "message", "may I?")
-    assert player.view["nodes"]["n1"]["state"] == ""
-    act(player, 0, "message", "ok")
-    assert player.view["nodes"]["n1"]["state"] == "inside"
     lives = [row.words for row in player.space_time().rows if row.event.kind == "node_started"]
     assert lives == ["starts", "starts", "restarts (incarnation 2)"]
-    act(player, 0, "request", "leave")
-    assert player.view["nodes"]["n1"]["state"] == ""
 
 
 class Voter:
@@ -243,7 +241,7 @@ def test_a_player_cuts_the_power_in_the_middle_of_a_save() -> None:
     act(player, 0, "request")
     act(player, 1, "cut", "vote?")
     assert player.steps[-1] == 'n2 receives "vote?" from n1; n2 crashes before its state is saved, and restarts'
-    assert player.view["nodes"]["n2"]["attributes"] == [["voted", "None"]]
+    assert attributes(player, "n2") == {"voted": "None"}
     words = [row.words for row in player.space_time().rows if row.event.time_s == 2.0]
     assert words == [
         'receives "vote?" from n1',

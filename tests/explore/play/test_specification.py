@@ -11,7 +11,7 @@ from gostore.common.errors import BadRequest, PolicyError
 from gostore.explore.play.fault_coverage import OVERLAP
 from gostore.explore.play.player import Player
 from gostore.explore.play.situation_search import count_situations
-from tests.explore.play.test_play import Clock, Turn, act
+from tests.explore.play.test_play import Clock, Turn, act, attributes
 
 
 class Stock:
@@ -203,7 +203,7 @@ class Announcer:
 def test_a_player_cuts_the_power_in_the_first_start() -> None:
     player = gs.play(gs.Specification(Announcer, 2, channels="fifo", crashes=1, check="once"))
     act(player, 0, "start")
-    assert player.view["nodes"]["n1"]["state"] == "down"
+    assert attributes(player, "n1") is None
     act(player, 0, "restart")
     act(player, 1, "message")
     act(player, 1, "message")
