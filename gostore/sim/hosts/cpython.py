@@ -71,7 +71,6 @@ def _api(name: str, result: Any, *arguments: Any) -> Any:
 
 _new_builtin: Final = _api("PyCFunction_NewEx", ctypes.py_object, _WORD, _WORD, _WORD)
 _thread_state: Final = _api("PyThreadState_Get", _WORD)
-_thread_dictionary: Final = _api("PyThreadState_GetDict", _WORD)
 _increase_references: Final = _api("Py_IncRef", None, _WORD)
 _decrease_references: Final = _api("Py_DecRef", None, _WORD)
 _allocate: Final = _api("PyType_GenericAlloc", _WORD, ctypes.py_object, ctypes.c_ssize_t)
@@ -322,21 +321,18 @@ def thread_id_replaced(thing: object, old: int, new: int) -> Iterator[None]:
 
 
 @functools.cache
-def _thread_local_words() -> tuple[int, int]:
-    """Return the offset and the number of the words of a thread state through which ``threading.local`` finds values.
+def _thread_local_offset() -> int:
+    """Return the offset of the two words of a thread state through which ``threading.local`` finds values.
 
-    Older versions use the thread's dictionary. Newer ones use a key object, which a sentinel follows.
+    They are a key object, and the sentinel that follows it.
     """
     probe = threading.local()
     keys = [key for table in gc.get_referents(probe) if isinstance(table, dict) for key in table]
     key_addresses = [id(key) for key in keys if type(key).__name__ == "_localdummy"]
-    wanted, count = (key_addresses[0], 2) if key_addresses else (_thread_dictionary(), 1)
     words = (_WORD * _THREAD_STATE_WORDS_MAX).from_address(_thread_state())
-    index = next((index for index in range(len(words)) if words[index] == wanted), -1)
-    _require(index >= 0, "threads")
-    if key_addresses:
-        _require(index + 1 < len(words) and words[index + 1] in _sentinel_addresses(probe), "threads")
-    return index * ctypes.sizeof(_WORD), count
+    index = next((index for index in range(len(words)) if words[index] in key_addresses), -1)
+    _require(0 <= index < len(words) - 1 and words[index + 1] in _sentinel_addresses(probe), "threads")
+    return index * ctypes.sizeof(_WORD)
 
 
 def _sentinel_addresses(local: threading.local) -> list[int]:
@@ -352,9 +348,8 @@ class ThreadLocalStorage:
     """One greenlet's values of all ``threading.local`` objects. Use it on the real thread that created it."""
 
     def __init__(self) -> None:
-        offset, count = _thread_local_words()
-        self._words = _fast_view((_WORD * count).from_address(_thread_state() + offset))
-        self._saved = [0] * count
+        self._words = _fast_view((_WORD * 2).from_address(_thread_state() + _thread_local_offset()))
+        self._saved = [0, 0]
 
     def swap(self) -> None:
         """Exchange these values with those of the real thread."""

@@ -60,11 +60,8 @@ def test_a_class_method_with_an_unknown_calling_convention_is_refused():
 
 
 def test_the_thread_state_is_refused_if_its_sentinel_is_elsewhere(monkeypatch):
-    find_words = cpython._thread_local_words.__wrapped__
-    offset, count = find_words()
+    find_offset = cpython._thread_local_offset.__wrapped__
+    assert find_offset() > 0
     monkeypatch.setattr(cpython, "_sentinel_addresses", lambda local: [])
-    if count == 1:  # this version has no sentinel
-        assert find_words() == (offset, 1)
-    else:
-        with pytest.raises(NotSupported, match="threads"):
-            find_words()
+    with pytest.raises(NotSupported, match="threads"):
+        find_offset()

@@ -30,8 +30,7 @@ _INTROSPECTION: Final = frozenset({"locals", "vars", "dir", "eval", "exec", "sup
 """Code that uses one of these names can read a variable without naming it."""
 
 _NO_FALL_THROUGH: Final = frozenset({
-    "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", "RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS",
-    "RERAISE",
+    "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", "RETURN_VALUE", "RAISE_VARARGS", "RERAISE",
 })  # fmt: skip
 """The instructions after which execution never continues with the next one."""
 
