@@ -29,10 +29,10 @@ LOSS: Final = 0.1
 """The probability that a random execution drops a message instead of delivering it."""
 
 
-def random_game(found: Setup, budget: Budget, seed: int, length: int = STEPS) -> Game:
-    """Return a new interactive game in which up to ``length`` random steps, determined by ``seed``, have been taken."""
+def random_game(found: Setup, budget: Budget, seed: int) -> Game:
+    """Return a new game in which up to :data:`STEPS` random steps, determined by ``seed``, have been taken."""
     game = Game(found, budget)
-    _play_randomly(game, seed, length)
+    _play_randomly(game, seed, STEPS)
     return game
 
 

@@ -503,6 +503,6 @@ def _mixed(*numbers: int) -> int:
     return seed
 
 
-def move_of(kind: StepKind, packet: Packet, seed: int = 0, cut: int = 0) -> Move:
+def move_of(kind: StepKind, packet: Packet, seed: int = 0) -> Move:
     """Return the move that delivers or loses ``packet``."""
-    return Move(kind, packet.to, packet, seed, cut)
+    return Move(kind, packet.to, packet, seed)

@@ -180,7 +180,7 @@ class ContinuousTime(Timing):
             step_with_clock = step._replace(clock=ClockInput(assumed, reserved))
             for draws, outcome in rules.outcome(state, step_with_clock).branches():
                 use = outcome.clock or NO_USE
-                preconditions = self._preconditions(rules, state, step, use)
+                preconditions = self._preconditions(state, step, use)
                 branch = step_with_clock._replace(draws=draws)
                 yield preconditions, use, (branch, outcome)
 
@@ -239,7 +239,7 @@ class ContinuousTime(Timing):
                     self._note(use)
                     yield conditions, result
 
-    def _preconditions(self, rules: Rules, state: GlobalState, step: Step, use: ClockUse) -> Guards:
+    def _preconditions(self, state: GlobalState, step: Step, use: ClockUse) -> Guards:
         """Return the constraints on the time of ``step`` that do not come from the comparisons of its callback.
 
         A timer must have reached its deadline. A request, or a callback that reads the clock, must come strictly after
@@ -377,7 +377,7 @@ class ContinuousTime(Timing):
         guards = [guard for guard, _ in use.guards]
         if step.clock is not None and step.clock.is_late:  # The callback has read the clock just after the deadline.
             guards = [guard.just_after(present_of(step.node)) for guard in guards]
-        return [*self._preconditions(rules, state, step, use), *use.definitions, *guards]
+        return [*self._preconditions(state, step, use), *use.definitions, *guards]
 
     def update(self, rules: Rules, before: GlobalState, step: Step, after: GlobalState) -> ZoneUpdate:
         """Return how ``step``, which leads from ``before`` to ``after``, constrains the zone and renames variables."""

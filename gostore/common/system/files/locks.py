@@ -67,19 +67,19 @@ def is_same_file(path: str | os.PathLike[str], status: os.stat_result) -> bool:
         return False
 
 
-def open_locked(path: str | os.PathLike[str], *, wait: bool = False) -> int:
+def open_locked(path: str | os.PathLike[str]) -> int:
     """Open or create a lock file, lock it and return its descriptor, which :func:`release` closes.
 
-    Raises ``OSError``, in particular ``BlockingIOError`` if the file is locked already and ``wait`` is false.
+    Raises ``OSError``, in particular ``BlockingIOError`` if the file is locked already.
     """
     descriptor = open_file(path, os.O_RDWR | os.O_CREAT)
     try:
         for _ in range(PROBE_RETRIES):
             with contextlib.suppress(BlockingIOError):
-                lock(descriptor, wait=wait)
+                lock(descriptor)
                 return descriptor
             sleep(PROBE_PAUSE_S)
-        lock(descriptor, wait=wait)
+        lock(descriptor)
     except OSError as error:
         os.close(descriptor)
         error.filename = os.fspath(path)

@@ -16,13 +16,11 @@ if sys.platform == "win32":
     from gostore.common.system import win32
 
     _EXTENDED_LIMIT_INFORMATION = 9
-    _LIMIT_PROCESS_TIME = 0x2
     _LIMIT_ACTIVE_PROCESS = 0x8
     _LIMIT_PROCESS_MEMORY = 0x100
     _KILL_ON_CLOSE = 0x2000
     _CHILDREN_BREAK_AWAY = 0x1000
     _PROCESS_TERMINATE_AND_SET_QUOTA = 0x101
-    _TICKS_PER_S = 10_000_000
 
     _create = win32.function("kernel32", "CreateJobObjectW", wintypes.HANDLE, wintypes.LPVOID, wintypes.LPCWSTR)
     _assign = win32.function("kernel32", "AssignProcessToJobObject", wintypes.BOOL, wintypes.HANDLE, wintypes.HANDLE)
@@ -66,19 +64,18 @@ if sys.platform == "win32":
                 raise win32.last_error()
             self.limit()
 
-        def limit(self, *, memory_bytes: int = 0, cpu_s: float = 0, processes: int = 0) -> None:
+        def limit(self, *, memory_bytes: int = 0, processes: int = 0) -> None:
             """Replace the limits; zero means none.
 
-            An allocation fails if a member would commit more than ``memory_bytes``. A member is killed after ``cpu_s``
-            of CPU time in user mode. No process can be created while the job has ``processes`` members.
+            An allocation fails if a member would commit more than ``memory_bytes``. No process can be created while
+            the job has ``processes`` members.
             """
             flags = (
                 self._flags
                 | (_LIMIT_PROCESS_MEMORY if memory_bytes else 0)
-                | (_LIMIT_PROCESS_TIME if cpu_s else 0)
                 | (_LIMIT_ACTIVE_PROCESS if processes else 0)
             )
-            basic = _BasicLimits(process_time=int(cpu_s * _TICKS_PER_S), flags=flags, processes=processes)
+            basic = _BasicLimits(flags=flags, processes=processes)
             limits = _ExtendedLimits(basic=basic, process_memory=memory_bytes)
             if not _configure(self._handle, _EXTENDED_LIMIT_INFORMATION, ctypes.byref(limits), ctypes.sizeof(limits)):
                 raise win32.last_error()
