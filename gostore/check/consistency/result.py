@@ -11,6 +11,7 @@ from gostore.check.history import Operation
 from gostore.check.initial_value import MODELS_OWN
 from gostore.check.linearizability.counterexample import SHOWN_MAX, time_line
 from gostore.check.models import freeze, show_operation, show_value
+from gostore.common.plural import plural
 from gostore.common.verdict import HOLDS, VIOLATED, CheckOutcome
 
 LISTED_MAX: Final = 8
@@ -65,7 +66,7 @@ class MinimalViolation:
             by_client.setdefault(operation.process, []).append(show_keyed(operation))
         parts = [f"{client}: {', then '.join(texts)}" for client, texts in by_client.items()]
         if others := self.omitted + max(len(self.operations) - LISTED_MAX, 0):
-            parts.append(f"given {_count(others, 'other operation')}")
+            parts.append(f"given {plural(others, 'other operation')}")
         return f"{rule} ({'; '.join(parts)})"
 
     def text(self) -> str:
@@ -114,9 +115,9 @@ class Consistency:
     def _scope(self) -> tuple[str, ...]:
         """Return the size of the history, its data model and any remarks, in words."""
         counts = self.counts()
-        size = f"{_count(len(self.operations), 'operation')} of {_count(counts['clients'], 'client')}"
+        size = f"{plural(len(self.operations), 'operation')} of {plural(counts['clients'], 'client')}"
         model = self.model if self.initial is MODELS_OWN else f"{self.model}, initially {show_value(self.initial)}"
-        return f"{size} on {_count(counts['keys'], 'key')}", model, *filter(None, [self.remark])
+        return f"{size} on {plural(counts['keys'], 'key')}", model, *filter(None, [self.remark])
 
     def text(self) -> str:
         """Return the verdict as text, with the counterexample if there is one."""
@@ -139,7 +140,3 @@ def has_session(operations: Sequence[Operation]) -> bool:
     """Return whether some client has completed two of the ``operations``, so that it has an order to test."""
     clients = [operation.process for operation in operations if operation.known]
     return len(set(clients)) < len(clients)
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'s' * (number != 1)}"

@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary, WeakMethod, WeakSet, ref
 
 from gostore.common.errors import ConfigError
 from gostore.common.system.bytecode_self_tests import self_test
-from gostore.common.usercode.free_names import codes_in
+from gostore.common.usercode.free_names import codes_in, names_in
 from gostore.common.usercode.literals import ATOMS, NOTHING
 from gostore.common.usercode.protocol_code import is_foreign
 from gostore.common.usercode.runtime.class_links import link_copies
@@ -155,7 +155,7 @@ def _classes_of_copies(
     if not others:
         return None
     methods = _functions_used_by(type(node))
-    names = {type(node).__name__, *(name for method in methods for name in _names_in(method))}
+    names = {type(node).__name__, *(name for method in methods for name in names_in(method.__code__))}
     own = {path: cls for path, cls in definitions(type(node)).items() if path.rpartition(".")[2] in names}
     theirs = [definitions(cls) for cls in dict.fromkeys(map(type, others))]
     copied = {
@@ -182,17 +182,13 @@ def _functions_used_by(cls: type) -> list[types.FunctionType]:
         if isinstance(value, type):
             parts = [*value.__bases__, *vars(value).values()]
         elif isinstance(value, types.FunctionType):
-            names = _names_in(value)
+            names = list(names_in(value.__code__))
             modules = [one for name in names if isinstance(one := value.__globals__.get(name), types.ModuleType)]
             parts = [scope.get(name) for scope in (value.__globals__, *map(vars, modules)) for name in names]
         for part in parts:
             if isinstance(part, type | types.FunctionType) and not is_foreign(part.__module__) and part not in found:
                 found.append(part)
     return [value for value in found if isinstance(value, types.FunctionType)]
-
-
-def _names_in(function: types.FunctionType) -> list[str]:
-    return [name for code in codes_in(function.__code__) for name in code.co_names]
 
 
 def _is_assigned(cls: type, attribute: str, methods: Iterable[types.FunctionType]) -> bool:
@@ -290,7 +286,7 @@ class _Uses:
             return
         for value in (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()):
             yield value, _name_of(value, "a default argument")
-        resolve_lazy_imports(function.__globals__, _names_in(function))
+        resolve_lazy_imports(function.__globals__, names_in(function.__code__))
         for code in codes_in(function.__code__):
             self._note_bare_values(code, {**function.__globals__, **closure})
             yield from self._loaded_by(code, function.__globals__, closure)

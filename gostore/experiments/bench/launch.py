@@ -27,6 +27,7 @@ from gostore.common.errors import NotSupported, Unavailable
 from gostore.common.system.extras import how_to_install
 from gostore.common.system.platforms import LINUX, START_METHOD_VARIABLE, start_method
 from gostore.common.system.process.children import start_process
+from gostore.experiments.bench.processes import cpu_s
 from gostore.experiments.bench.result_format import Case, case, check_peers
 
 START_TIMEOUT_S = 120.0
@@ -144,10 +145,10 @@ def _memory_and_idle() -> tuple[float, float]:
     """Return a node's mean memory (PSS) in MB, and the CPU use of five idle nodes in percent of one core."""
     with _running(OURS.format(nodes=5)) as (_, report):
         nodes = [psutil.Process(pid) for pid in report["pids"]]
-        before = _cpu_s(nodes)
+        before = cpu_s(report["pids"])
         started_s = time.perf_counter()
         time.sleep(IDLE_S)
-        idle = (_cpu_s(nodes) - before) / (time.perf_counter() - started_s)
+        idle = (cpu_s(report["pids"]) - before) / (time.perf_counter() - started_s)
         memory = statistics.mean(map(_own_bytes, nodes))
     return memory / 1e6, idle * 100
 
@@ -156,10 +157,6 @@ def _own_bytes(process: Any) -> int:
     """Return a process's share of memory: its PSS on Linux. Other systems only report its private memory (USS)."""
     memory = process.memory_full_info()
     return int(memory.pss if LINUX else memory.uss)
-
-
-def _cpu_s(processes: Sequence[Any]) -> float:
-    return sum(sum(process.cpu_times()[:2]) for process in processes)
 
 
 def _time_import() -> float:

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from gostore.common import retry_hints
 from gostore.common.errors import Corrupt, GoStoreError
+from gostore.common.plural import enumeration
 from gostore.store.api.keyvalue import Entry
 from gostore.store.api.results.files import LostFileReport
 from gostore.store.fs.header import Header
@@ -47,10 +48,7 @@ def describe_loss(nodes: Sequence[str]) -> str:
     """
     if not nodes:
         return "is missing on all nodes"
-    *others, last = nodes
-    if not others:
-        return f"is damaged on {last}"
-    return f"is damaged on {', '.join(others)} and {last}"
+    return f"is damaged on {enumeration(nodes)}"
 
 
 def unreadable_file_error(path: str, error: GoStoreError, version: int = 0) -> GoStoreError:
