@@ -439,7 +439,8 @@ class Sequential:
         model = Model()
         vars(model).update((name, dict(table)) for name, table in state)
         expected = model.apply(operation.argument)
-        is_possible = operation.kind == "attempt" or is_answer(operation.argument, operation.result, expected)
+        has_reply = operation.known and operation.kind != "attempt"
+        is_possible = not has_reply or is_answer(operation.argument, operation.result, expected)
         return self.state_of(model) if is_possible else gs.check.REFUSED
 
 

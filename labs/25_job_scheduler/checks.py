@@ -22,6 +22,8 @@ CUSTOMERS_PER_NODE = 4
 QUIET_S = 2
 TICKETS_PER_CALL = 4
 SKIPPED_MAX = 100
+IN_FLIGHT_S = 0.0002
+"""By this time, a call has been sent, and its reply has not arrived."""
 
 STATED_LIMITS = [
     f"begins it within {PROMPT_S} s",
@@ -549,12 +551,13 @@ def no_ticket_is_given_out_twice(program, rng):
 # the general check
 
 
-async def reach_call(program, rng, where, *, is_sent):
-    """Wait for a call of the student's, and return its process: before it sends a write or after it has read, or
-    with ``is_sent``, while the call is on its way or just after it.
+async def reach_call(program, where, after_s):
+    """Wait for a call of the student's, and return its process ``after_s`` seconds after it has sent that call.
+
+    With None, the process has yet to send its write, or to receive what it has read.
     """
-    call = await program.fault_at_call(None if is_sent else "slow", 0.1, where)
-    await asyncio.sleep(rng.choice([0.0002, 0.0002, 0.002, 0.2]) if is_sent else 0.05)
+    call = await program.fault_at_call("slow" if after_s is None else None, 0.1, where)
+    await asyncio.sleep(after_s or 0.05)
     return call.process
 
 
@@ -594,16 +597,21 @@ class Farm:
                 return await submit(self.cluster, job)
             await self.cluster.sleep(1)
 
-    async def reach_new_call(self, role, fault, *, is_sent):
+    async def reach_new_call(self, role, fault):
         """Wait for a call of a role, mostly one whose line has not had this fault, and return its process."""
 
+        after_s = self.rng.choice([*[None] * 6, IN_FLIGHT_S, 0.002, 0.2])
+
         def is_chosen(call):
-            share = 0.05 if self.struck[call.site, fault] else 0.4 if call.is_read else 1
+            # A crash before a read has the same effect as one before the next write.
+            tried = call.site, fault, after_s is None
+            is_known = self.struck[tried] or (call.is_read and fault != "freeze")
+            share = 0.02 if is_known else 0.4 if call.is_read else 1
             is_struck = self.cluster.apps.get(call.process) == role and self.rng.random() < share
-            self.struck[call.site, fault] += is_struck
+            self.struck[tried] += is_struck
             return is_struck
 
-        return await reach_call(self.program, self.rng, is_chosen, is_sent=is_sent)
+        return await reach_call(self.program, is_chosen, after_s)
 
     async def freeze(self, worker):
         """Freeze a worker briefly, until its job is taken over, or until all jobs are done."""
@@ -646,7 +654,7 @@ class Farm:
 
         async def inject(role, fault):
             waiting.add(task := asyncio.current_task())
-            process = await self.reach_new_call(role, fault, is_sent=rng.random() < 0.3)
+            process = await self.reach_new_call(role, fault)
             waiting.remove(task)
             await self.disturb(process, fault)
 
@@ -698,6 +706,8 @@ class Increasing:
     initial = 0
 
     def step(self, latest, operation):
+        if not operation.known:  # The checker hides replies to find those that explain a violation.
+            return latest
         return operation.result if operation.result > latest else gs.check.REFUSED
 
 
@@ -764,7 +774,7 @@ async def interrupt_node(program, cluster, rng, step, spared=None):
 
     try:
         async with asyncio.timeout(1 if step.work == "requests" else 2 * QUIET_S):
-            victim = await reach_call(program, rng, is_chosen, is_sent=step.is_sent)
+            victim = await reach_call(program, is_chosen, step.after_s)
     except TimeoutError:
         victim = rng.choice(members)
     await getattr(cluster.faults, step.fault)(victim)
@@ -784,17 +794,22 @@ class Step(NamedTuple):
 
     fault: str
     work: str
-    is_sent: bool = False
+    after_s: float | None = None
     writes_before: int = 0
 
 
 def mix_tickets(program, rng):
-    steps = [
-        *[Step("pause", "requests"), Step("pause", "requests", False, 1), Step("pause", "requests", True)],
-        *[Step("kill", "requests", True, rng.randrange(2)), Step("isolate", "requests")],
-        *[Step("pause", "return"), Step(rng.choice(["pause", "kill"]), "return", True, rng.randrange(2))],
+    groups = [
+        [Step("pause", "requests")],
+        [Step("pause", "requests", IN_FLIGHT_S), Step("pause", "requests", 4 * IN_FLIGHT_S)],
+        [Step("pause", "requests", None, 1), Step("pause", "return")],
+        [Step("isolate", "requests"), Step(rng.choice(["pause", "kill"]), "return", IN_FLIGHT_S, rng.randrange(2))],
     ]
-    steps = [Step("kill", "requests"), *rng.sample(steps, len(steps)), Step("pause", "join", False, rng.randrange(2))]
+    steps = [
+        Step("kill", "requests", rng.choice([None, IN_FLIGHT_S])),
+        *(step for group in rng.sample(groups, len(groups)) for step in group),
+        Step("pause", "join", None, rng.randrange(2)),
+    ]
     names = [f"studio{number}" for number in rng.sample(range(100, 1000), len(steps) + 2)]
 
     async def scenario(cluster):
