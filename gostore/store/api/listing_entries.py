@@ -17,6 +17,8 @@ LIST_LIMIT_MAX: Final = 1000
 """The maximum number of entries in one page of a directory's listing."""
 VALIDATED_MAX: Final = 1024
 """The maximum number of directories whose listings one request validates."""
+PAUSE_S_MAX: Final = 1.0
+"""The longest time for which one request may pause the writers of files, so that a listing can be validated."""
 
 _EXTRAS: Final = ("meta", "keep", "replicas", "encoding", "past")
 

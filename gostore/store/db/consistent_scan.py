@@ -95,6 +95,16 @@ class ConsistentScans:
                 return False
         return True
 
+    def pause_writers(self, keys: ScannedRange, hold_s: float) -> None:
+        """Begin to pause the new transactions that write one of ``keys``, for a reader that validates by itself."""
+        until_s = asyncio.get_running_loop().time() + hold_s
+
+        async def hold() -> None:
+            with self._pausing_writers(keys, until_s):
+                await asyncio.sleep(hold_s)
+
+        self._env.tasks.start(hold(), name="db-pause")
+
     @contextmanager
     def _pausing_writers(self, keys: ScannedRange, until_s: float) -> Iterator[None]:
         """Close a gate in every shard, since any may coordinate a write. A shard that is down delays nothing."""

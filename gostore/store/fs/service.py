@@ -55,6 +55,7 @@ from gostore.store.fs.ops.batch_listing import (
     is_pending_listing,
     is_unchanged,
     list_together,
+    pause_writers,
 )
 from gostore.store.fs.ops.batch_read import FILES_MAX as FILES_READ_MAX
 from gostore.store.fs.ops.batch_write import BatchWrite, SmallFile, write_file_batch
@@ -410,6 +411,11 @@ class FsService(FileSystem):
     async def unchanged(self, call: Call, indices: dict[str, int]) -> bool:
         """Return whether no entry of these directories has changed since :meth:`list_together` gave these indices."""
         return await is_unchanged(self.tree, indices)
+
+    @remote
+    async def pause_writers(self, call: Call, hold_s: float) -> None:
+        """Make new changes of entries wait for the next ``hold_s`` seconds, so that :meth:`unchanged` can succeed."""
+        await pause_writers(self.tree, hold_s)
 
     @_remote_with_hints
     async def delete(

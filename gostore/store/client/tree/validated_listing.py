@@ -4,15 +4,18 @@ The directories are read one after the other, and a file that moves from a later
 for a scan (:mod:`gostore.store.db.consistent_scan`), the shards confirm afterwards that no directory has changed since
 it was read. The listing then shows the instant between the last read and the first confirmation.
 
-That fails for ever in a tree that is written steadily. Such a tree is read from a backup's cut instead, which costs
-more: it pauses all writers briefly, and transfers the headers of the whole file system. A single directory is read with
-a scan of its keys, which pauses nobody.
+That fails for ever in a tree that is written steadily. Such a tree is listed again while the writers of files pause. If
+that would take too long, it is read from a backup's cut, which pauses all writers only briefly, but needs every shard,
+and transfers the headers of the whole file system. A single directory is read with a scan of its keys, which pauses
+nobody.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from itertools import batched
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -23,6 +26,7 @@ from gostore.store.api.keyvalue import LINEARIZABLE
 from gostore.store.api.listing_entries import (
     CONTAINER,
     LIST_LIMIT_MAX,
+    PAUSE_S_MAX,
     ROOT_ID,
     SEPARATOR,
     VALIDATED_MAX,
@@ -40,7 +44,10 @@ if TYPE_CHECKING:
     from gostore.store.client.file_operations import FileOperations
 
 LISTINGS_MAX: Final = 2
-"""How often a tree is listed before it is read from a cut. The second time spares a cut after an occasional write."""
+"""How often a tree is listed before its writers are paused. The second time spares that after an occasional write."""
+
+PAUSE_S_MIN: Final = 0.01
+"""The shortest pause of the writers, from which the pauses double up to :data:`PAUSE_S_MAX`."""
 
 
 class ValidatedListing(NamedTuple):
@@ -52,18 +59,20 @@ class ValidatedListing(NamedTuple):
 
 async def list_validated(fs: FileOperations, path: str) -> ValidatedListing:
     """List a directory recursively, with the errors of :func:`list_tree`."""
-    for _ in range(LISTINGS_MAX):
+
+    async def attempt() -> tuple[Folders, bool]:
         listing = await list_tree(fs, path)
-        if listing.indices is None:
-            break
-        if await _is_confirmed(fs, listing):
-            return ValidatedListing(listing.folders)
+        return listing.folders, listing.indices is not None and await _is_confirmed(fs, listing)
+
+    folders, is_confirmed = await _repeat_until_confirmed(fs, attempt)
+    if is_confirmed:
+        return ValidatedListing(folders)
     try:
         return ValidatedListing(
             await _read_tree_from_cut(fs, path, lambda name, value: ListedEntry(*entry_of(name, value)))
         )
     except Unavailable as error:
-        return ValidatedListing(listing.folders, f"files that were moved meanwhile may be missing: {error.message}")
+        return ValidatedListing(folders, f"files that were moved meanwhile may be missing: {error.message}")
 
 
 async def measure_tree(fs: FileOperations, path: str) -> int:
@@ -76,11 +85,14 @@ async def measure_tree(fs: FileOperations, path: str) -> int:
 
 async def measure_on_disks(fs: FileOperations, path: str) -> int:
     """Return the physical size that a directory had at one instant, as :meth:`FileOperations.size` defines it."""
-    for _ in range(LISTINGS_MAX):
+
+    async def attempt() -> tuple[int, bool]:
         indices = (await list_tree(fs, path)).indices
-        size: int = await fs._ask("disk_usage", path)
-        if indices is not None and await _is_unchanged(fs, indices):
-            return size
+        return await fs._ask("disk_usage", path), indices is not None and await _is_unchanged(fs, indices)
+
+    size, is_confirmed = await _repeat_until_confirmed(fs, attempt)
+    if is_confirmed:
+        return size
     try:
         copies: list[int] = await fs._ask("copies_wanted")
     except UnknownFunction:  # The node is of the last release.
@@ -118,6 +130,28 @@ async def list_directory(
     if not rows:  # Even the directory's own object is missing.
         raise NotFound(f"{path} was deleted while it was listed")
     return [child_of(key.removeprefix(prefix), value) for key, value in rows if key != prefix]
+
+
+async def _repeat_until_confirmed[T](
+    fs: FileOperations, attempt: Callable[[], Awaitable[tuple[T, bool]]]
+) -> tuple[T, bool]:
+    """Return the first result of ``attempt`` that it has confirmed, or else the last one.
+
+    After :data:`LISTINGS_MAX` attempts, the writers pause during each further one, as long as such a pause is short.
+    """
+    clock = asyncio.get_running_loop().time
+    for _ in range(LISTINGS_MAX):
+        began_s = clock()
+        result, is_confirmed = await attempt()
+        if is_confirmed:
+            return result, True
+    hold_s = max(PAUSE_S_MIN, 2 * (clock() - began_s))
+    with suppress(UnknownFunction):  # The node is of the last release.
+        while not is_confirmed and hold_s <= PAUSE_S_MAX:
+            await fs._ask("pause_writers", hold_s)
+            result, is_confirmed = await attempt()
+            hold_s *= 2
+    return result, is_confirmed
 
 
 async def _is_confirmed(fs: FileOperations, listing: Listing) -> bool:

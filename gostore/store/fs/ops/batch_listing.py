@@ -19,7 +19,7 @@ from typing import Any, Final, NamedTuple
 
 from gostore.common.errors import BadRequest, NotADirectory, NotFound, TooLarge
 from gostore.store.api.keyvalue import Rows
-from gostore.store.api.listing_entries import VALIDATED_MAX, entry_of
+from gostore.store.api.listing_entries import PAUSE_S_MAX, VALIDATED_MAX, entry_of
 from gostore.store.api.values import unpack
 from gostore.store.fs.cluster_interfaces import gather_bounded
 from gostore.store.fs.header import WITHOUT_DATA, Header
@@ -96,6 +96,13 @@ async def is_unchanged(tree: Tree, indices: Mapping[str, int]) -> bool:
     if len(indices) > VALIDATED_MAX:
         raise BadRequest(f"indices: expected at most {VALIDATED_MAX} directories, got {len(indices)}")
     return await tree.kv.is_unchanged(ENTRIES, {own_key(directory): index for directory, index in indices.items()})
+
+
+async def pause_writers(tree: Tree, hold_s: float) -> None:
+    """Begin a pause of all changes of entries, during which a listing can be read and validated."""
+    if not 0 < hold_s <= PAUSE_S_MAX:
+        raise BadRequest(f"hold_s: expected more than 0 and at most {PAUSE_S_MAX:g} seconds, got {hold_s}")
+    await tree.kv.pause_writers(ENTRIES, hold_s)
 
 
 def _entries(

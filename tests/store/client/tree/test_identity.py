@@ -8,9 +8,10 @@ import pytest
 
 import gostore as gs
 from gostore.store.api.keyvalue import Write
+from gostore.store.api.listing_entries import PAUSE_S_MAX
 from gostore.store.client import fsspec_literal_paths
 from gostore.store.client.transfer.upload import FileWriter
-from gostore.store.client.tree import steps
+from gostore.store.client.tree import steps, validated_listing
 from gostore.store.db import mvcc
 from gostore.store.fs import FsService
 from gostore.store.fs.namespace.removal import count_key
@@ -117,11 +118,13 @@ def test_a_sync_notices_a_move_on_either_side(cluster, tmp_path, moved, side, up
     assert fs.read_sync("/current/VERSION") == (local / "VERSION").read_bytes() == expected
 
 
+@pytest.mark.parametrize("pause_s_max", [0, PAUSE_S_MAX], ids=["cut", "pause"])
 @pytest.mark.parametrize(
     ("policy", "history"),
     [("raft", 4096), *(pytest.param(*case, marks=pytest.mark.slow) for case in (("raft", 1), ("quorum", 4096)))],
 )
-def test_sizes_and_listings_show_a_file_that_keeps_moving_once(monkeypatch, small_pages, policy, history):
+def test_sizes_and_listings_show_a_file_that_keeps_moving_once(monkeypatch, small_pages, policy, history, pause_s_max):
+    monkeypatch.setattr(validated_listing, "PAUSE_S_MAX", pause_s_max)
     monkeypatch.setattr(mvcc, "HISTORY_CHANGES_MAX", history)
 
     async def move(fs, *places):
@@ -146,6 +149,30 @@ def test_sizes_and_listings_show_a_file_that_keeps_moving_once(monkeypatch, smal
 
     with gs.simulate(3, seed=1, hashed=False, db={"shards": 2, "replication": policy}) as store:
         store.run(scenario(store.fs))
+
+
+def test_a_tree_that_keeps_changing_has_a_size_while_a_shard_that_it_does_not_use_is_down():
+    async def move(fs, top):
+        for old, new in itertools.pairwise(itertools.cycle("ab")):
+            await fs.move(f"{top}/{old}/job", f"{top}/{new}/job")
+
+    async def scenario(store):
+        fs = store.fs
+        tops = [f"/{number}" for number in range(8)]
+        await fs.write_many({f"{top}/{name}": bytes(5) for top in tops for name in ("a/job", "b/other")})
+        await store.wait_settled()
+        await store.faults.kill((await store.db.shards())[2]["primary"])  # The root directory lies in another shard.
+        sizes = await asyncio.gather(*map(fs.size, tops), return_exceptions=True)
+        assert any(isinstance(size, gs.Unavailable) for size in sizes)
+        top = tops[sizes.index(10)]
+        mover = asyncio.ensure_future(move(fs, top))
+        for physical in (False, True) * 3:
+            async with asyncio.timeout(PAUSE_S_MAX):
+                assert await fs.size(top, physical=physical) == 10
+        assert mover.cancel()
+
+    with gs.simulate(4, seed=1, hashed=False, db={"shards": 4}, ring={"replicas": 1}) as store:
+        store.run(scenario(store))
 
 
 def test_a_scan_gives_the_same_listing_as_the_nodes(cluster, monkeypatch, small_pages):

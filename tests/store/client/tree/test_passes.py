@@ -107,7 +107,7 @@ def test_a_cut_gives_the_same_listing_as_the_nodes(cluster, monkeypatch, path):
     cluster.fs.mkdir_sync("/t/empty", mode=0o700)
     cluster.fs.update_sync("/t/large", type="text/plain", keep=1)
     expected = cluster.run(validated_listing.list_validated(cluster.fs, path))
-    monkeypatch.setattr(validated_listing, "LISTINGS_MAX", 0)
+    monkeypatch.setattr(validated_listing, "_repeat_until_confirmed", lambda *arguments: asyncio.sleep(0, ({}, False)))
     assert cluster.run(validated_listing.list_validated(cluster.fs, path)) == expected
 
 
