@@ -13,6 +13,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+MECHANISM_SLOTS = ("detector", "gossip", "repair", "reads")
+"""The slots whose class only answers the questions of one of the store's mechanisms."""
+
 SERVICE_PREFIX = "service:"
 """Precedes the name of a user's service in the name of its slot, and in the task of its ``task_failed`` events."""
 

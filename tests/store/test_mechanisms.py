@@ -169,6 +169,33 @@ def test_an_error_in_a_class_stops_its_node_and_reaches_the_user(slot, cls, text
         assert (failure.data["slot"], cluster.state_of(failure.node)) == (slot, "crashed")
 
 
+class FailsAtOneNode:
+    def suspects(self, peer, silent_s):
+        return silent_s > 0.5 and (self.me.name != "n2" or 1 / 0)
+
+
+def test_a_node_that_its_class_has_stopped_is_reported_although_the_cluster_settles():
+    with gs.simulate(5, seed=1, policies={"detector": FailsAtOneNode}, **SMALL) as cluster:
+        cluster.faults.kill_sync("n5")
+        cluster.wait_settled_sync()
+        with pytest.warns(gs.NodeFailureWarning, match=r"n2 failed in FailsAtOneNode.*ZeroDivisionError"):
+            cluster.stop_sync()
+
+
+class WrongField:
+    def priority(self, copy):
+        return copy.size
+
+
+def test_a_failed_wait_names_the_class_and_not_the_shard_that_the_stopped_nodes_have_held():
+    with gs.simulate(4, seed=1, policies={"repair": WrongField}, **SMALL) as cluster:
+        cluster.fs.write_many_sync({f"/f{number}": bytes([number]) * 10_000 for number in range(4)})
+        cluster.faults.kill_sync("n3")
+        with pytest.raises(gs.Timeout, match=r"after 10 s: n\d has stopped: slot 'repair': WrongField, line"):
+            cluster.wait_settled_sync(10)
+        assert len(cluster.node_failures()) == len(cluster.events.of_kind("policy_failed"))
+
+
 class Misspelled(FixedTimeout):
     def on_heart_beat(self, peer, gap_s): ...
 
@@ -305,7 +332,7 @@ async def wait_and_write(cluster):
 
 class FailsLater:
     def suspects(self, peer, silent_s):
-        return self.me.now > 1 and 1 / 0
+        return self.me.now() > 1 and 1 / 0
 
 
 @pytest.mark.parametrize(

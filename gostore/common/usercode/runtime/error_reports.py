@@ -147,7 +147,7 @@ def _me_hint(error: AttributeError) -> str:
             return f"; did you mean self.me.{error.name}?"
         if near := [known for known in dir(error.obj) if is_slip(error.name, known)]:
             return f"; did you mean {near[0]}?"
-        return "; assign it first, in on_start or __init__. An override of these must call that of super()"
+        return "; assign it first, in __init__ or in a protocol's on_start. An override must call that of super()"
     recipes = getattr(type(error.obj), "_recipes_for_reports", None)
     if recipes is None:
         return ""
