@@ -154,4 +154,5 @@ def test_the_manual_lists_the_calls_that_a_policy_does_not_support():
                 listed[policy].update(re.findall("`(.+?)`", calls) if answer == "no" else ())
     for policy in POLICIES:
         refused = [row for row in stored_rows(policy, "healthy").values() if row.outcome.startswith("NotSupported")]
-        assert listed[policy] == {row.call.partition(":")[0] for row in refused}
+        # That row is refused when it creates the lease to find. The row db.find_lease:ended has the call's own error.
+        assert listed[policy] == {row.call.partition(":")[0] for row in refused} - {"db.find_lease"}
