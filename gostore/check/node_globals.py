@@ -45,7 +45,7 @@ EARLY_LOOKS: Final = 32
 """The first steps of a run, after each of which every small watched variable is compared."""
 SMALL_PARTS_MAX: Final = 1000
 
-_IMMUTABLE: Final = (*SCALARS, *FROZEN_DICTS, tuple, frozenset, enum.Enum)
+_IMMUTABLE: Final[tuple[Any, ...]] = (*SCALARS, *FROZEN_DICTS, tuple, frozenset, enum.Enum)
 
 _OF_NODES: Final = (
     "the nodes' changes, because each node has its own copy of such a variable; keep the data in an attribute of the "

@@ -274,7 +274,8 @@ class _Uses:
         if isinstance(value, functools.partial):
             return [(part, _name_of(part, name)) for part in (value.func, *value.args, *value.keywords.values())]
         if isinstance(value, (tuple, list, set, frozenset, *DICTS)):
-            parts = [*value, *value.values()] if isinstance(value, DICTS) else value
+            held: Any = value
+            parts = [*held, *held.values()] if isinstance(held, DICTS) else held
             return [(part, _name_of(part, name)) for part in parts]
         return [(type(value).__call__, name), *_attributes_of(value)] if _is_function(value) else []
 

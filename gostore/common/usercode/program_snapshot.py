@@ -15,6 +15,11 @@ from typing import Any, Final
 _results: Final[ContextVar[dict[object, Any] | None]] = ContextVar("results", default=None)
 
 
+IS_MINIMAL_CAPTURE: Final = ContextVar("is_minimal_capture", default=False)
+"""Whether a class is captured as the tokens and recordings of earlier releases identify it: without what annotations
+name, submodules and changed objects."""
+
+
 @contextlib.contextmanager
 def program_snapshot() -> Iterator[None]:
     """Treat the user's modules and their files as constant within the block."""

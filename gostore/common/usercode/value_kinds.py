@@ -31,7 +31,7 @@ LAZY_IMPORT: Final[Any] = vars(types).get("LazyImportType")
 CACHED: Final = type(functools.cache(len))
 """The type of the wrappers that ``functools.cache`` and ``functools.lru_cache`` return."""
 
-DICTS: Final = (dict, *FROZEN_DICTS)
+DICTS: Final[tuple[Any, ...]] = (dict, *FROZEN_DICTS)
 CONTAINERS: Final = (*DICTS, list, tuple, collections.deque, set, frozenset, bytearray)
 """The built-in containers."""
 

@@ -23,7 +23,7 @@ from gostore.common.user_arguments import is_exact_int
 from gostore.common.verdict import INCONCLUSIVE, CheckCoverage, CheckOutcome
 from gostore.explore.diagnosis.turning_point import LIMIT_S, STATES_MAX, TurningPoint
 from gostore.explore.replay.divergence import explain_divergence, has_run
-from gostore.explore.replay.earlier_variants import as_in_earlier_run
+from gostore.explore.replay.earlier_variants import programs_of_run
 from gostore.explore.replay.recorded_run import RecordedRun
 from gostore.explore.replay.replay_cluster import MOMENT_S, Divergence, RecordedCluster
 from gostore.explore.replay.result import ReplayResult
@@ -251,8 +251,7 @@ def replay_recording(recording: Recording | str | os.PathLike[str], protocol: An
             f"a recording needs the class that its nodes ran: gs.replay(recording, {loaded.protocol}). "
             "Its source code is in recording.sources"
         )
-    program, overrides, _ = spec.prepare(loaded.nodes, loaded.channels)
-    overrides = as_in_earlier_run(spec, loaded.nodes, loaded.channels, overrides, functools.partial(has_run, loaded))
+    program, overrides = programs_of_run(spec, loaded.nodes, loaded.channels, functools.partial(has_run, loaded))
     if unknown := [node for node in overrides if node not in loaded.nodes]:
         raise BadRequest(f"others: the recording has no node {unknown[0]!r}; it has {', '.join(loaded.nodes)}")
     used = dict.fromkeys(loaded.nodes, program) | auxiliary_programs(program) | overrides

@@ -577,7 +577,7 @@ class SimLoop(asyncio.AbstractEventLoop):
             f"run_in_executor({getattr(func, '__qualname__', func)}): a thread's timing cannot be replayed"
         )
 
-    def subprocess_exec(self, *_: Any, **__: Any) -> NoReturn:  # type: ignore[override]
+    def subprocess_exec(self, *_: Any, **__: Any) -> NoReturn:
         determinism_guard.forbid(determinism_guard.PROCESSES)
 
     subprocess_shell = subprocess_exec

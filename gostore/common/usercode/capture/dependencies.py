@@ -58,7 +58,7 @@ from gostore.common.usercode.free_names import (
 )
 from gostore.common.usercode.literals import NOTHING, format_literal, is_plain, refilled
 from gostore.common.usercode.module_origin import is_library
-from gostore.common.usercode.program_snapshot import once_per_snapshot
+from gostore.common.usercode.program_snapshot import IS_MINIMAL_CAPTURE, once_per_snapshot
 from gostore.common.usercode.protocol_code import is_protocol_class, is_protocol_library
 from gostore.common.usercode.runtime.loader import VIRTUAL, made_again
 from gostore.common.usercode.runtime.virtual_random import find_random_export, is_generator
@@ -66,7 +66,6 @@ from gostore.common.usercode.stored_names import has_own_stored_name, stored_nam
 from gostore.common.usercode.syntax_trees import all_nodes, unparse
 from gostore.common.usercode.value_kinds import (
     CACHED,
-    FROZEN_DICTS,
     LAZY_IMPORT,
     SENTINEL,
     lazy_module,
@@ -94,7 +93,6 @@ _CALLS: Final[dict[type, Callable[[Any], tuple[str, list[Any]]]]] = {
     NewType: lambda value: ("__import__('typing').NewType", [value.__name__, value.__supertype__]),
     types.MappingProxyType: lambda value: ("__import__('types').MappingProxyType", [dict(value)]),
     SENTINEL: lambda value: ("sentinel", [value.__name__]),
-    **dict.fromkeys(FROZEN_DICTS, lambda value: ("frozendict", [dict(value)])),
 }
 """Maps types that cannot be pickled to a function that returns a constructor (as source code) and its arguments."""
 
@@ -208,7 +206,9 @@ class Collector:
         """Return the generated source: the imports, followed by the definitions."""
         head = _DEFERRED if self._has_deferred_annotations else _FUTURE
         needed = (self._needed or self).imports
-        imports = (line if line in needed else _OPTIONAL.format(line) for line in sorted(self.imports))
+        # The plain import statements come first, where the identity of a source looks for them.
+        ordered = sorted(self.imports, key=lambda line: (line not in needed or line.startswith("_"), line))
+        imports = (line if line in needed else _OPTIONAL.format(line) for line in ordered)
         return "".join(f"{part}\n" for part in (head, *imports, *self.definitions))
 
     def define(self, thing: Any, name: str = "", *, is_bare: bool = False) -> tuple[int, int]:
@@ -287,7 +287,7 @@ class Collector:
     def _names_in_annotations(self, thing: Any, definition: Definition, scope: dict[str, Any]) -> set[str]:
         """Note the annotations of a user's definition, and return the names that the source defines for them."""
         annotations = annotations_in(definition.node)
-        if not annotations or is_library(thing.__module__):
+        if not annotations or is_library(thing.__module__) or IS_MINIMAL_CAPTURE.get():
             return set()
         self._has_deferred_annotations |= not definition.postpones_annotations
         names = {name for annotation in annotations for name in names_read(annotation)} - definition.variables
@@ -302,6 +302,8 @@ class Collector:
     def _import_submodules(self, package: object, definition: Definition) -> None:
         """Import the modules that a definition may reach as attributes of a package, as in ``xml.dom.minidom``."""
         if not isinstance(package, types.ModuleType) or package.__name__.partition(".")[0] == "gostore":
+            return
+        if IS_MINIMAL_CAPTURE.get():
             return
         for name in sorted(_attributes_in(definition.node) if "__path__" in vars(package) else ()):
             path = f"{package.__name__}.{name}"
@@ -597,7 +599,7 @@ class Collector:
         ``name`` is used if the value is an anonymous function.
         """
         for part in self.places.sentinels_in(value):  # Nodes share only those that have a global name.
-            if id(part) not in self._making:
+            if id(part) not in self._making and not IS_MINIMAL_CAPTURE.get():
                 self._add(f"__sentinel{len(self._seen)}__", part, user)
         for part in self.places.repeated_in(value):
             own = f"__part{len(self.definitions) + len(self._later)}__"

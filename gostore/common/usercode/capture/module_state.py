@@ -14,9 +14,10 @@ from gostore.common.usercode.assigned_names import assigned_in_module
 from gostore.common.usercode.capture.dependencies import is_local
 from gostore.common.usercode.capture.source_match import functions_of, layers_of
 from gostore.common.usercode.free_names import names_in
+from gostore.common.usercode.program_snapshot import IS_MINIMAL_CAPTURE
 from gostore.common.usercode.protocol_code import is_protocol_code
 from gostore.common.usercode.shared_classes import is_constant_table
-from gostore.common.usercode.value_kinds import is_mutable_data
+from gostore.common.usercode.value_kinds import CONTAINERS, is_mutable_data
 
 
 def shares_module_state(cls: type) -> bool:
@@ -28,14 +29,20 @@ def shares_module_state(cls: type) -> bool:
     helper_names = _names_used_by_helpers(cls, scope)
     assigned = assigned_in_module(cls.__module__)
     if cls.__name__ in helper_names:
-        has_mutable_attribute = any(is_mutable_data(value) for name, value in vars(cls).items() if name[:2] != "__")
+        has_mutable_attribute = any(_is_state(value) for name, value in vars(cls).items() if name[:2] != "__")
         if has_mutable_attribute or cls.__name__ in assigned.owners:
             return True
     for name in own_names & helper_names & scope.keys():
         is_rebound = name in assigned.variables and not callable(scope[name])
-        if is_rebound or (is_mutable_data(scope[name]) and not is_constant_table(scope, name)):
+        if is_rebound or (_is_state(scope[name]) and not is_constant_table(scope, name)):
             return True
     return False
+
+
+def _is_state(value: object) -> bool:
+    if IS_MINIMAL_CAPTURE.get() and not (isinstance(value, CONTAINERS) or is_protocol_code(type(value).__module__)):
+        return False
+    return is_mutable_data(value)
 
 
 def _names_used_by(definition: Any) -> set[str]:
@@ -54,7 +61,8 @@ def _names_used_by_helpers(cls: type, scope: dict[str, Any]) -> set[str]:
         if name in visited or not callable(value):
             continue
         visited.add(name)
-        for helper in (value, *(layers[-1] for layers in layers_of(value, name))):  # It may be behind a decorator.
+        decorated = () if IS_MINIMAL_CAPTURE.get() else (layers[-1] for layers in layers_of(value, name))
+        for helper in (value, *decorated):
             if isinstance(helper, type | types.FunctionType) and helper.__module__ == cls.__module__:
                 names = _names_used_by(helper)
                 used |= names

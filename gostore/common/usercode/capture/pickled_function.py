@@ -114,7 +114,7 @@ def pack_calls(
             continue
         if isinstance(thing, type):
             names.append((thing, thing.__qualname__, definition.text))
-            if vars(sys.modules["__main__"]).get(thing.__qualname__) is thing:  # `pickle` looks for it there
+            if id(vars(sys.modules["__main__"]).get(thing.__qualname__)) == id(thing):  # `pickle` looks for it there
                 around.setdefault(thing.__qualname__, thing)
         homes |= dict.fromkeys(imported_in("", unparse(definition.node), is_package=False))
         for text in (definition.text, *texts_that_assign(definition, thing)):
@@ -309,7 +309,8 @@ def _readable_annotations(value: object) -> Iterator[None]:
 
 def _reduce_sentinel(value: Any) -> str | tuple[Any, ...]:
     """Reduce a sentinel by value if it cannot be imported; by default it is pickled by name."""
-    if value.__module__ != "__main__" and getattr(sys.modules.get(value.__module__), value.__name__, None) is value:
+    home: Any = sys.modules.get(value.__module__)
+    if value.__module__ != "__main__" and id(getattr(home, value.__name__, None)) == id(value):
         return str(value.__name__)
     return functools.partial(SENTINEL, repr=repr(value)), (value.__name__,)
 

@@ -13,7 +13,16 @@ from gostore.common.usercode.literals import ATOMS, format_literal, is_plain
 from gostore.common.usercode.module_origin import is_third_party
 from gostore.common.usercode.value_kinds import DICTS, FROZEN_DICTS, is_sentinel
 
-_FIXED: Final = (*ATOMS, tuple, frozenset, *FROZEN_DICTS, enum.Enum, type, types.FunctionType, types.ModuleType)
+_FIXED: Final[tuple[Any, ...]] = (
+    *ATOMS,
+    tuple,
+    frozenset,
+    *FROZEN_DICTS,
+    enum.Enum,
+    type,
+    types.FunctionType,
+    types.ModuleType,
+)
 
 
 class Expression(NamedTuple):

@@ -1,0 +1,50 @@
+"""A token of 0.3.0.post4572 still identifies a class whose source now has more of its dependencies."""
+
+import subprocess
+import sys
+
+import pytest
+
+PROGRAM = """\
+import collections.abc, dataclasses, sys
+from fractions import Fraction
+import gostore as gs
+
+@dataclasses.dataclass(frozen=True)
+class Ping:
+    number: int
+    share: Fraction | None = None
+
+class Pong: ...
+
+LIMITS = frozendict(first=1)
+MARKS = {"none": object()}
+
+class Node:
+    got: int = 0
+
+    def on_request(self, request: gs.Request) -> None:
+        self.me.send("n2", Ping(LIMITS["first"] + isinstance(MARKS, collections.abc.Sized)))
+
+    def on_message(self, sender: str, message: Ping | Pong):
+        self.got = message.number
+
+def is_quiet(nodes):
+    return all(node.got == 0 for node in nodes.values())
+
+print(gs.replay(sys.argv[1], Node, always=is_quiet).reproduced)
+"""
+
+TOKEN = (
+    "gx1.eNqbzbQ0J7-4uHJJfl5y6sqkosS85IzMvPSJE6csyjNkWJh4nJnpCuOEA5OmLC9KLSxNLS5hYGCYsjw3tbg4MT2VcRKQty2z"
+    "OL6wNDO1RCElP7VYIS-_RCEjPydlWWJOeWJlcRPQmA2mZsZGZonmpilJFmkWFoZJi_KMMMQaV2bmlSUWZSbmlayAmQgAXy08uw"
+)
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize(("first", "is_same"), [("first=1", True), ("first=2", False)])
+def test_a_token_of_an_annotated_class_replays_unless_the_class_has_changed(tmp_path, first, is_same):
+    script = tmp_path / "program.py"
+    script.write_text(PROGRAM.replace("first=1", first), encoding="utf-8")
+    done = subprocess.run([sys.executable, script, TOKEN], capture_output=True, text=True, check=False)
+    assert done.stdout == "True\n" if is_same else "made for another Node" in done.stderr, done.stderr
