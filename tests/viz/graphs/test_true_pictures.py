@@ -143,7 +143,7 @@ class Scene:
         self.cluster.faults.partition_sync(*self.script.groups)
 
     def read_pane(self):
-        drawing = ReplicasPicture(self.views["replicas"]._scene())
+        drawing = ReplicasPicture(self.views["replicas"]._controller.source.scene())
         sketch = Sketch(288, 322, is_pane=True)
         drawing.draw(sketch)
         picture = {"sketches": {"wide": sketch.to_picture() | {"steps": 0}}, "story": dict(enumerate(drawing.answer))}
