@@ -43,7 +43,7 @@ class MixedCluster:
         self.processes = Processes(folder, dict.fromkeys(NODES, last))
         self.clients = {}
 
-    async def open(self, stack):
+    async def open(self, stack, pause_s):
         for name in NODES:
             await self.processes.restart(name)
             stack.push_async_callback(self.processes.kill, name)
@@ -52,7 +52,7 @@ class MixedCluster:
         self.observer = await stack.enter_async_context(gs.connect(self.addresses, SECRET))
         for seed, (name, source) in enumerate({"old": self.last, "new": releases.ROOT}.items()):
             client = OtherClient.start(
-                source, self.addresses[seed], name, seed, (*CALLS, *COMPOUND_CALLS, "bulk_levels")
+                source, self.addresses[seed], name, seed, (*CALLS, *COMPOUND_CALLS, "bulk_levels"), pause_s
             )
             self.clients[name] = await stack.enter_async_context(client)
 
@@ -90,17 +90,25 @@ class MixedCluster:
 
 @pytest.mark.processes
 @pytest.mark.skipif(not releases.has_commit(releases.ROOT, releases.LAST_RELEASE), reason=releases.NO_HISTORY)
-def test_nodes_are_upgraded_and_downgraded_in_turn_while_clients_of_both_releases_work(tmp_path):
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize(
+    ("pause_s", "downgraded"),
+    [
+        pytest.param(0.75, (), id="light load"),
+        pytest.param(0, NODES, id="full load and downgrade", marks=pytest.mark.slow),
+    ],
+)
+def test_nodes_are_upgraded_and_downgraded_in_turn_while_clients_of_both_releases_work(tmp_path, pause_s, downgraded):
     async def main():
         cluster = MixedCluster(tmp_path, last)
         async with AsyncExitStack() as stack:
-            await cluster.open(stack)
+            await cluster.open(stack, pause_s)
             for name in NODES:
                 await cluster.run_under_load(cluster.replace(name, releases.ROOT, gs.__version__))
                 if name == "n1":  # The last release's nodes must load a built-in class as this release stores it.
                     await cluster.run_under_load(cluster.install(gs.SpreadRing))
             await cluster.run_under_load(asyncio.sleep(0))
-            for name in NODES:
+            for name in downgraded:
                 await cluster.run_under_load(cluster.replace(name, last, releases.LAST_VERSION))
 
     last = tmp_path / "last"

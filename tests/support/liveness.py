@@ -160,8 +160,8 @@ class OtherClient:
 
     @classmethod
     @asynccontextmanager
-    async def start(cls, source, address, name, seed, calls):
-        command = [sys.executable, "-P", checked_load.__file__, address, name, str(seed), *calls]
+    async def start(cls, source, address, name, seed, calls, pause_s=0.0):
+        command = [sys.executable, "-P", checked_load.__file__, address, name, str(seed), str(pause_s), *calls]
         environment = os.environ | {"PYTHONPATH": str(source), "GOSTORE_SECRET": SECRET}
         process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE, env=environment)
         try:
