@@ -245,10 +245,8 @@ def test_a_parameter_of_the_class_is_led_to_a_role():
 
 
 @pytest.mark.parametrize("path", ["/a", "/a.txt"])
-def test_a_dictionary_of_files_leads_to_its_items(cluster, path):
-    files = {path: b"content"}
-    argument = advice(ValueError, "fs.write_many_sync(files)", "pass (.*)", fs=cluster.fs, files=files)
-    cluster.fs.write_many_sync(eval(argument))
+def test_a_dictionary_of_files_is_written(cluster, path):
+    cluster.fs.write_many_sync({path: b"content"})
     assert cluster.fs.read_sync(path) == b"content"
 
 

@@ -10,14 +10,14 @@ from tests.support.outages import (
     POLICIES,
     copies_after_short_outages,
     fill,
-    median_repair_times_s,
     restart_during_repair,
     simulate,
+    usual_repair_times_s,
 )
 from tests.support.seeds import then_sweep
 
-REPAIR_TIMES_S = (0.533, 0.642)
-"""The expected output of ``python -m tests.support.outages 45``. The first includes the census after the repair."""
+REPAIR_TIMES_S = (0.533, 0.535, 0.847)
+"""The output of ``python -m tests.support.outages 45`` for post4572. The first includes the census after the repair."""
 
 RELEASED_OVERLAP_S = 1.34
 """The median of :func:`restart_during_repair` over 18 seeds with the release post4014."""
@@ -33,7 +33,9 @@ def test_short_outages_copy_no_shard_and_no_older_chunk(seed):
 
 
 def test_a_long_outage_is_repaired_promptly():
-    assert median_repair_times_s(45) == pytest.approx(REPAIR_TIMES_S, rel=0.1)
+    *quantiles_s, mean_s = usual_repair_times_s(45)
+    assert quantiles_s == pytest.approx(REPAIR_TIMES_S[:2], rel=0.1)
+    assert mean_s < REPAIR_TIMES_S[2] + 0.3  # three standard errors of a difference of two such means
 
 
 def test_a_short_outage_neither_delays_the_repair_of_a_long_one_nor_loses_data():

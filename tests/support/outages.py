@@ -147,10 +147,14 @@ def repair_times_s(policy, seed):
         return repaired_s - declared_s, cluster.time_s - repaired_s
 
 
-def median_repair_times_s(seeds):
-    times_s = [repair_times_s(POLICIES[seed % 3], seed) for seed in range(seeds)]
-    return tuple(statistics.median(column) for column in zip(*times_s, strict=True))
+def usual_repair_times_s(seeds):
+    """Return the median of the first of :func:`repair_times_s`, and the lower quartile and the mean of the second.
+
+    In about half of the runs, a return takes one more round of gossip or of the census, so its median is unstable.
+    """
+    repairs_s, returns_s = zip(*(repair_times_s(POLICIES[seed % 3], seed) for seed in range(seeds)), strict=True)
+    return statistics.median(repairs_s), statistics.quantiles(returns_s)[0], statistics.mean(returns_s)
 
 
 if __name__ == "__main__":
-    print(*median_repair_times_s(int(sys.argv[1])))
+    print(*usual_repair_times_s(int(sys.argv[1])))

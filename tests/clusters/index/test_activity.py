@@ -31,7 +31,8 @@ def test_a_commit_has_a_step_for_each_entry_at_each_replica(cluster):
     cluster.sleep_sync(1)
     [transaction] = cluster_index(cluster).activity.transactions(limit=9)
     assert transaction.outcome == "commit"
-    assert [(step.phase, step.outcome, *step.keys) for step in transaction.steps] == [
+    steps = [(step.phase, step.outcome, *step.keys) for step in transaction.steps]
+    assert [*sorted(steps[:2]), *steps[2:]] == [  # The shards vote concurrently.
         ("prepare", "locked", "alice"),
         ("prepare", "locked", "bob"),
         ("decide", "commit", "alice"),
