@@ -153,6 +153,19 @@ def test_a_change_that_cannot_be_sent_is_refused_only_if_nodes_can_see_it(write)
         answers(write, sys.modules["used"])
 
 
+def test_a_table_gets_a_replacement_that_has_the_name_of_its_own_function(write):
+    text = """
+        def pick(): return 1
+        STEPS = {"unnamed": lambda: 1, "named": pick, "kept": lambda: 1}
+        def answer():
+            return [step() for step in STEPS.values()]
+    """
+    steps = write("steps", text)
+    better = write("better", "unnamed = lambda: 2\ndef pick(): return 3\n")
+    steps.STEPS.update(unnamed=better.unnamed, named=better.pick)
+    assert answers(write, steps) == [[2, 3, 1]] * 2
+
+
 def test_a_table_of_functions_keeps_its_own_when_the_program_adds_one(write):
     text = """
         seen = []

@@ -155,7 +155,9 @@ class _ContentPickler(pickle.Pickler):
         if isinstance(value, set | frozenset):
             return hash(frozenset(map(_content_of, value)))
         if isinstance(value, type | types.FunctionType | types.ModuleType):
-            return hash(getattr(value, "__qualname__", value.__name__))
+            # A node may have its own version of a library's definition, from another module.
+            home = getattr(value, "__module__", "") if is_user_code(value) else ""
+            return hash((home, getattr(value, "__qualname__", value.__name__)))
         return None
 
     def reducer_override(self, value: Any) -> Any:
