@@ -149,7 +149,8 @@ class Recorder:
         elif report.skipped and not hasattr(report, "wasxfail") and result["outcome"] == "passed":
             result["outcome"] = "skipped"
         if report.when not in ("setup", "call"):  # the teardown, or the crash of a worker
-            result["cpu_s"] = round(getattr(report, "cpu_s", 0), 3)
+            if hasattr(report, "cpu_s"):
+                result["cpu_s"] = round(report.cpu_s, 3)
             self._append(json.dumps(self.running.pop(report.nodeid)))
 
     def pytest_sessionfinish(self, session):
@@ -168,7 +169,7 @@ def print_report(path):
     cpu_s, seconds, cases = Counter(), Counter(), Counter()
     for result in results:
         function = result["test"].partition("[")[0]
-        cpu_s[function] += result["cpu_s"]
+        cpu_s[function] += result.get("cpu_s", 0)
         seconds[function] += result["seconds"]
         cases[function] += 1
     print(f"== {path}\n CPU s  real s  cases  function")
