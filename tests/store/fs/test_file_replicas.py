@@ -319,11 +319,11 @@ def test_a_change_fails_in_the_usual_time_if_its_shard_loses_the_majority():
 
 
 def test_a_change_that_finds_no_room_leaves_the_file_as_it_was():
-    data = random.Random(1).randbytes(12 << 20)
+    data = random.Random(1).randbytes(5 << 20)
     with store(3, fs={"chunk_size_bytes": 1 << 20}) as cluster:
         etag = cluster.fs.write_sync("/a", data, replicas=1)["etag"]
         for name in cluster.nodes:
-            cluster.faults.full_disk_sync(name, 8 << 20)
+            cluster.faults.full_disk_sync(name, 4 << 20)
         with pytest.raises(gs.GoStoreError, match=r"full|space"):
             cluster.fs.update_sync("/a", replicas=3)
         for name in cluster.nodes:
