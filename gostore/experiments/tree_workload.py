@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from gostore.common.env_interfaces import Rng
-from gostore.common.errors import GoStoreError
+from gostore.common.errors import Conflict, GoStoreError, IncompleteCopy
 from gostore.sim.machines import determinism_guard
 from gostore.store.client.file_operations import FileOperations
 from gostore.store.client.transfer.bounded_tasks import cancel_and_wait, run_all
@@ -34,6 +34,7 @@ class TreeWorkload:
         self._fs = fs
         self._rng = rng
         self._names = count()
+        self._excused: tuple[type[GoStoreError], ...] = (GoStoreError,)
         self.violations: list[str] = []
         self.counts = {"tree_calls": 0, "tree_moves": 0}
 
@@ -48,7 +49,11 @@ class TreeWorkload:
                     await asyncio.sleep(self._rng.uniform(0.1, 0.5))
 
     async def finish(self) -> None:
-        """Play one round on the settled cluster, so that even a run of lasting faults checks a call."""
+        """Play one round on the settled cluster, so that even a run of lasting faults checks a call.
+
+        Errors propagate, except those with which a call gives up because of the moves.
+        """
+        self._excused = (Conflict, IncompleteCopy)
         await self._play_round()
 
     async def _play_round(self) -> None:
@@ -57,7 +62,7 @@ class TreeWorkload:
         top = f"/trees/{next(self._names)}"
         folders = [top] if call == "list" else [f"{top}/a", f"{top}/b/c"]
         places = {self._new_path(folders): content for content in CONTENTS}
-        with suppress(GoStoreError):
+        with suppress(*self._excused):
             await run_all(places, lambda path: fs.write(path, places[path], modified_ns=0), len(places))
             mover = asyncio.ensure_future(self._move(places, folders))
             try:
