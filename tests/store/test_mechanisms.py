@@ -182,6 +182,21 @@ def test_a_node_that_its_class_has_stopped_is_reported_although_the_cluster_sett
             cluster.stop_sync()
 
 
+def test_the_later_crash_of_a_restarted_node_is_not_blamed_on_the_class():
+    with gs.simulate(5, seed=1, policies={"detector": FailsAtOneNode}, **SMALL) as cluster:
+        cluster.faults.kill_sync("n5")
+        cluster.wait_settled_sync()
+        assert len(cluster.node_failures()) == 1
+        cluster.faults.restart_sync("n2")
+        cluster.wait_settled_sync()
+        cluster.faults.fail_syncs_sync("n2")
+        cluster.faults.restart_sync("n5")  # The new membership makes n2 sync its log.
+        cluster.sleep_sync(3)
+        assert cluster.state_of("n2") == "crashed"
+        assert "ZeroDivisionError" not in cluster._trouble()
+        cluster.node_failures()
+
+
 class WrongField:
     def priority(self, copy):
         return copy.size
