@@ -89,11 +89,12 @@ def test_what_is_no_latency_is_named(latency, said):
     assert said in raised.value.message
 
 
-def test_the_store_runs_in_regions_but_its_packets_have_no_message():
+def test_the_store_runs_in_regions_but_a_function_in_their_table_gets_no_message():
     with gs.simulate(3, seed=1, latency=REGIONS) as cluster:
         cluster.fs.write_sync("/a", b"1")
         assert cluster.fs.read_sync("/a") == b"1"
-    with pytest.raises(GoStoreError, match="only with protocol="), gs.simulate(3, latency=lambda message: 0.1):
+    table = {"eu": {"eu": lambda message: 0.1}}
+    with pytest.raises(GoStoreError, match="whole argument latency="), gs.simulate(3, latency=table):
         pass
 
 
