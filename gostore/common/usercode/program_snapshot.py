@@ -17,7 +17,7 @@ _results: Final[ContextVar[dict[object, Any] | None]] = ContextVar("results", de
 
 IS_MINIMAL_CAPTURE: Final = ContextVar("is_minimal_capture", default=False)
 """Whether a class is captured as the tokens and recordings of earlier releases identify it: without what annotations
-name, submodules and changed objects."""
+name, and without submodules. A changed object always counts, because the nodes then compute something else."""
 
 
 @contextlib.contextmanager

@@ -180,6 +180,35 @@ def test_a_table_of_functions_keeps_its_own_when_the_program_adds_one(write):
     assert answers(write, steps) == [([None, 7, 8, 1, 9], 1)] * 2
 
 
+def test_a_replaced_lambda_or_closure_arrives_and_the_others_stay(write, tmp_path):
+    text = """
+        seen = []
+        def make(number):
+            return lambda: number
+        TABLE = {"a": lambda: 1, "b": lambda: 2, "c": make(3), "d": lambda: (seen.append(1)), "e": lambda: (4)}
+        def answer():
+            return [step() for step in TABLE.values()], len(seen)
+    """
+    table = write("table", text)
+    (tmp_path / "table.py").write_text(f"# This moves the lines.\n{dedent(text)}", encoding="utf-8")
+    table.TABLE.update(a=table.TABLE["b"], c=table.make(5))
+    assert answers(write, table) == [([2, 2, 5, None, 4], 1)] * 2
+
+
+def test_a_token_does_not_replay_after_an_object_has_changed(write):
+    queue = write("waiting", "import collections\nITEMS = collections.deque()\ndef answer():\n    return len(ITEMS)\n")
+    text = "import waiting\nclass Node:\n    def on_start(self):\n        self.count = waiting.answer()\n"
+    protocol = write("the_node", text).Node
+
+    def has_items(nodes):
+        return all(node.count for node in nodes.values())
+
+    token = gs.explore(protocol, 1, always=has_items).token
+    queue.ITEMS.append(1)
+    with pytest.raises(gs.BadRequest, match="made for another Node"):
+        gs.replay(token, protocol, always=has_items)
+
+
 def test_what_an_import_registers_is_registered_once(write):
     write("registry", "import collections\nNAMES = collections.deque()\n")
     plugin = write("plugin", "import registry\nregistry.NAMES.append(1)\ndef answer():\n    return [*registry.NAMES]\n")

@@ -339,7 +339,7 @@ def test_a_run_that_cannot_be_repeated_says_why() -> None:
 
 def test_a_large_simulation_names_its_seed_instead() -> None:
     with gs.simulate(101, protocol=Unsorted, seed=7) as cluster:
-        assert len(cluster.ask_sync("n1", "list")) == 20
+        assert cluster.ask_sync("n1", "list").count("text") == 20
         with pytest.raises(NotSupported, match=r"reproduce it from its seed, gs\.simulate\(\.\.\., seed=7\)"):
             cluster.recording_sync()
 

@@ -18,7 +18,8 @@ from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 from gostore.common.usercode import module_bundle
-from gostore.common.usercode.capture.source_match import first_line
+from gostore.common.usercode.capture.source_lookup import definition_of
+from gostore.common.usercode.capture.source_match import closed_over, first_line
 from gostore.common.usercode.endless_iterators import DISPATCH_TABLE
 from gostore.common.usercode.free_names import bound_in, names_read
 from gostore.common.usercode.literals import NOTHING, format_literal, is_plain
@@ -154,6 +155,10 @@ class _ContentPickler(pickle.Pickler):
             return hash(value)
         if isinstance(value, set | frozenset):
             return hash(frozenset(map(_content_of, value)))
+        if isinstance(value, types.FunctionType) and "<" in value.__qualname__ and is_user_code(value):
+            # Lambdas and closures share their names.
+            place = hash((value.__module__, value.__qualname__, _place_of_lambda(value)))
+            return place, [*closed_over(value).values()], value.__defaults__, value.__kwdefaults__
         if isinstance(value, type | types.FunctionType | types.ModuleType):
             # A node may have its own version of a library's definition, from another module.
             home = getattr(value, "__module__", "") if is_user_code(value) else ""
@@ -162,6 +167,17 @@ class _ContentPickler(pickle.Pickler):
 
     def reducer_override(self, value: Any) -> Any:
         return (int, ()) if _belongs_to_process(value) else NotImplemented
+
+
+def _place_of_lambda(function: types.FunctionType) -> object:
+    """Return the line of a lambda in its module's present text, and its last column. Any other function has None."""
+    code = function.__code__
+    if code.co_name != "<lambda>":
+        return None
+    # An edit may have moved the lines since the program's import. A fresh copy has the present ones.
+    definition = None if "__step__" in code.co_names else definition_of(function)
+    line = code.co_firstlineno if definition is None else definition.first
+    return line, max(column or 0 for *_, column in code.co_positions())
 
 
 def _content_of(value: object) -> bytes | None:

@@ -11,7 +11,6 @@ from gostore.common.usage_hints import class_hint
 from gostore.common.usercode.capture.changed_objects import changed_objects
 from gostore.common.usercode.capture.dependencies import Collector, NotSerializable, collect, is_local
 from gostore.common.usercode.capture.module_collection import with_modules
-from gostore.common.usercode.program_snapshot import IS_MINIMAL_CAPTURE
 from gostore.common.usercode.protocol_code import LIBRARY, LIBRARY_MARK
 from gostore.common.usercode.runtime.loader import ROLE
 
@@ -96,7 +95,7 @@ def capture_definitions(definitions: Mapping[str, Any]) -> Capture:
 def _with_modules(collector: Collector, user: Any) -> tuple[str, str]:
     """Return the collected source, without and with the user's modules, after adding the changes to their objects."""
     source = with_modules(text := collector.text(), collector.modules)
-    changes = [] if IS_MINIMAL_CAPTURE.get() else list(changed_objects(source))
+    changes = list(changed_objects(source))
     for change in changes:
         try:
             collector.assign_in_module(change, user)
