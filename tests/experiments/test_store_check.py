@@ -40,7 +40,7 @@ def test_the_default_check_holds_for_a_sound_store(policies):
 
 class FailsLater:
     def suspects(self, peer, silent_s):
-        assert self.me.now() < 1.5, "too late"
+        assert self.me.now < 1.5, "too late"
         return False
 
 

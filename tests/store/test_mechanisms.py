@@ -347,7 +347,7 @@ async def wait_and_write(cluster):
 
 class FailsLater:
     def suspects(self, peer, silent_s):
-        return self.me.now() > 1 and 1 / 0
+        return self.me.now > 1 and 1 / 0
 
 
 @pytest.mark.parametrize(

@@ -32,8 +32,8 @@ class Throttled:
         return self.sign * copy.copies, copy.size_bytes
 
     def pause_s(self, copy):
-        self.free_at = max(self.free_at, self.me.now()) + copy.size_bytes / self.rate
-        return self.free_at - self.me.now()
+        self.free_at = max(self.free_at, self.me.now) + copy.size_bytes / self.rate
+        return self.free_at - self.me.now
 
 
 class Rotated:
