@@ -40,7 +40,7 @@ def test_a_notebook_updates_one_output_and_empties_it(monkeypatch):
         def __init__(self, html, display_id):
             self.update(html)
 
-        def update(self, html):
+        def update(self, html, metadata=None):
             shown.append(html.data)
 
     monkeypatch.setattr(progress, "WATCHED_STATES", 0)
