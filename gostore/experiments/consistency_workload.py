@@ -167,7 +167,7 @@ class Workload:
 
     async def _client(self, name: str, stop_s: float) -> None:
         loop = asyncio.get_running_loop()
-        jobs: tuple[Callable[[str], Awaitable[None]], ...] = (
+        jobs: tuple[Callable[[str], Awaitable[object]], ...] = (
             *(self._write, self._write_together, self._set_many, self._read, self._read, self._get_many, self._delete),
             *(self._transfer, self._sum, self._transact, self._transact, self._count, self._chase_token),
             *(self._scan_accounts, self._list_tokens),

@@ -152,10 +152,13 @@ def _has_frozendict(value: Any) -> bool:
     if not isinstance(value, (list, dict)):
         return type(value) in FROZEN_DICTS
     level = gc.get_referents(value)
+    seen = {id(value)}  # A container can refer to itself, also through an attribute that is not sent.
     while not ATOMS.issuperset(map(type, level)):
         if not {*map(type, level)}.isdisjoint(FROZEN_DICTS):
             return True
-        level = gc.get_referents(*[part for part in level if isinstance(part, (list, dict))])
+        unseen = {id(part): part for part in level if isinstance(part, (list, dict)) and id(part) not in seen}
+        seen.update(unseen)
+        level = gc.get_referents(*unseen.values())
     return False
 
 

@@ -72,6 +72,16 @@ def test_collections_without_further_state_arrive_as_plain_values():
     assert copy_value([Counter("a"), OrderedDict(a=1), Record(a=1)], ClientClasses(list)) == [{"a": 1}] * 3
 
 
+def test_a_list_that_contains_itself_is_refused_within_a_set():
+    class Key(list):
+        __hash__ = object.__hash__
+
+    key = Key()
+    key += [key, key]
+    with pytest.raises((TypeError, ValueError), match=r"itself|nested|cannot be sent"):
+        pack({key})
+
+
 def test_a_pydantic_model_gets_advice_that_keeps_its_fields():
     class Model:
         model_dump = __iter__ = lambda self: iter(())
