@@ -48,3 +48,28 @@ def test_a_token_of_an_annotated_class_replays_unless_the_class_has_changed(tmp_
     script.write_text(PROGRAM.replace("first=1", first), encoding="utf-8")
     done = subprocess.run([sys.executable, script, TOKEN], capture_output=True, text=True, check=False)
     assert done.stdout == "True\n" if is_same else "made for another Node" in done.stderr, done.stderr
+
+
+WITH_ALIAS = """\
+import gostore as gs, sys
+type Num = int | float
+class P:
+    v = 0
+    def on_start(self):
+        self.v = 1 if isinstance(1, Num.__value__) else 2
+def inv(nodes): return all(n.v != 1 for n in nodes.values())
+print(gs.replay(sys.argv[1], P, always=inv).reproduced)
+"""
+
+ALIAS_TOKEN = (
+    "gx1.eNqbzbQ0J7-4uHJJfl5y6sqkosS85IzMvPQJByZszMwrU0jJTy1WyMsvUcjIz0lZlphTnlhZ3LQoz3BDcoqBYYp5cmpioqW5pXFi0qI8Iwyx"
+    "xpVAIxKLMhPzShYDWQBv9ytW"
+)
+
+
+@pytest.mark.processes
+def test_a_token_of_a_class_that_uses_a_type_alias_replays(tmp_path):
+    script = tmp_path / "program.py"
+    script.write_text(WITH_ALIAS, encoding="utf-8")
+    done = subprocess.run([sys.executable, script, ALIAS_TOKEN], capture_output=True, text=True, check=False)
+    assert done.stdout == "True\n", done.stderr

@@ -86,6 +86,10 @@ _CALLS: Final[dict[type, Callable[[Any], tuple[str, list[Any]]]]] = {
         [value.keywords, value.func, *value.args],
     ),
     struct.Struct: lambda value: ("__import__('struct').Struct", [value.format]),
+    typing.TypeAliasType: lambda value: (
+        "(lambda name, value, *names: __import__('typing').TypeAliasType(name, value, type_params=names))",
+        [value.__name__, value.__value__, *value.__type_params__],
+    ),
     functools.partialmethod: lambda value: (
         "(lambda options, *args: __import__('functools').partialmethod(*args, **options))",
         [value.keywords, value.func, *value.args],
@@ -541,7 +545,7 @@ class Collector:
     def _add_value(self, name: str, value: Any, user: Any) -> None:
         if type(value) is LAZY_IMPORT:  # Its import has failed, and fails again if a node uses the name.
             self.definitions.append(f"lazy import {lazy_module(value)} as {name}")
-        elif type(value) is typing.TypeAliasType:
+        elif type(value) is typing.TypeAliasType and not IS_MINIMAL_CAPTURE.get():
             self._add_alias(name, value, user)
         else:
             self._add_data(name, value, user)
@@ -621,7 +625,7 @@ class Collector:
             return f"{kind.__name__}([{each(value)}])"
         if kind is dict:
             return f"dict([{', '.join(f'({each(pair)})' for pair in value.items())}])"
-        if kind in _CALLS and not (kind is SENTINEL and _home_of(value)):
+        if _is_rebuilt_by_call(value):
             maker, args = _CALLS[kind](value)
             return f"{maker}({each(args)}{f', repr={repr(value)!r}' if kind is SENTINEL else ''})"
         if isinstance(value, types.BuiltinMethodType) and not isinstance(value.__self__, types.ModuleType | type):
@@ -710,6 +714,13 @@ class Collector:
             raise PolicyError(f"{user.__name__} uses {name!r} of the module {module!r}, which the nodes cannot import")
         self.imports[line] = None
         self.modules[module] = None
+
+
+def _is_rebuilt_by_call(value: object) -> bool:
+    """Return whether the captured source creates a value with its entry of :data:`_CALLS`."""
+    if type(value) is typing.TypeAliasType:  # The hashes in stored tokens contain that call, and no type statement.
+        return IS_MINIMAL_CAPTURE.get()
+    return type(value) in _CALLS and not (type(value) is SENTINEL and _home_of(value))
 
 
 def type_parameters_of(alias: typing.TypeAliasType) -> str:
