@@ -8,8 +8,8 @@ and how far it is synced now. The receiver remembers the latter. If the sender l
 ignores all its messages, and tells it so. The node then stops, and does not start from that directory again. Only
 synced positions are claimed, so a power cut cannot cause this.
 
-A peer knows only what it has been told, and saves that every :data:`SAVE_S`. A loss goes unnoticed while all peers that
-know of it are down.
+A peer knows only what it has been told, and saves that every :data:`SAVE_S`, or less often on a slow disk. A loss goes
+unnoticed while all peers that know of it are down.
 """
 
 from __future__ import annotations
@@ -34,6 +34,13 @@ FORMAT_VERSION: Final = 1
 
 SAVE_S: Final = 1.0
 """The delay before new positions are saved. With a shorter one, a node that crashes forgets less, but syncs more."""
+
+DISK_SHARE_MAX: Final = 0.02
+"""On a slow disk, the delay grows until saving takes this share of the time. The log's syncs wait behind a save, and
+votes that are late every time would prevent any election."""
+
+SAVE_S_MAX: Final = 60.0
+"""The longest delay, also after a single save that a pause of the node has prolonged."""
 
 CLAIM: Final = struct.Struct("<qQQ")
 """The encoding of a :class:`LogClaim`. Nodes of the last release send none, and ignore those that they receive."""
@@ -64,6 +71,7 @@ class LogWitness:
         self._accuser = ""
         self._is_saved = True
         self._saving = asyncio.Lock()
+        self._delay_s = SAVE_S
         self._load()
         if self._accuser:
             raise Corrupt(self._describe_loss())
@@ -114,6 +122,10 @@ class LogWitness:
 
     async def _save_later(self) -> None:
         await asyncio.sleep(SAVE_S)
+        async with self._saving:  # The previous save may still be running, and sets the delay.
+            remaining_s = self._delay_s - SAVE_S
+        if remaining_s:
+            await asyncio.sleep(remaining_s)
         await self.save()
 
     async def save(self) -> None:
@@ -122,8 +134,11 @@ class LogWitness:
                 return
             self._is_saved = True
             content = msgpack.packb([FORMAT_VERSION, dict(self._seen.values()), self._accuser])
+            loop = asyncio.get_running_loop()
+            began_s = loop.time()
             try:
                 await replace_file(self._env.disk, FILE, crc32(content).to_bytes(4) + content)
+                self._delay_s = min(max(SAVE_S, (loop.time() - began_s) / DISK_SHARE_MAX), SAVE_S_MAX)
             except OSError as error:
                 if error.errno not in FULL:  # On a full disk, the next change tries again.
                     self._env.events.publish("disk_failed", what=FILE, error=str(error))
