@@ -276,7 +276,8 @@ class Table:
         assert re.findall(r"needs (\d) cop", caption.words) in ([], [str(now.read_quorum)])
         for share in self.reading.take(lambda one: 12 < one.y - text.y < 18):
             side = self.side_at(share.x)
-            count = 0 if share.words in ("no copy is in reach", "none") else int(share.words.split()[0])
+            is_replaced = share.words in ("only a replaced copy", "a replaced copy", "an old copy", "old")
+            count = 0 if is_replaced or share.words in ("no copy is in reach", "none") else int(share.words.split()[0])
             assert count == len(side & copies.keys()), f"wrong side: {share.words}"
             if share.color == TROUBLE:
                 self.claims.cannot |= {(text.words, node) for node in side & now.members}
