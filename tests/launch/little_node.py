@@ -47,6 +47,10 @@ class LittleAdmin:
             await self.endpoint.call(seed, "admin", "hello", self.config.name, self.endpoint.address.to_wire())
 
     @remote
+    async def ping(self, call: Call) -> dict[str, Any]:
+        return {"name": self.config.name, "incarnation": 1, "epoch": self.epoch, "cut_off": False}
+
+    @remote
     async def status(self, call: Call) -> dict[str, Any]:
         if self.config.db.shards == 12 and self.config.name == "n3":
             os._exit(9)
@@ -57,7 +61,7 @@ class LittleAdmin:
             "incarnation": 1, "suspect": [], "roles": [], "shards": [], "shards_held": [], "chunks": 0, "bytes": 0,
             "counters": {}, "master": "n1", "replicas": 3, "shard_count": 1, "placement": "HashRing",
             "members": members, "repair": {"active": False, "missing": 0, "copied": 0}, "unsettled": [],
-            "shard_replicas": [],
+            "shard_replicas": [], "limits": self.config.limits.to_wire(),
         }  # fmt: skip
 
     @remote
