@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.clusters.user_class_validation import SLOT_OWNERS, checked_source
 from gostore.common.address import Address
-from gostore.common.errors import BadRequest, ConfigError, GoStoreError, PolicyError
+from gostore.common.errors import BadRequest, ConfigError, PolicyError
 from gostore.common.policy_slots import SERVICE_PREFIX
 from gostore.faults.injector import cover_new_nodes
 from gostore.protocol.roles import Role, node_names, role_of, roles_in
@@ -32,9 +32,6 @@ _EXAMPLE: Final = "{'scheduler': Scheduler, 'worker': gs.role(Worker, 3)}"
 
 TAGS_MAX: Final = 100
 """The views show the leases of this many processes of an app."""
-
-ANNOUNCEMENT_S: Final = 1.0
-"""The time that an app gets to take a new app's address, and the pause before it is told again."""
 
 
 class Apps:
@@ -58,6 +55,8 @@ class Apps:
         """The name of each role's service."""
         self.lease_tags: defaultdict[str, deque[str]] = defaultdict(partial(deque, maxlen=TAGS_MAX))
         """For each app, the tags of the leases of its processes. The last is that of its latest process."""
+        self.added: set[str] = set()
+        """The apps that ``add_node`` has started. The settings of the earlier ones lack their addresses."""
         self._sources: dict[str, dict[str, Any]] = {}
         self._parameters = {name: _packed_parameters(name, role) for name, role in self.roles.items()}
         for name, role in self.roles.items():
@@ -98,6 +97,7 @@ class Apps:
             "parameters": self._parameters[role].hex(),
             "members": {},
             "apps": {},
+            "is_added": name in self.added,
         }
         for other, address in addresses.items():
             app["apps" if self.role_of(other) else "members"][other] = address.to_wire()
@@ -116,29 +116,9 @@ def _packed_parameters(name: str, role: Role) -> bytes:
 
 async def start_apps(cluster: Testbed, names: Sequence[str]) -> None:
     """Start new apps, and wait until they run. Raises the error of the first that fails."""
-    earlier = list(cluster.apps)
     await cluster._create_apps(names)
     await cover_new_nodes(cluster.faults)
-    await _announce(cluster, names, earlier)
     await cluster._wait_apps(names)
-
-
-async def _announce(cluster: Testbed, names: Sequence[str], earlier: Sequence[str]) -> None:
-    """Tell the ``earlier`` apps the addresses of new ones. A process that starts later gets them with its settings."""
-    connection = cluster._connected()
-    addresses = {name: connection.apps[name].to_wire() for name in names if name in connection.apps}
-
-    async def tell(other: str) -> None:
-        while other in cluster.nodes and cluster.process_state(other).alive:  # A paused app is told when it resumes.
-            try:
-                await connection.call_node(other, "admin", "learn_apps", addresses, timeout_s=ANNOUNCEMENT_S)
-                return
-            except GoStoreError:
-                await asyncio.sleep(ANNOUNCEMENT_S)
-
-    tasks = {other: connection.env.tasks.start(tell(other), name=f"tell {other}") for other in earlier}
-    if awaited := [tasks[other] for other in cluster._answering_nodes() if other in tasks]:
-        await asyncio.wait(awaited, timeout=ANNOUNCEMENT_S)
 
 
 def name_of_added_app(cluster: Testbed, name: str | None, settings: Mapping[str, Any]) -> str | None:
@@ -162,6 +142,8 @@ def name_of_added_app(cluster: Testbed, name: str | None, settings: Mapping[str,
 
 async def add_app(cluster: Testbed, name: str) -> str:
     """Start one more app. If that fails, the cluster is as before."""
+    assert cluster._apps is not None, "the name is that of an app"
+    cluster._apps.added.add(name)
     try:
         await start_apps(cluster, [name])
     except BaseException:

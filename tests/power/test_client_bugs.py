@@ -10,7 +10,7 @@ import pytest
 
 import gostore as gs
 from gostore.experiments.soak import SoakPlan, run_one
-from gostore.store.admin.known_clients import KnownClients
+from gostore.store.admin import known_clients
 from gostore.store.client.connection import Connection
 from gostore.store.client.membership_follower import MembershipFollower
 from gostore.store.client.watching.hub import WatchHub
@@ -20,7 +20,7 @@ SEEDS = range(1, 31)
 
 
 def no_node_contacts_an_app():
-    return patch.object(KnownClients, "_introduce", lambda self, app: asyncio.sleep(0))
+    return patch.object(known_clients, "introduce", lambda *_, is_member: asyncio.sleep(0))
 
 
 def no_client_reads_its_directory_again():

@@ -4,15 +4,16 @@ It announces each new epoch to the clients that follow the membership through it
 
 An app also listens at a fixed address, which it tells every member in each epoch. The members pass these addresses on
 to each node that comes online, and that node introduces itself to the apps. So an app finds the store even if all nodes
-were replaced while it was paused or cut off.
+were replaced while it was paused or cut off. An app that is added later introduces itself to the others likewise.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from gostore.common.address import Address
@@ -23,6 +24,15 @@ from gostore.store.ring import View
 
 INTRODUCTION_S_MAX: Final = 24 * 3600.0
 """For how long the nodes remember an app that has missed an epoch. They cannot tell a paused one from a dead one."""
+
+
+async def introduce(endpoint: Endpoint, app: str, until_s: Callable[[], float], *, is_member: bool) -> None:
+    """Tell an app the address of this process, again and again until the app answers or the time is over."""
+    while asyncio.get_running_loop().time() < until_s():
+        with suppress(GoStoreError):
+            await endpoint.call(app, "admin", "meet", endpoint.address.to_wire(), is_member, timeout_s=FOLLOW_S)
+            return
+        await asyncio.sleep(FRESH_S)
 
 
 class KnownClients:
@@ -79,12 +89,5 @@ class KnownClients:
             if name not in self.apps:
                 self.apps[name] = Address.from_wire(address)
                 self._forget_s[name] = asyncio.get_running_loop().time() + left_s
-                self._tasks.start(self._introduce(name), name=f"greet {name}")
-
-    async def _introduce(self, app: str) -> None:
-        """Call an app until it answers, has greeted this node, or is to be forgotten."""
-        while asyncio.get_running_loop().time() < self._forget_s.get(app, 0.0):
-            with suppress(GoStoreError):
-                await self._endpoint.call(app, "admin", "meet", self._endpoint.address.to_wire(), timeout_s=FOLLOW_S)
-                return
-            await asyncio.sleep(FRESH_S)
+                until_s = partial(self._forget_s.get, name, 0.0)  # The app's own greeting ends it too.
+                self._tasks.start(introduce(self._endpoint, name, until_s, is_member=True), name=f"greet {name}")
