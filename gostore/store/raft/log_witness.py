@@ -10,6 +10,9 @@ synced positions are claimed, so a power cut cannot cause this.
 
 A peer knows only what it has been told, and saves that every :data:`SAVE_S`, or less often on a slow disk. A loss goes
 unnoticed while all peers that know of it are down.
+
+All nodes may be restored together. If their backups lack this file, copying them over the directories leaves a newer
+one, which would accuse every peer. The node ignores that file, which it knows by an incarnation that it is repeating.
 """
 
 from __future__ import annotations
@@ -30,7 +33,8 @@ from gostore.store.storage.wal import Wal
 
 FILE: Final = "peer-logs"
 FORMAT_VERSION: Final = 1
-"""The file has a CRC-32 of four bytes, and then ``[version, {replica: claim}, the peer that has reported a loss]``."""
+"""The file has a CRC-32 of four bytes, and then ``[version, {replica: claim}, the peer that has reported a loss]``,
+optionally followed by the incarnation of its writer."""
 
 SAVE_S: Final = 1.0
 """The delay before new positions are saved. With a shorter one, a node that crashes forgets less, but syncs more."""
@@ -63,8 +67,9 @@ class LogWitness:
     Raises ``Corrupt`` if a peer has reported before that this directory is outdated.
     """
 
-    def __init__(self, env: Env, wal: Wal) -> None:
+    def __init__(self, env: Env, wal: Wal, incarnation: int) -> None:
         self._env = env
+        self._incarnation = incarnation
         self._wal = wal
         self._run = (env.wall_ms(), wal.position)
         self._seen: dict[str, tuple[str, LogClaim]] = {}  # by node: its replica, and that replica's furthest claim
@@ -102,10 +107,13 @@ class LogWitness:
             elif claim.synced <= known.synced:
                 return True
         self._seen[node_of(replica)] = (replica, claim)
+        self._save_soon()
+        return True
+
+    def _save_soon(self) -> None:
         if self._is_saved:
             self._is_saved = False
             self._env.tasks.start(self._save_later(), name="save the peers' log positions")
-        return True
 
     async def give_up(self, accuser: str) -> None:
         """Stop this node for good, because ``accuser`` has seen more of its log than is left."""
@@ -133,7 +141,7 @@ class LogWitness:
             if self._is_saved:
                 return
             self._is_saved = True
-            content = msgpack.packb([FORMAT_VERSION, dict(self._seen.values()), self._accuser])
+            content = msgpack.packb([FORMAT_VERSION, dict(self._seen.values()), self._accuser, self._incarnation])
             loop = asyncio.get_running_loop()
             began_s = loop.time()
             try:
@@ -157,5 +165,10 @@ class LogWitness:
         version, *fields = msgpack.unpackb(content[4:])
         if version != FORMAT_VERSION:
             raise NotSupported(f"{FILE} has format {version}, a newer one: run the release that wrote it")
-        claims, self._accuser = fields
+        claims, accuser, *written_by = fields
+        if written_by and written_by[0] >= self._incarnation:
+            self._env.log.warning("%s is newer than the files that were restored beside it, so it is ignored", FILE)
+            self._save_soon()  # After another start, it would no longer look newer.
+            return
+        self._accuser = accuser
         self._seen = {node_of(replica): (replica, LogClaim(*claim)) for replica, claim in claims.items()}

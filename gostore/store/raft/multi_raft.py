@@ -127,7 +127,7 @@ class Groups:
         self.is_closed = is_closed
         """Whether this node is about to leave its cluster, and must not become a member of any further group."""
         self._endpoint = endpoint
-        self._witness = LogWitness(env, wal)
+        self._witness = LogWitness(env, wal, endpoint.incarnation)
         self.pace = endpoint.pace
         self.pace.on_forget.append(self._limit_election_timers)
         endpoint.entry_counters[b"raft.messages"] = _count_entries

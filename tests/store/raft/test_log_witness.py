@@ -99,6 +99,30 @@ def test_after_a_restart_of_all_nodes_the_one_that_has_lost_a_write_stays_out_un
         assert cluster.db.get_sync("c", "k", via=victim) == "new"
 
 
+def test_all_nodes_are_restored_together_by_copying_older_backups_over_their_directories():
+    """The backups lack the file with the peers' positions, as those of the last release do, so a newer one remains."""
+    with store_with_a_key() as cluster:
+        names = list(cluster.nodes)
+        cluster.faults.stop_sync(names)
+        restorations = [back_up(cluster, name) for name in names]
+        cluster.faults.restart_sync(names)
+        cluster.db.set_sync("c", "k", "new")
+        cluster.sleep_sync(2)
+        cluster.faults.stop_sync(names)
+        for name, restore in zip(names, restorations, strict=True):
+            disk = cluster.sim.node(name).disk
+            newer = disk.read_bytes(log_witness.FILE)
+            restore()
+            with closing(disk.open(log_witness.FILE, create=True)) as file:
+                file.truncate(0)
+                file.append(newer)
+        for _ in range(2):
+            cluster.faults.restart_sync(names)
+            assert cluster.db.get_sync("c", "k") == "old"
+            cluster.wait_settled_sync()
+            cluster.faults.stop_sync(names)
+
+
 def test_power_cuts_during_writes_stop_no_node():
     rng = random.Random(1)
     with store_with_a_key() as cluster:
