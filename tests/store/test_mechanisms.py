@@ -280,6 +280,19 @@ def test_a_placement_that_asks_for_the_members_gets_the_offline_ones_too():
         assert cluster.locate_sync("k")["owners"] == ["n1", "n2", "n3"]
 
 
+class Sorted:
+    def __init__(self, members, replicas, tokens_per_node):
+        self.chosen = tuple(sorted(members)[:replicas])
+
+    def owners(self, key):
+        return self.chosen
+
+
+def test_the_first_parameter_of_a_placement_may_be_named_members():
+    with gs.simulate(1, placement=Sorted, **SMALL) as cluster:
+        assert cluster.locate_sync("k")["owners"] == ["n1"]
+
+
 class SlowReads(gs.RaftReplication):
     is_linearizable = True
 

@@ -29,10 +29,12 @@ from gostore.common.errors import (
     PolicyError,
     Timeout,
     Unavailable,
+    UnknownFunction,
     Unreachable,
 )
 from gostore.common.policy_slots import PolicySource
 from gostore.common.system.env import Env
+from gostore.common.usercode.runtime.loader import PARAMETER_GUARD
 from gostore.store.api.chunk_keys import REPLICAS_MAX
 from gostore.store.api.results.status import VotingStatus
 from gostore.store.cls import decision_rules, decommission, gossip, swim
@@ -45,6 +47,7 @@ from gostore.store.cls.node_state import MembershipState
 from gostore.store.cls.persistence import MembershipLog
 from gostore.store.cls.waiters import Waiters
 from gostore.store.comm import Call, Endpoint, remote, service
+from gostore.store.comm.call_constants import PATIENCE_S
 from gostore.store.config import SEED_WITH_PLACEMENT, NodeConfig
 from gostore.store.raft.multi_raft import Groups
 from gostore.store.ring import (
@@ -459,7 +462,22 @@ class MembershipService:
                 planned = replace(self.view, policy=source)
                 for replicas in range(1, REPLICAS_MAX + 1):
                     planned.ring(replicas=replicas).owners(b"key")
+        if PARAMETER_GUARD in source.source:
+            await asyncio.gather(*map(self._require_parameters, self.view.online))
         return await self._leader.decide(call, PlacementRequest(source))
+
+    async def _require_parameters(self, name: str) -> None:
+        """Raise ``PolicyError`` if a member runs the last release. One that is away fails on its return."""
+        try:
+            await self.endpoint.call(name, "cls", "passes_parameters", timeout_s=PATIENCE_S)
+        except UnknownFunction:
+            raise PolicyError(f"{name} runs a release that would ignore parameters of the class; upgrade it") from None
+        except GoStoreError as error:
+            self.env.log.info("%s has not said whether it passes parameters: %s", name, error)
+
+    @remote
+    async def passes_parameters(self, call: Call) -> None:
+        """Confirm that this node gives a placement the parameters of its role, and ``members``."""
 
     @remote
     async def open_gate(self, call: Call) -> int:
