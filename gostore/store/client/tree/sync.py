@@ -1,8 +1,8 @@
 """One-way synchronization between a local directory and a directory in the cluster, copying only what differs.
 
 A file counts as unchanged if its size, permissions and checksum match. No timestamp can spare the reading of the local
-file: archives give different contents the same time, and a move, even of a directory above the file, brings another
-content to its path without a write.
+file: archives give different contents the same time, a move, even of a directory above the file, brings another
+content to its path without a write, and a write through a memory map may change neither ``mtime`` nor ``ctime``.
 
 Nothing is deleted because its counterpart could not be read: a directory without read permission, or on a failing disk,
 is not treated as empty. A download deletes last, and only if it has read every file of a validated listing, because
