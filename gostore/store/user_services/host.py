@@ -8,11 +8,10 @@ import sys
 from collections.abc import Iterable
 from dataclasses import replace
 from types import ModuleType, SimpleNamespace
-from typing import Any, Self
+from typing import Any
 
 from gostore.common.errors import ConfigError
 from gostore.common.policy_slots import PolicySource
-from gostore.common.system.env import Env
 from gostore.common.usercode.module_origin import is_own
 from gostore.common.usercode.remote_code import ServiceFactory
 from gostore.common.usercode.runtime.class_contract import instantiate
@@ -27,11 +26,9 @@ from gostore.protocol.value_classes import NodeClasses
 from gostore.protocol.values import unpack
 from gostore.store.api.results.status import ServicesStatus
 from gostore.store.client.connection import Connection
-from gostore.store.comm import Endpoint
-from gostore.store.config import NodeConfig
 from gostore.store.user_services.decorators import name_of
 from gostore.store.user_services.life_cycle import LifeCycle
-from gostore.store.user_services.node_api import InNodeConnection, Membership, NodeDirectory, ServiceNode
+from gostore.store.user_services.node_api import NodeDirectory, ServiceNode
 from gostore.store.user_services.remote_functions import RemoteFunctions
 from gostore.store.user_services.task_failures import watch_failures
 
@@ -50,11 +47,6 @@ class ServiceHost:
         self._parameters = parameters
         self.parameter_names: list[str] = [] if parameters is None else list(unpack(parameters))
         self.lives: dict[str, LifeCycle] = {}
-
-    @classmethod
-    def in_node(cls, env: Env, endpoint: Endpoint, config: NodeConfig, membership: Membership) -> Self:
-        """Return the host of a node of the store, whose services reach the cluster through the node's endpoint."""
-        return cls(InNodeConnection(env, endpoint, config, membership), NodeDirectory(endpoint, membership))
 
     def add(self, cls: type, source: PolicySource | None) -> object:
         """Create a service from a class that has just been loaded, and return its object for the RPC endpoint."""

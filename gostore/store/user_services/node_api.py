@@ -108,15 +108,17 @@ class NodeDirectory:
 
 class NodeLoopRunner:
     """Runs the coroutines of a user-defined service's database and file system clients on the node's own event loop,
-    and rejects blocking calls.
+    and rejects blocking calls. The node's own calls have no ``life``.
     """
 
-    def __init__(self, life: LifeCycle, *, only_reads: bool = False) -> None:
+    def __init__(self, life: LifeCycle | None, *, only_reads: bool = False) -> None:
         self._life = life
         self.reader: NodeLoopRunner = self if only_reads else NodeLoopRunner(life, only_reads=True)
         """The runner of the methods that are declared as ``read_only``."""
 
     async def run[T](self, coroutine: Coroutine[Any, Any, T], /) -> T:
+        if self._life is None:
+            return await coroutine
         if self.reader is not self:
             _note_effect()
         try:

@@ -402,8 +402,16 @@ class Node:
             name=name, secret=SECRET, data_dir="unused", fs=cluster.config, rest=RestConfig(body_size_bytes_max=100_000)
         )
         local = cluster.local(name)
-        self.fs = FsService(self.env, self.endpoint, self, cluster.kv, blobs, self.config, local=local, shards=self)
+        self.fs = FsService(
+            self.env, self.endpoint, self, cluster.kv, blobs, self.config,
+            copy_tree=self.copy_tree, local=local, shards=self,
+        )  # fmt: skip
         self.endpoint.register(self.fs)
+
+    async def copy_tree(self, path: str, target: str, overwrite: bool) -> None:
+        """Stand in for the client's recursive copy, which needs a real node."""
+        for child in (await self.fs.tree.children(path)).children:
+            await self.fs.copy(child.path, f"{target}/{child.name}", recursive=True, overwrite=overwrite)
 
     is_linearizable = True
     has_substitutes = False

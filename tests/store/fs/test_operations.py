@@ -339,20 +339,19 @@ def test_an_error_after_a_part_was_done_says_so(kit: SimpleNamespace) -> None:
         async with kit.Cluster(nodes=3) as cluster:
             for number in range(300):
                 await cluster.ask("n1", "write", f"/d/sub{number % 3}/f{number}", data=b"1")
-            for function, *args in [("duplicate", "/d", "/copy", True), ("delete", "/d", True)]:
-                commits = 0
+            commits = 0
 
-                def fail(operation: str, _: Any) -> None:
-                    nonlocal commits
-                    commits += operation == "commit"
-                    if commits > 1:
-                        raise Unavailable("no majority")
+            def fail(operation: str, _: Any) -> None:
+                nonlocal commits
+                commits += operation == "commit"
+                if commits > 1:
+                    raise Unavailable("no majority")
 
-                cluster.kv.before = fail
-                with pytest.raises(Unavailable) as caught:
-                    await cluster.ask("n1", function, *args)
-                assert not caught.value.definite
-                cluster.kv.before = lambda *_: None
+            cluster.kv.before = fail
+            with pytest.raises(Unavailable) as caught:
+                await cluster.ask("n1", "delete", "/d", True)
+            assert not caught.value.definite
+            cluster.kv.before = lambda *_: None
             for function, *args in [("duplicate", "/none", "/copy", True), ("delete", "/none", True)]:
                 with pytest.raises(NotFound) as refused:
                     await cluster.ask("n1", function, *args)

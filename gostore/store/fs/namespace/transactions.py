@@ -133,8 +133,6 @@ class Transactions:
         self._env = env
         self._kv = kv
         self._requests = RequestIds(client, env.wall_ms, IDS_PER_REQUEST)
-        self.own_writes = RequestIds(f"{client}.writes", env.wall_ms)
-        """The ids under which this node acts as a client, in the batches of a copy that it makes itself."""
         self._sealing = 0
         self.conflicts = 0
         self.on_sealed: Callable[[], None] = lambda: None

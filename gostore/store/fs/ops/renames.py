@@ -11,14 +11,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Final
 
-from gostore.common import retry_hints
-from gostore.common.errors import AlreadyExists, BadRequest, Conflict, GoStoreError, IsADirectory, is_unreadable
+from gostore.common.errors import AlreadyExists, BadRequest, Conflict, GoStoreError, IsADirectory
 from gostore.store.api.keyvalue import PointRead, Read, Write
 from gostore.store.fs import path as paths
 from gostore.store.fs.attributes import ALWAYS, Condition
-from gostore.store.fs.cluster_interfaces import gather_bounded
 from gostore.store.fs.content.intents import Intent
 from gostore.store.fs.header import Chunk, Header, check
 from gostore.store.fs.maintenance.lost_files import unreadable_file_error
@@ -28,9 +25,6 @@ from gostore.store.fs.namespace.tree import EntryLookup, Tree
 from gostore.store.fs.ops.batch_read import read_file_headers
 from gostore.store.fs.ops.batch_write import BatchWrite
 from gostore.store.fs.ops.write_path import WriterContext
-
-COPY_PAGE: Final = 100
-FAILURES_NAMED_MAX: Final = 10
 
 
 @dataclass(slots=True)
@@ -262,72 +256,14 @@ async def copy_together(
     return await batch.run(work())
 
 
-async def copy_tree(
-    context: WriterContext, source: str, target: str, *, overwrite: bool = False, request: ClientRequest | None = None
-) -> None:
-    """Copy a directory recursively, which is not atomic.
-
-    A client's ``request`` stands for one commit, so it copies only the directory itself, and the client its entries.
-    """
-    old, new = _both(context, source, target)
+async def copy_directory(context: WriterContext, origin: Header, target: str, request: ClientRequest) -> None:
+    """Copy a directory without its entries, which the client copies with further requests."""
+    old, new = _both(context, origin.path, target)
     if new[: len(old)] == old:
         raise BadRequest(f"{paths.join(old)} cannot be copied into itself, to {paths.join(new)}")
-
-    async def one(header: Header, target: str) -> None:
-        if header.is_directory:
-            directory = await context.tree.mkdir(target, attributes=header.attributes, request=request)
-            if header.attributes != directory.attributes:  # the directory already existed
-                await context.tree.change(target, lambda it: replace(it, attributes=header.attributes), request=request)
-        else:
-            await copy(context, header.path, target, overwrite=overwrite, request=request)
-
-    top = await context.tree.find(source)
-    await one(top, paths.join(new))
-    if request is not None:
-        return
-    try:
-        await _copy_below(context, top.path, paths.join(new), one, overwrite)
-    except GoStoreError as error:
-        error.definite = False  # a part was copied
-        raise
-
-
-async def _copy_below(
-    context: WriterContext, source: str, target: str, one: Callable[[Header, str], Awaitable[None]], overwrite: bool
-) -> None:
-    """Copy the tree below the directory ``source``. ``one(metadata, target path)`` copies what no batch has copied.
-
-    A file that cannot be read does not stop the others. The error at the end names it.
-    """
-    unreadable: list[GoStoreError] = []
-
-    async def copy_or_skip(header: Header, path: str) -> None:
-        try:
-            await one(header, path)
-        except GoStoreError as error:
-            if not is_unreadable(error):
-                raise
-            unreadable.append(error)
-
-    stack = [(source, target)]
-    while stack:
-        here, there = stack.pop()
-        start: str | None = ""
-        while start is not None:
-            page = await context.tree.children(here, start, COPY_PAGE)
-            start = page.next_start
-            below = [(child, paths.child(there, child.name)) for child in page.children]
-            files = [(child.name, path) for child, path in below if not child.is_directory]
-            with context.transactions.own_writes.pending() as request_id:
-                request = ClientRequest(*request_id, repeated=False)
-                is_done = len(files) > 1 and await copy_together(context, here, files, overwrite, request)
-            rest = [(child, path) for child, path in below if child.is_directory or not is_done]
-            await gather_bounded([partial(copy_or_skip, *child) for child in rest])
-            stack += [(child.path, path) for child, path in below if child.is_directory]
-    if unreadable:
-        reasons = "; ".join(error.message for error in unreadable[:FAILURES_NAMED_MAX])
-        message = f"the copy of {source} lacks {len(unreadable)} of its files: {reasons}"
-        raise type(unreadable[0])(message).with_hint(retry_hints.IS_FINAL)
+    directory = await context.tree.mkdir(target, attributes=origin.attributes, request=request)
+    if origin.attributes != directory.attributes:  # the directory already existed
+        await context.tree.change(target, lambda it: replace(it, attributes=origin.attributes), request=request)
 
 
 def _both(context: WriterContext, source: str, target: str) -> tuple[tuple[str, ...], tuple[str, ...]]:

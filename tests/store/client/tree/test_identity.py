@@ -10,6 +10,7 @@ import gostore as gs
 from gostore.store.api.keyvalue import Write
 from gostore.store.api.listing_entries import PAUSE_S_MAX
 from gostore.store.client import fsspec_literal_paths
+from gostore.store.client.file_operations import FileOperations
 from gostore.store.client.transfer.upload import FileWriter
 from gostore.store.client.tree import steps, validated_listing
 from gostore.store.db import mvcc
@@ -17,6 +18,7 @@ from gostore.store.fs import FsService
 from gostore.store.fs.namespace.removal import count_key
 from gostore.store.fs.namespace.sharding import INTENTS
 from gostore.store.fs.namespace.tree import Tree
+from gostore.store.user_services.node_api import NodeLoopRunner
 from tests.store.client.test_fsspec_batches import write_locally
 from tests.store.client.tree.test_passes import after_each_listing, once
 
@@ -65,14 +67,19 @@ async def replace_by_directory(fs):
 
 @pytest.mark.parametrize("change", [rotate, replace_directory, replace_by_directory])
 @pytest.mark.parametrize("others", [0, 2])
-@pytest.mark.parametrize("call", ["copy", "update"])
+@pytest.mark.parametrize("call", ["copy", "copy by a node, as for REST", "update"])
 def test_a_file_whose_name_is_taken_is_followed(cluster, monkeypatch, step_replies, change, others, call):
     fs = cluster.fs
     fs.write_many_sync([("/t/d/log", b"old"), *((f"/t/d/{number}", b"") for number in range(others))])
-    after_each_listing(monkeypatch, once(lambda: change(fs)))
+    node = cluster.running()["n1"]  # The change runs in the loop of the process that lists the tree.
+    changer = FileOperations(NodeLoopRunner(None), lambda: node._connection) if "node" in call else fs
+    after_each_listing(monkeypatch, once(lambda: change(changer)))
     archived = "archive/log" if change is replace_directory else "archive/log.1"
     if call == "copy":
         assert fs.copy_sync("/t", "/copy", recursive=True) == fs.header_sync("/copy")
+        assert fs.read_sync(f"/copy/{archived}") == b"old"
+    elif call != "update":
+        assert cluster.call_sync("n1", "fs", "duplicate", "/t", "/copy", True) == fs.header_sync("/copy")
         assert fs.read_sync(f"/copy/{archived}") == b"old"
     else:
         fs.update_sync("/t", replicas=2)

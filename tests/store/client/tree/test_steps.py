@@ -221,8 +221,9 @@ def test_a_node_that_copies_a_tree_itself_uses_batches_too():
         before = await commits()
         await cluster.call("n1", "fs", "duplicate", "/t", "/u", True)
         assert await commits() - before < len(files) / 2
-        with pytest.raises(AlreadyExists, match="/u/d"):
+        with pytest.raises(AlreadyExists, match="/u/d") as refused:
             await cluster.call("n1", "fs", "duplicate", "/t", "/u", True)
+        assert not refused.value.definite, "a part may have been copied"
         assert await copies_without_source(cluster) == FILES
 
     files = FILES | {f"/d0/more{number}": b"" for number in range(50)}

@@ -100,8 +100,7 @@ def test_a_copy_and_an_update_reach_the_other_files(cluster):
 
 
 def test_a_node_that_copies_a_tree_for_http_reaches_the_other_files(cluster):
-    with pytest.raises(gs.Unavailable, match=r"lacks 2 of its files.*/0away"):
-        cluster.run(cluster._connected().call("fs", "duplicate", "/t", "/http", True))
+    failing(lambda: cluster.run(cluster._connected().call("fs", "duplicate", "/t", "/http", True)))
     assert stored(cluster, "/http") == OTHERS
 
 
