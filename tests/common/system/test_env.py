@@ -399,3 +399,48 @@ def test_directories_of_chunks_share_few_threads(tmp_path: Path) -> None:
         assert disk.worker("wal") not in workers.values()
     finally:
         disk.close()
+
+
+def test_the_syncs_of_concurrent_chunks_wake_the_loop_once_and_fail_singly(
+    disk: RealDisk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    disk.mkdir("blobs/00")
+    files = [disk.open(f"blobs/00/{number}", create=True) for number in range(5)]
+    for number, file in enumerate(files):
+        file.append(b"%d" % number)
+    synced, wakes = [], []
+
+    def sync(descriptor: int) -> None:
+        synced.append(read_at(descriptor, 1, 0))
+        if synced[-1] == b"1":
+            raise OSError("the disk has failed")
+
+    monkeypatch.setattr(env_module, "sync_file", sync)
+
+    async def main() -> list[BaseException | None]:
+        loop = asyncio.get_running_loop()
+        wake = loop.call_soon_threadsafe
+        monkeypatch.setattr(loop, "call_soon_threadsafe", lambda *arguments: wakes.append(1) or wake(*arguments))
+        return await asyncio.gather(*(file.sync() for file in files), return_exceptions=True)
+
+    assert [error is not None for error in asyncio.run(main())] == [False, True, False, False, False]
+    assert (b"".join(synced), len(wakes)) == (b"01234", 1)
+
+
+def test_a_chunk_that_is_closed_before_its_sync_has_begun_is_still_open_for_it(
+    disk: RealDisk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    disk.mkdir("blobs/00")
+    file = disk.open("blobs/00/chunk", create=True)
+    file.append(b"x")
+    synced = []
+    monkeypatch.setattr(env_module, "sync_file", lambda descriptor: synced.append(read_at(descriptor, 1, 0)))
+
+    async def main() -> None:
+        syncing = asyncio.create_task(file.sync())
+        await asyncio.sleep(0)
+        file.close()
+        await syncing
+
+    asyncio.run(main())
+    assert synced == [b"x"]
