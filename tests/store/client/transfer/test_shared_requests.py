@@ -138,6 +138,25 @@ def test_a_batch_whose_reply_is_lost_takes_effect_once_and_returns_its_results(e
     on_a_store(scenario)
 
 
+def test_the_repeat_of_a_batch_undoes_no_later_change_of_one_of_its_files():
+    async def scenario(cluster, sent):
+        async def lose_reply_while_others_write(attempt):
+            await attempt()
+            await cluster.fs.write("/d/2.txt", b"later", if_match=(await cluster.fs.stat("/d/2.txt"))["etag"])
+            await cluster.fs.delete("/d/3.txt")
+            raise Timeout("the reply was lost")
+
+        intercept_once(cluster, "store_each", lose_reply_while_others_write)
+        headers = await asyncio.gather(*map(cluster.fs.write, FILES, FILES.values()))
+        assert [(header["path"], header["size"]) for header in headers] == [(p, len(FILES[p])) for p in FILES]
+        assert not await cluster.fs.exists("/d/3.txt")
+        assert await cluster.fs.read("/d/2.txt") == b"later"
+        versions = [(await cluster.fs.stat(f"/d/{number}.txt"))["version"] for number in (0, 1, 2, 4, 5)]
+        assert versions == [1, 2, 2, 1, 1]
+
+    on_a_store(scenario)
+
+
 def test_a_first_attempt_that_arrives_just_after_its_repeat_has_no_effect():
     async def scenario(cluster, sent):
         late = []
@@ -185,6 +204,28 @@ def test_observers_and_cancellations_affect_single_calls():
         results = await at_once(tasks)
         assert [type(result) for result in results] == [dict, dict, Timeout, asyncio.CancelledError, dict, dict]
         assert not await cluster.fs.exists("/d/2.txt")
+        assert sent["store_each"] == 1
+
+    on_a_store(scenario)
+
+
+def test_a_delayed_call_does_not_hold_up_the_others():
+    async def scenario(cluster, sent):
+        others_done = asyncio.Event()
+
+        async def delay_third(operation, proceed):
+            if operation.arguments["path"] == "/d/2.txt":
+                await others_done.wait()
+            return await proceed()
+
+        token = TASK_OBSERVERS.set((delay_third,))
+        tasks = [asyncio.ensure_future(cluster.fs.write(path, data)) for path, data in FILES.items()]
+        TASK_OBSERVERS.reset(token)
+        delayed = tasks.pop(2)
+        await asyncio.gather(*tasks)
+        assert not await cluster.fs.exists("/d/2.txt")
+        others_done.set()
+        assert (await delayed)["size"] == len(FILES["/d/2.txt"])
         assert sent["store_each"] == 1
 
     on_a_store(scenario)
