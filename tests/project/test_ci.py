@@ -73,6 +73,7 @@ def ci(tmp_path):
     commit = "git -c user.name=Test -c user.email=test@example.org commit --quiet --message first"
     subprocess.run(f"git init --quiet && git add . && {commit}", shell=True, cwd=clone, check=True)
     programs = dict.fromkeys(["apt-get", "sudo", "etcd"], "true")
+    programs["micromamba"] = f'echo "$@" >>{tmp_path / "installed"}'
     programs["make"] = (
         f'echo "$1" >>{log}; [ "$1" != "$INTERRUPTED" ] || kill -INT $PPID; case " $FAILING " in *" $1 "*) exit 2; esac'
     )
@@ -96,6 +97,14 @@ def test_ci_runs_every_stage_and_names_each_that_fails(ci, failing):
     assert list(outcomes) == ran == ["test", "lint", "types", "front-end", "test-rest"]
     assert [stage for stage in outcomes if outcomes[stage] != "passed"] == failing
     assert status == bool(failing)
+
+
+def test_seaweedfs_is_installed_only_for_the_slow_tests(ci, tmp_path):
+    path = f"{tmp_path}:{os.defpath}"  # without a SeaweedFS of this machine
+    assert ci("test", PATH=path)[0] == 0
+    assert not (tmp_path / "installed").exists()
+    assert ci("test", "slow TESTS=tests/sim", PATH=path)[0] == 0
+    assert (tmp_path / "installed").exists() == (shutil.which("weed", path=path) is None)
 
 
 def test_a_release_resumes_with_the_stages_that_have_not_passed_with_this_source(ci, tmp_path):

@@ -12,6 +12,7 @@ EXPECTED_SKIPS = (
     "each node imports its own code",  # a test of the zygote, with nodes that are spawned
     "this file system has no generations",
     "only benchmarks install the extra peers",  # One of its packages has no wheel.
+    "CI installs SeaweedFS only where it finds micromamba",  # Debian has no package. Only a slow test needs it.
     "CI installs no SSH server",  # Its package would start a service. Only a slow test needs it.
     "this copy of the repository lacks the release's commit",
 )

@@ -5,7 +5,12 @@ import pytest
 from gostore.common.errors import BadRequest, NotSupported
 from gostore.experiments.bench import fs as bench_fs
 
-NEEDS_WEED = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("weed"), reason="SeaweedFS is not installed")]
+WHY_NO_WEED = (
+    "SeaweedFS is not installed: run `.ci/run slow`, which installs it"
+    if shutil.which("micromamba")
+    else "CI installs SeaweedFS only where it finds micromamba"
+)
+NEEDS_WEED = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("weed"), reason=WHY_NO_WEED)]
 
 
 @pytest.mark.processes
