@@ -9,6 +9,7 @@ from subprocess import PIPE, STDOUT
 import pytest
 
 import gostore as gs
+from gostore.cli.status import _look
 from tests.formats import releases
 from tests.hosts.conftest import SECRET, WAIT_S
 from tests.support.checked_load import CALLS, COMPOUND_CALLS
@@ -36,7 +37,7 @@ async def unequal_replicas(db):
 
 
 class MixedCluster:
-    """Three nodes that begin with the release in the directory ``last``, and a client of each release with a load."""
+    """Three nodes that begin with the release in the directory ``last``, and a client and an app of each release."""
 
     def __init__(self, folder, last):
         self.last = last
@@ -48,13 +49,17 @@ class MixedCluster:
             await self.processes.restart(name)
             stack.push_async_callback(self.processes.kill, name)
         self.addresses = [node.address for node in self.processes.nodes.values()]
-        await wait_until_empty(self.status_problems)
         self.observer = await stack.enter_async_context(gs.connect(self.addresses, SECRET))
+        await wait_until_empty(self.problems)
+        folder = self.processes.directory
+        calls = (*CALLS, *COMPOUND_CALLS, "bulk_levels")
         for seed, (name, source) in enumerate({"old": self.last, "new": releases.ROOT}.items()):
-            client = OtherClient.start(
-                source, self.addresses[seed], name, seed, (*CALLS, *COMPOUND_CALLS, "bulk_levels"), pause_s
-            )
+            client = OtherClient.start(source, self.addresses[seed], name, seed, calls, pause_s, folder)
             self.clients[name] = await stack.enter_async_context(client)
+
+    async def problems(self):
+        """Return what ``gostore status`` would report, without the cost of starting a process."""
+        return (await _look(self.observer))["problems"]
 
     async def status_problems(self, release=None):
         """Ask the command of this checkout, or of the ``release`` in another folder."""
@@ -70,15 +75,20 @@ class MixedCluster:
         await self.processes.stop(name)
         self.processes.sources[name] = source
         await self.processes.restart(name)
-        await wait_until_empty(self.status_problems)
+        await wait_until_empty(self.problems)
         assert await self.observer.admin.version(name) == version
 
     async def install(self, placement):
         await self.observer.cluster.install("placement", placement)
-        await wait_until_empty(self.status_problems)
+        await wait_until_empty(self.problems)
+
+    async def check_refusal_of_parameters(self):
+        """A node of the last release would compute another ring. Whichever release the master runs, it refuses."""
+        with pytest.raises(gs.PolicyError, match="would ignore parameters of the class; upgrade"):
+            await self.observer.cluster.install("placement", gs.role(gs.HashRing, seed=5))
 
     async def run_under_load(self, step):
-        """Await ``step`` under both loads, and check their effects and the replicas."""
+        """Await ``step`` under the loads, which then make every kind of call again. Check effects and replicas."""
         async with self.clients["old"].calling(), self.clients["new"].calling():
             await step
         results = {name: await client.check() for name, client in self.clients.items()}
@@ -94,20 +104,24 @@ class MixedCluster:
 @pytest.mark.parametrize(
     ("pause_s", "downgraded"),
     [
-        pytest.param(0.75, (), id="light load"),
+        pytest.param(1.0, (), id="light load"),
         pytest.param(0, NODES, id="full load and downgrade", marks=pytest.mark.slow),
     ],
 )
-def test_nodes_are_upgraded_and_downgraded_in_turn_while_clients_of_both_releases_work(tmp_path, pause_s, downgraded):
+def test_nodes_are_upgraded_and_downgraded_while_clients_and_apps_of_both_releases_work(tmp_path, pause_s, downgraded):
+    async def upgrade(cluster, name):
+        await cluster.check_refusal_of_parameters()
+        await cluster.replace(name, releases.ROOT, gs.__version__)
+        if name == "n1":  # The last release's nodes must load a built-in class as this release stores it.
+            await cluster.install(gs.SpreadRing)
+            await wait_until_empty(cluster.status_problems)
+
     async def main():
         cluster = MixedCluster(tmp_path, last)
         async with AsyncExitStack() as stack:
             await cluster.open(stack, pause_s)
             for name in NODES:
-                await cluster.run_under_load(cluster.replace(name, releases.ROOT, gs.__version__))
-                if name == "n1":  # The last release's nodes must load a built-in class as this release stores it.
-                    await cluster.run_under_load(cluster.install(gs.SpreadRing))
-            await cluster.run_under_load(asyncio.sleep(0))
+                await cluster.run_under_load(upgrade(cluster, name))
             for name in downgraded:
                 await cluster.run_under_load(cluster.replace(name, last, releases.LAST_VERSION))
 

@@ -10,6 +10,8 @@ import pytest
 
 import gostore as gs
 from gostore.common.errors import PolicyError
+from gostore.store.cls import MembershipService
+from gostore.store.comm import Call, remote
 from tests.support.dask_clusters import in_process_cluster
 from tests.support.mechanisms import Circle, FixedTimeout, Flood, Hedged, Rotated, Throttled
 
@@ -278,6 +280,21 @@ def test_a_placement_that_asks_for_the_members_gets_the_offline_ones_too():
         assert cluster.locate_sync("k")["owners"] == ["n2", "n3", "n1"]
         cluster.remove_node_sync("n4")
         assert cluster.locate_sync("k")["owners"] == ["n1", "n2", "n3"]
+
+
+@pytest.mark.parametrize("placement", [gs.role(Rotated, first=1), ByRank])
+def test_the_master_refuses_a_placement_whose_parameters_a_member_would_ignore(placement, monkeypatch):
+    @remote
+    async def passes_parameters(service, call: Call) -> None:
+        if service.name == "n2":
+            raise gs.UnknownFunction("as a node of the last release answers")
+
+    monkeypatch.setattr(MembershipService, "passes_parameters", passes_parameters)
+    with gs.simulate(2, **SMALL) as cluster:
+        with pytest.raises(gs.PolicyError, match="n2 runs a release that would ignore"):
+            cluster.install_sync("placement", placement)
+        assert cluster.snapshot_sync()["placement"] == "HashRing"
+        cluster.install_sync("placement", Sorted)
 
 
 class Sorted:

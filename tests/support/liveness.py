@@ -160,10 +160,12 @@ class OtherClient:
 
     @classmethod
     @asynccontextmanager
-    async def start(cls, source, address, name, seed, calls, pause_s=0.0):
-        command = [sys.executable, "-P", checked_load.__file__, address, name, str(seed), str(pause_s), *calls]
+    async def start(cls, source, address, name, seed, calls, pause_s=0.0, folder=None):
+        """With a ``folder``, the process also runs an app with a load, whose directory is there."""
+        program = Path(checked_load.__file__).with_stem("checked_app" if folder else "checked_load")
+        command = [sys.executable, "-P", program, address, name, str(seed), str(pause_s), *calls]
         environment = os.environ | {"PYTHONPATH": str(source), "GOSTORE_SECRET": SECRET}
-        process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE, env=environment)
+        process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE, env=environment, cwd=folder)
         try:
             imported = (await process.stdout.readline()).decode()
             assert Path(imported).is_relative_to(source), f"the other client runs {imported!r}"
