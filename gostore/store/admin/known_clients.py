@@ -13,7 +13,6 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from functools import partial
 from typing import Any, Final
 
 from gostore.common.address import Address
@@ -89,5 +88,8 @@ class KnownClients:
             if name not in self.apps:
                 self.apps[name] = Address.from_wire(address)
                 self._forget_s[name] = asyncio.get_running_loop().time() + left_s
-                until_s = partial(self._forget_s.get, name, 0.0)  # The app's own greeting ends it too.
-                self._tasks.start(introduce(self._endpoint, name, until_s, is_member=True), name=f"greet {name}")
+                self._tasks.start(self._introduce(name), name=f"greet {name}")
+
+    async def _introduce(self, app: str) -> None:
+        """Call an app until it answers, has greeted this node, or is to be forgotten."""
+        await introduce(self._endpoint, app, lambda: self._forget_s.get(app, 0.0), is_member=True)

@@ -171,9 +171,7 @@ async def _read_tree_from_cut[T](fs: FileOperations, path: str, convert: Callabl
 
     async def read(cut: CutReader) -> dict[str, list[T]] | None:
         entries: dict[str, list[T]] = {}  # by the ID of their directory
-        links: dict[str, dict[str, str]] = defaultdict(
-            dict
-        )  # the ID of each directory, by its parent's ID and its name
+        links: dict[str, dict[str, str]] = defaultdict(dict)  # each directory's ID, by its parent's ID and its name
         damaged: dict[str, str] = {}  # Such an entry matters only if its directory belongs to the tree.
         async for rows in cut.rows((await cut.catalogue())[CONTAINER]["physical"]):
             for key, packed in rows:
