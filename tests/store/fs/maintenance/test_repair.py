@@ -14,6 +14,7 @@ import pytest
 from gostore.common.errors import Corrupt, Unavailable
 from gostore.store.fs.cluster_interfaces import gather_bounded, owners_of
 from gostore.store.fs.content.replicas import PIN_FIRST_BYTES
+from gostore.store.fs.maintenance.repair import PIN_TIMEOUT_S
 from gostore.store.ring import NodeState
 from tests.support.seeds import then_sweep
 
@@ -355,6 +356,23 @@ def test_a_copy_that_a_writer_could_not_make_is_made_soon(kit: SimpleNamespace) 
             await cluster.settle()
             exact(cluster)
             assert await problems(cluster) == {0}
+
+    kit.run(main)
+
+
+def test_a_query_to_a_dead_owner_does_not_delay_the_repair_of_its_copies(kit: SimpleNamespace) -> None:
+    async def main() -> None:
+        async with kit.Cluster() as cluster:
+            await fill(cluster)
+            await cluster.settle()
+            await cluster.kill("n3")
+            for node in cluster.nodes.values():
+                for key in node.blobs.data:
+                    node.fs.repair.consider(key)
+            await asyncio.sleep(PIN_TIMEOUT_S / 10)
+            cluster.online(*cluster.nodes)
+            await asyncio.sleep(PIN_TIMEOUT_S / 10)
+            exact(cluster)
 
     kit.run(main)
 
