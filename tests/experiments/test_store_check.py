@@ -2,11 +2,13 @@
 
 import math
 
+import msgpack
 import pytest
 
 import gostore as gs
+from gostore.common import replay_token
 from gostore.common.errors import BadRequest, ConfigError, PolicyError
-from gostore.experiments.replay import Token
+from gostore.experiments.replay import PREFIX, Token
 from gostore.experiments.simulation import run_seed
 from tests.support.mechanisms import Circle, FixedTimeout, Hedged, Throttled
 from tests.support.unsafe_replication import SHORTCUTS, NoReadBarrier
@@ -49,6 +51,12 @@ class ChoosesOneName:
         return min(replicas)
 
 
+def test_a_token_cannot_make_its_reader_import_a_module():
+    with_services = [1, 2, 2.0, "none", None, b"", Token(1, 2, 2.0, "none").versions, {"services": ["absent:Service"]}]
+    with pytest.raises(BadRequest, match=r"gs.replay\(token, services=...\)"):
+        gs.replay(replay_token.text_of(msgpack.packb(with_services), PREFIX))
+
+
 def test_a_violation_names_the_users_line_and_can_be_replayed():
     policies = {"detector": FailsLater}
     verdict = gs.check_store(2, seeds=[7, 8], policies=policies, jobs=1, **TINY)
@@ -65,8 +73,9 @@ def test_a_violation_names_the_users_line_and_can_be_replayed():
         gs.replay(verdict.token, policies=policies, latency=0.1)
 
 
-def test_the_check_runs_a_class_for_reads():
-    verdict = gs.check_store(2, seeds=1, policies={"reads": ChoosesOneName}, routing="launch", **TINY)
+@pytest.mark.parametrize("seed", [1, 2])
+def test_every_seed_runs_a_class_for_reads(seed):
+    verdict = gs.check_store(2, seeds=[seed], policies={"reads": ChoosesOneName}, **TINY)
     assert "ChoosesOneName.choose returned 'n1'" in verdict.violation
 
 
