@@ -22,17 +22,15 @@ SERVICE_PREFIX = "service:"
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """An extension point of a node: its name, its default class, and the requirements for a replacement.
+    """An extension point of a node: its name, and the requirements for a replacement.
 
     ``methods`` lists the methods that a policy class must define. ``check`` is a conformance test that runs on the
     class before it is installed, and raises ``AssertionError`` or ``PolicyError`` with a message for the student.
     """
 
     name: str
-    default: type
     methods: tuple[str, ...]
     check: Callable[..., None]
-    doc: str
 
 
 SLOTS: dict[str, Slot] = {}

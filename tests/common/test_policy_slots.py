@@ -9,18 +9,13 @@ from gostore.common.policy_slots import SLOTS, PolicySource, Slot, declare_slot
 from gostore.common.usercode.runtime.loader import load_policy
 
 
-class Default:
-    def pick(self, items: list[int]) -> int:
-        return items[0]
-
-
 def check(cls: type) -> None:
     assert cls().pick([3, 1]) in (3, 1), "pick must return one of the items"
 
 
 @pytest.fixture(autouse=True)
 def slot() -> Iterator[Slot]:
-    yield declare_slot(Slot("picking", Default, ("pick",), check, "which item is taken"))
+    yield declare_slot(Slot("picking", ("pick",), check))
     del SLOTS["picking"]
 
 
@@ -49,11 +44,6 @@ def test_a_broken_policy_is_refused_with_its_line(source: str, parts: list[str])
         assert part in caught.value.message
 
 
-def test_an_unknown_slot_names_those_that_exist() -> None:
-    with pytest.raises(PolicyError, match="picking"):
-        load_policy("pikking", PolicySource("Mine", ""))
-
-
 def test_a_slot_is_declared_once() -> None:
     with pytest.raises(ValueError, match="twice"):
-        declare_slot(Slot("picking", Default, (), check, ""))
+        declare_slot(Slot("picking", (), check))

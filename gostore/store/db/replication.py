@@ -192,10 +192,4 @@ def check_replication(cls: type) -> None:
             raise PolicyError(f"{cls.__name__}.{name} must be `{'def' if asynchronous else 'async def'}`")
 
 
-def declare(default: type) -> Slot:
-    """Declare and return the policy slot ``replication``, the extension point for a shard's replication protocol, with
-    ``default`` as its default class.
-    """
-    return declare_slot(
-        Slot("replication", default, METHODS, check_replication, "how the replicas of a shard hold the same log")
-    )
+declare_slot(Slot("replication", METHODS, check_replication))

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from xxhash import xxh3_64_intdigest
 
 from gostore.common.errors import PolicyError
-from gostore.common.policy_slots import SLOTS, PolicySource
+from gostore.common.policy_slots import PolicySource
 from gostore.common.usercode.runtime.loader import load_policy
 from gostore.store.ring.ring import (
     TOKENS,
@@ -237,7 +237,6 @@ def test_inherited_arcs_are_not_believed() -> None:
 
 
 def test_the_slot_accepts_the_default_and_rendezvous_hashing() -> None:
-    assert SLOTS["placement"].default is HashRing
     for cls in (HashRing, Rendezvous, Backwards):
         check_placement(cls)
 

@@ -53,7 +53,7 @@ class Everything(Base):
 
 @pytest.fixture(autouse=True)
 def _slot() -> Any:
-    slot = Slot("tested", object, ("owners",), lambda cls: None, "for these tests")
+    slot = Slot("tested", ("owners",), lambda cls: None)
     declare_slot(slot)
     yield
     del SLOTS["tested"]
@@ -224,7 +224,7 @@ def test_a_helper_that_is_missing_leads_to_its_cell(monkeypatch: pytest.MonkeyPa
 
 def test_errors_name_the_line_of_the_students_cell(monkeypatch: pytest.MonkeyPatch) -> None:
     cls = notebook_cell(CELL, monkeypatch)["MyRing"]
-    monkeypatch.setitem(SLOTS, "tested", Slot("tested", object, (), lambda cls: cls().wrong(), ""))
+    monkeypatch.setitem(SLOTS, "tested", Slot("tested", (), lambda cls: cls().wrong()))
     with pytest.raises(PolicyError) as caught:
         elsewhere(policy_source(cls))
     assert caught.value.message.endswith(
@@ -234,7 +234,7 @@ def test_errors_name_the_line_of_the_students_cell(monkeypatch: pytest.MonkeyPat
 
 def test_an_error_in_a_helper_shows_its_text(monkeypatch: pytest.MonkeyPatch) -> None:
     cls = notebook_cell(CELL, monkeypatch)["MyRing"]
-    monkeypatch.setitem(SLOTS, "tested", Slot("tested", object, (), lambda cls: cls().owners(1), ""))
+    monkeypatch.setitem(SLOTS, "tested", Slot("tested", (), lambda cls: cls().owners(1)))
     with pytest.raises(PolicyError) as caught:
         elsewhere(policy_source(cls))
     assert "in code that it uses: TypeError" in caught.value.message
