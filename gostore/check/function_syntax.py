@@ -12,10 +12,9 @@ import types
 import warnings
 from collections import ChainMap
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
 from typing import Any, Final
 
-from gostore.common.usercode.free_names import codes_in
+from gostore.common.usercode.free_names import closure_values, codes_in
 from gostore.common.usercode.syntax_trees import all_nodes
 
 UNKNOWN: Final = object()
@@ -78,11 +77,7 @@ def dotted_name(node: ast.AST) -> str:
 def syntax_of(function: types.FunctionType) -> FunctionSyntax:
     """Return the syntax of a function, from the source that the nodes would get. A lambda has one ``return``."""
     code = function.__code__
-    closure = {}
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-        closure[name] = UNKNOWN
-        with suppress(ValueError):  # The cell is empty.
-            closure[name] = cell.cell_contents
+    closure = dict.fromkeys(code.co_freevars, UNKNOWN) | closure_values(function)
     local_names = frozenset(name for inner in codes_in(code) for name in (*inner.co_varnames, *inner.co_cellvars))
     parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
     return FunctionSyntax(_body_of(function), ChainMap(closure, function.__globals__), local_names, parameters)

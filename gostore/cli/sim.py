@@ -106,7 +106,8 @@ def sim(
     elif moment is not None:
         raise BadRequest("--at requires --replay: it stops the replayed run at that event")
     elif (leases or failover or apps) and replication != "raft":
-        flag = "--leases" if leases else "--failover" if failover else "--apps"
+        given = {"--leases": leases, "--failover": failover, "--apps": apps}
+        flag = next(name for name, is_given in given.items() if is_given)
         raise BadRequest(f"{flag} needs --replication raft, not {replication}")
     else:
         plan = SoakPlan(

@@ -61,7 +61,8 @@ def mean_interval(
         skewness = count / ((count - 1) * (count - 2)) * sum(((value - mean) / spread) ** 3 for value in values)
         # The expansion fails for very few values, so the shift is at most t standard deviations.
         shift = max(-t, min(t, SKEW_FACTOR * skewness * (2 * t**2 + 1) / (6 * count))) * spread
-        low, high = min(low, mean - half + shift), max(high, mean + half + shift)
+        low = min(low, mean - half + shift)
+        high = max(high, mean + half + shift)
     return (mean, max(0.0, low), min(1.0, high)) if is_share else (mean, low, high)
 
 

@@ -24,15 +24,6 @@ def with_code(text: str) -> str:
     return re.sub(r"`([^`\n]+)`", r"<code>\1</code>", escape(text))
 
 
-def replace_cell_watch(shell: Any, kind: type, watch: object | None) -> None:
-    """Let ``shell`` call ``watch``, if there is one, after each cell, instead of the earlier ones of this ``kind``."""
-    for callback in list(shell.events.callbacks["post_run_cell"]):
-        if isinstance(callback, kind):
-            shell.events.unregister("post_run_cell", callback)
-    if watch is not None:
-        shell.events.register("post_run_cell", watch)
-
-
 def running_shell() -> Any:
     """Return the IPython shell of this process, or None. This does not import IPython."""
     return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()

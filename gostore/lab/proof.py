@@ -100,7 +100,8 @@ def prove(
     fine: dict[str, bool] = {}
     failures = list(find_unstated_limits(lab))
     checks: dict[str, tuple[GradedCheck, ...]] = {}
-    for name, source in solutions.items() if mistake is None else ():
+    graded = solutions if mistake is None else {}
+    for name, source in graded.items():
         result = _grade_many(lab, source, seed, seeds)
         bad = [f"{name}: {one.name}, seed {one.seed}: {one.message}" for one in result.checks if one.message]
         bad += [f"{name}: {remark}" for remark in result.remarks if remark == SETS]

@@ -7,7 +7,6 @@ node that is added later, therefore needs only the names of the roles.
 from __future__ import annotations
 
 from gostore.common.system.lazy import OWN_MODULES
-from gostore.common.user_arguments import read_signature
 
 __lazy_modules__ = OWN_MODULES
 
@@ -19,7 +18,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from gostore.common.errors import ConfigError
-from gostore.common.user_arguments import from_numpy_scalar, is_exact_int
+from gostore.common.user_arguments import from_numpy_scalar, is_exact_int, read_signature
 from gostore.protocol.peer_names import OtherNodes
 
 if TYPE_CHECKING:

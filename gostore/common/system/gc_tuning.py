@@ -43,7 +43,7 @@ def fewer_collections() -> Iterator[None]:
 def _has_frozen_objects() -> bool:
     """Return whether ``gc.freeze`` is in effect, which hides even the oldest objects from ``gc.get_objects``.
 
-    ``gc.get_freeze_count`` would visit every frozen object, and counts some that Python 3.12 freezes on its own.
+    ``gc.get_freeze_count`` would visit every frozen object.
     """
     return id(sys.modules) not in map(id, gc.get_objects())
 

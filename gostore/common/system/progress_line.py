@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from gostore.common.notebook_markup import running_request
 from gostore.common.system.browser import IN_TAB
 
 REDRAWN_S: Final = 0.2
@@ -30,10 +31,7 @@ def is_batch_execution() -> bool:
     """Return whether a program such as nbconvert or nbval runs this notebook cell. Such programs refuse input."""
     if IN_TAB or not is_notebook():
         return False
-    from IPython.core.getipython import get_ipython
-
-    kernel = getattr(get_ipython(), "kernel", None)
-    return kernel is not None and kernel.get_parent().get("content", {}).get("allow_stdin") is False
+    return running_request().get("content", {}).get("allow_stdin") is False
 
 
 class StatusLine:

@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary, WeakMethod, WeakSet, ref
 
 from gostore.common.errors import ConfigError
 from gostore.common.system.bytecode_self_tests import self_test
-from gostore.common.usercode.free_names import codes_in, names_in
+from gostore.common.usercode.free_names import closure_values, codes_in, names_in
 from gostore.common.usercode.literals import ATOMS, NOTHING
 from gostore.common.usercode.protocol_code import is_foreign
 from gostore.common.usercode.runtime.class_links import link_copies
@@ -280,8 +280,7 @@ class _Uses:
         return [(type(value).__call__, name), *_attributes_of(value)] if _is_function(value) else []
 
     def _named_by(self, function: types.FunctionType) -> Iterator[tuple[Any, str]]:
-        cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
-        closure = {name: cell.cell_contents for name, cell in cells if cell != types.CellType()}
+        closure = closure_values(function)
         if is_foreign(function.__globals__.get("__name__")):  # It may wrap or combine the user's functions.
             yield from ((value, name) for name, value in closure.items() if _is_function(value))
             return

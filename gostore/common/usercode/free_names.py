@@ -9,13 +9,14 @@ import re
 import symtable
 import types
 from collections.abc import Iterable, Iterator
-from typing import Final
+from typing import Any, Final
 
 from gostore.common.usercode.syntax_trees import all_nodes, copy_tree, preorder, symbol_table, unparse
 
 OF_EVERY_MODULE: Final = ("__name__", "__doc__", "__loader__", "__spec__", "__builtins__", "__annotations__")
 """The names that Python defines separately in every module."""
 
+_EMPTY_CELL: Final = types.CellType()
 _COMPREHENSION: Final = re.compile(r"<genexpr>\.(<locals>\.)?")
 
 
@@ -197,6 +198,12 @@ def names_in(code: types.CodeType) -> Iterator[str]:
     """Yield the global and attribute names used by ``code`` and by its nested code objects."""
     for each in codes_in(code):
         yield from each.co_names
+
+
+def closure_values(function: types.FunctionType) -> dict[str, Any]:
+    """Return the closure variables of a function by name, without those that have not been assigned yet."""
+    cells = zip(function.__code__.co_freevars, function.__closure__ or (), strict=True)
+    return {name: cell.cell_contents for name, cell in cells if cell != _EMPTY_CELL}
 
 
 def named_by(code: types.CodeType) -> str:

@@ -15,6 +15,7 @@ from pathlib import Path
 from string import ascii_uppercase
 from typing import Final
 
+from gostore.common.plural import plural
 from gostore.lab.exam.answer_files import FORMAT, VERSION
 from gostore.lab.exam.answer_text import CHARACTERS_MAX, HINTS
 from gostore.lab.exam.questions import AnswerType, Part, Question
@@ -104,11 +105,6 @@ def question_text(question: Question) -> str:
     return "".join(paragraphs)
 
 
-def points_text(points: int) -> str:
-    """Return a number of points in words."""
-    return "1 point" if points == 1 else f"{points} points"
-
-
 def prompt_html(label: str, part: Part) -> str:
     """Return a part's label and prompt."""
     return f"<b>{label}.</b> {escape(part.prompt)}"
@@ -129,7 +125,7 @@ def _sheet(title: str, sheet: Sheet, note: str, write_part: PartWriter) -> str:
     student = " · ".join(
         f"<bdi>{escape(text)}</bdi>" for text in dict.fromkeys([sheet.student.name, sheet.student.id]) if text
     )
-    total = points_text(sum(question.points for question in sheet.questions))
+    total = plural(sum(question.points for question in sheet.questions), "point")
     html = [
         f'<article>\n<header><h1>{escape(title)}</h1><p class="student">{student}</p>',
         f'<p>Sheet {sheet.code} · {total}</p><p class="note">{escape(note)}</p></header>\n',
@@ -139,7 +135,7 @@ def _sheet(title: str, sheet: Sheet, note: str, write_part: PartWriter) -> str:
         html += [
             # Printed pages get separated, so each question names its student.
             f'<section><p class="owner">{student}</p>',
-            f"<h2>{number}. {escape(question.title)} <small>({points_text(question.points)})</small></h2>",
+            f"<h2>{number}. {escape(question.title)} <small>({plural(question.points, 'point')})</small></h2>",
             question_text(question),
             f'<div class="figure" role="img" aria-label="{description}">{question.figure.svg}</div>',
             *(write_part(label, part) for label, part in labelled_parts(number, question.parts).items()),

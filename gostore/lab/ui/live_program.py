@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from gostore.common.errors import PolicyError
+from gostore.common.notebook_markup import running_shell
 from gostore.common.policy_slots import PolicySource
 from gostore.common.usercode.capture.from_object import capture_definitions
 from gostore.common.usercode.capture.source_match import first_line, functions_of
@@ -42,6 +43,6 @@ def _places(statements: Sequence[ast.stmt], scope: Mapping[str, Any]) -> Iterato
 
 def _cell_of(file: str) -> int:
     """Return the number that the notebook shows beside the cell whose code has this file name, or 0."""
-    shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
+    shell = running_shell()
     _, name = (shell and shell.compile.format_code_name(file)) or ("", "")
     return int(match[1]) if (match := re.fullmatch(r"In\[(\d+)]", name)) else 0

@@ -13,7 +13,7 @@ from gostore.check.calling_code import CallingCode
 from gostore.check.reachable_code import Variable, VariableKey, reachable_from
 from gostore.check.value_contents import contents_of
 from gostore.check.variable_uses import WHOLE
-from gostore.common.notebook_markup import replace_cell_watch, running_shell
+from gostore.common.notebook_markup import running_shell
 from gostore.common.system.notices import give_notice
 from gostore.sim.hosts.main_thread import HostCopies
 from gostore.sim.hosts.own_variables import OwnVariables
@@ -26,7 +26,11 @@ def watch_later_cells(cluster: SimHostCluster) -> None:
     """Watch the cells after the present one for this cluster, instead of for an earlier one."""
     if (shell := running_shell()) is None:
         return
-    replace_cell_watch(shell, _CellWatch, _CellWatch(shell, cluster) if cluster._callers else None)
+    for callback in list(shell.events.callbacks["post_run_cell"]):
+        if isinstance(callback, _CellWatch):
+            shell.events.unregister("post_run_cell", callback)
+    if cluster._callers:
+        shell.events.register("post_run_cell", _CellWatch(shell, cluster))
 
 
 class _CopiesOfUntouched(NamedTuple):

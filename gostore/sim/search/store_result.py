@@ -112,7 +112,8 @@ class StoreSearchResult(FaultSearchResult):
             show(f"The run has ended after {lasts_s:.0f} s. {caption or self.summary}")
             view.pause()
 
-        reader, lasts_s = OutsideReader(cluster), self.cluster.sim.now - self._run.began_s
+        reader = OutsideReader(cluster)
+        lasts_s = self.cluster.sim.now - self._run.began_s
         show(f"This run lasts {lasts_s:.0f} s. {caption or self.summary}")
         for row in self.story:
             if row.fault and row.lines:

@@ -26,6 +26,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
+from gostore.common.notebook_markup import running_shell
 from gostore.common.usercode import syntax_trees
 from gostore.common.usercode.capture.source_match import (
     NAMED,
@@ -381,9 +382,8 @@ def cells(*, history: bool) -> Iterator[str]:
             text = "".join(entry[2])
             yield from _under_magic(text)
             yield text
-    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
     if history:
-        history_manager = getattr(shell, "history_manager", None)
+        history_manager = getattr(running_shell(), "history_manager", None)
         for text in reversed(getattr(history_manager, "input_hist_raw", [])):
             yield as_python(text)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import annotationlib
 import ast
 import builtins
-import contextlib
 import enum
 import functools
 import inspect
@@ -23,7 +22,15 @@ from weakref import WeakKeyDictionary
 from zipimport import zipimporter
 
 from gostore.common.usercode.capture.cached_bytecode import recompiled
-from gostore.common.usercode.free_names import bound_in, codes_in, named_by, names_in, names_read, statements
+from gostore.common.usercode.free_names import (
+    bound_in,
+    closure_values,
+    codes_in,
+    named_by,
+    names_in,
+    names_read,
+    statements,
+)
 from gostore.common.usercode.literals import NOTHING, is_plain, same_value
 from gostore.common.usercode.module_origin import GIVEN, home_of, is_replaced_on_node
 from gostore.common.usercode.syntax_trees import all_nodes, compile_tree
@@ -160,15 +167,10 @@ def _named(expression: ast.expr, scope: Mapping[str, Any]) -> Any:
 
 def closed_over(function: Any) -> dict[str, Any]:
     """Return a function's closure variables by name, except references to itself. A class has none."""
-    variables: dict[str, Any] = {}
     code = getattr(function, "__code__", None)
     if code is None or not code.co_freevars:
-        return variables
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):  # not assigned yet
-            if cell.cell_contents is not function:
-                variables[name] = cell.cell_contents
-    return variables
+        return {}
+    return {name: value for name, value in closure_values(function).items() if value is not function}
 
 
 def scope_of(thing: Any, variables: Collection[str] = ()) -> dict[str, Any]:

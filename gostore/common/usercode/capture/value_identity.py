@@ -32,7 +32,7 @@ from gostore.common.usercode.capture.module_assignments import assigned_by_progr
 from gostore.common.usercode.capture.pickled_function import reduce_value, values_in_definition
 from gostore.common.usercode.capture.source_lookup import module_text
 from gostore.common.usercode.capture.source_match import assignments_in
-from gostore.common.usercode.free_names import codes_in
+from gostore.common.usercode.free_names import closure_values, codes_in
 from gostore.common.usercode.imported_code import imported_in
 from gostore.common.usercode.literals import is_plain
 from gostore.common.usercode.module_origin import (
@@ -154,7 +154,8 @@ class ValueIdentity:
         name = self._name(function.__module__, function.__qualname__)
         if is_library(function.__module__) and is_importable(function):
             return ("function", *name)
-        state = (function.__defaults__, function.__kwdefaults__, *vars(function).items(), *_closure_of(function))
+        closure = closure_values(function)
+        state = (function.__defaults__, function.__kwdefaults__, *vars(function).items(), *closure.items())
         if not is_user_code(function):
             return ("library closure", *name, function.__code__.co_qualname, state)
         scope = function.__globals__
@@ -322,14 +323,6 @@ def modules_of(function: types.FunctionType) -> Iterator[str]:
         package_depth = package.count(".") + 1 if package else 0
         if leading_dots <= package_depth:
             yield importlib.util.resolve_name(name, package)
-
-
-def _closure_of(function: types.FunctionType) -> Iterator[tuple[str, Any]]:
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        try:
-            yield name, cell.cell_contents
-        except ValueError:  # not assigned yet
-            continue
 
 
 def _wrapped_by(value: object) -> object:
