@@ -25,6 +25,7 @@ from typing import Any, Final
 
 from gostore.common.default_seed import check_row, seed_of_row
 from gostore.common.errors import BadRequest, GoStoreError
+from gostore.common.exception_groups import leaves_of, main_error
 from gostore.common.system.files.input_limits import DEPTH_MAX, SHALLOWER, deep_values
 from gostore.common.system.notices import each_notice_once
 from gostore.common.usercode.capture.module_objects import open_with_modules
@@ -193,9 +194,10 @@ def compute(function: Callable[..., Any], settings: dict[str, Any], seed: int) -
             values = to_json_row(result)
         except BaseException as raised:
             # Catch SystemExit too: if the function exited the process, the following rows would be lost.
-            error = describe(raised)
-            if isinstance(raised, OSError | ImportError | MemoryError) and not isinstance(raised, GoStoreError):
-                inputs = unknown(f"the cause of their {type(raised).__name__} may be gone")
+            error = describe(main_error(raised))
+            for leaf in leaves_of(raised):
+                if isinstance(leaf, OSError | ImportError | MemoryError) and not isinstance(leaf, GoStoreError):
+                    inputs = unknown(f"the cause of their {type(leaf).__name__} may be gone")
             if printed.text.strip():
                 error += f"\nprinted: {printed.text.strip()}"
         finally:

@@ -402,3 +402,18 @@ def test_warnings_that_differ_in_numbers_are_counted_together():
     with pytest.warns(UserWarning, match="in 6 of 6 rows, with varying numbers: waited 0 s") as caught:
         repeat_warnings(rows)
     assert len(caught) == 1
+
+
+def test_a_row_whose_task_group_failed_with_an_os_error_is_computed_again(tmp_path):
+    async def measure(seed):
+        async def write():
+            raise OSError("the disk is full")
+
+        async with asyncio.TaskGroup() as group:
+            group.create_task(write())
+
+    for _ in range(2):
+        table = gs.sweep(measure, seeds=1, jobs=1, file=tmp_path / "rows.jsonl")
+    assert table.error[0].startswith("OSError: the disk is full")
+    assert "of write" in table.error[0]
+    assert table.attrs["recomputed"] == {"the cause of their OSError may be gone": 1}
