@@ -54,8 +54,8 @@ def test_the_same_seed_gives_the_same_trace_anywhere() -> None:
 
 def test_a_schedule_is_a_function_of_its_seed_and_ends_in_time() -> None:
     for profile in PROFILES:
-        schedules = [draw(random.Random(seed), NODES, 30.0, profile) for seed in range(20)]
-        assert schedules == [draw(random.Random(seed), NODES, 30.0, profile) for seed in range(20)]
+        schedules = [draw(random.Random(seed), NODES, 30.0, profile) for seed in range(100)]
+        assert schedules == [draw(random.Random(seed), NODES, 30.0, profile) for seed in range(100)]
         words = {step.word for schedule in schedules for step in schedule}
         assert words == set(PROFILES[profile])
         for schedule in schedules:
