@@ -21,7 +21,7 @@ from gostore.common.errors import (
     UnknownService,
 )
 from gostore.common.events import EventId, current_cause
-from gostore.common.system.env import Env
+from gostore.common.system.env import Env, is_cancellation
 from gostore.store.comm import wire
 from gostore.store.comm.admission import Admission, Demand, demand_of
 from gostore.store.comm.call_constants import UNIT_BYTES
@@ -254,7 +254,7 @@ class Dispatcher:
                     result = await job.function.run(call, *args)
                 answer = self._answer(job, result) if job.session is not None else None
             except Exception as error:
-                answer = self._failed(job, error)
+                answer = None if is_cancellation(asyncio.current_task(), error) else self._failed(job, error)
             except asyncio.CancelledError as error:
                 task = asyncio.current_task()
                 if task is None or task.cancelling():

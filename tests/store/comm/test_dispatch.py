@@ -9,6 +9,7 @@ import pytest
 
 from gostore.common.errors import InternalError
 from gostore.store.comm import Call, remote, service
+from gostore.store.fs.cluster_interfaces import gather_bounded
 
 from .conftest import Net, Run, until
 
@@ -68,5 +69,36 @@ def test_a_request_that_has_waited_inherits_nothing_from_the_one_before(
         await until(lambda: b.statistic("requests_desk") == 2)
         desk.open.set()
         assert [reply.value for reply in await asyncio.gather(*asked)] == ["nobody", "nobody"]
+
+    run_net(scenario)
+
+
+def test_a_child_that_starts_a_task_while_its_node_stops_is_no_failure(run_net: Run, caplog) -> None:
+    async def scenario(net: Net) -> None:
+        a, b = await net.node("a"), await net.node("b")
+        waiting, refused, gate = [], [], asyncio.Event()
+
+        async def child() -> None:
+            waiting.append(1)
+            await gate.wait()
+            try:
+                b.env.tasks.start(gate.wait(), name="late")
+            except RuntimeError as error:
+                refused.append(error)
+                raise
+
+        @service("family")
+        class Family:
+            @remote
+            async def work(self, call: Call) -> None:
+                await gather_bounded([child])
+
+        b.endpoint.register(Family())
+        b.env.tasks.start(gather_bounded([child]), name="background")
+        a.endpoint.cast("b", "family", "work")
+        await until(lambda: len(waiting) == 2)
+        gate.set()
+        await b.env.tasks.stop()
+        assert (len(refused), caplog.messages, b.env.tasks.failed) == (2, [], 0)
 
     run_net(scenario)
