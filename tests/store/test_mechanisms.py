@@ -389,6 +389,31 @@ def test_the_fault_search_runs_a_class_and_reports_its_error(detector, text):
     assert (result.outcome == "violated", text in result.violation) == (bool(text), True)
 
 
+async def copy_and_read(cluster):
+    await cluster.db.create_container("t")
+    await cluster.fs.write_many({f"/{number}": bytes([number]) * 10_000 for number in range(4)})
+    await cluster.add_node()
+    await cluster.wait_settled()
+    await cluster.db.get("t", "k", default=None, consistency="one")
+
+
+class FailsInAnySlot:
+    def targets(self, peers):
+        return peers if "n4" not in peers else 1 / 0
+
+    def priority(self, copy):
+        return 1 / 0
+
+    def choose(self, replicas):
+        return 1 / 0
+
+
+@pytest.mark.parametrize("slot", ["gossip", "repair", "reads"])
+def test_the_fault_search_reports_an_error_in_each_other_slot(slot):
+    result = gs.search_faults(3, copy_and_read, seeds=1, faults="none", policies={slot: FailsInAnySlot}, **SMALL)
+    assert f"slot '{slot}': FailsInAnySlot, line" in result.violation
+
+
 @pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize("on_workers", [False, True], ids=["processes", "dask"])

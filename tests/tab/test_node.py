@@ -81,16 +81,50 @@ import gostore as gs
 with gs.simulate(3) as cluster:
     cluster.fs.write_sync("/a", "text")
     print(json.dumps(["read", cluster.fs.read_sync("/a").decode()]))
+
+
+class Mechanisms:
+    def __init__(self, me, slot):
+        self.slot = slot
+
+    def suspects(self, peer, silent_s):
+        return self.note(silent_s > 0.5)
+
+    def targets(self, peers):
+        return self.note(peers)
+
+    def priority(self, copy):
+        return self.note(copy.copies)
+
+    def choose(self, replicas):
+        return self.note(sorted(replicas))
+
+    def note(self, answer):
+        if self.slot:
+            print(json.dumps([self.slot, "asked"]))
+            self.slot = None
+        return answer
+
+
+policies = {slot: gs.role(Mechanisms, slot=slot) for slot in ("detector", "gossip", "repair", "reads")}
+with gs.simulate(3, policies=policies, db={"shards": 1}) as cluster:
+    cluster.db.create_container_sync("t")
+    for number in range(4):
+        cluster.fs.write_sync(f"/{number}", bytes([number]) * 10_000)
+    cluster.add_node_sync()
+    cluster.wait_settled_sync()
+    cluster.db.get_sync("t", "k", default=None, consistency="one")
 """
 
 
-def test_the_simulated_store_works_in_a_tab(tmp_path: Path) -> None:
+def test_the_simulated_store_and_its_slots_work_in_a_tab(tmp_path: Path) -> None:
     """The store patches standard modules such as ssl, which differ in Python for browsers."""
     require_tools()
     script = tmp_path / "store.py"
     script.write_text(STORE_PROGRAM, encoding="utf-8")
     node = ["node", ROOT / "docs/tab/run.mjs", TOOLS, ROOT, LIBRARIES, script]
-    assert lines(list(map(str, node))) == {"read": "text"}
+    asked = dict.fromkeys(("detector", "gossip", "repair", "reads"), "asked")
+    assert lines(list(map(str, node))) == {"read": "text", **asked}
 
 
 NOTEBOOK_RUNNER = """
