@@ -1,6 +1,6 @@
 """All ways in which a row can be missing, partial or doubtful: what the table, the figure and ``gs.compare`` say of it.
 
-docs/reference/api-sweep.md has the same table for people.
+docs/reference/api-sweep.md describes the same cases for users.
 """
 
 from __future__ import annotations
