@@ -129,6 +129,23 @@ def one_directory() -> AbstractContextManager[Any]:
     return patch.multiple(consistency_workload, PAUSE_S=(0.0, 0.05), FILES=("d0/f",))
 
 
+def token_chaser() -> AbstractContextManager[Any]:
+    """One client only chases the token, without a pause. In the usual mix, a whole run has just a few chases."""
+    usual = consistency_workload.Workload._client
+
+    async def client(workload: consistency_workload.Workload, name: str, stop_s: float) -> None:
+        if name != "c0":
+            await usual(workload, name, stop_s)
+            return
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout_at(stop_s):
+                while True:
+                    with contextlib.suppress(GoStoreError):
+                        await workload._chase_token(name)
+
+    return patch.object(consistency_workload.Workload, "_client", client)
+
+
 # storage
 
 
@@ -293,7 +310,12 @@ def phantoms() -> Any:
     return patch.object(transaction_validation, "_range_clash", lambda store, locks, read: None)
 
 
-@bug("store.db.coordinator", "a reader's absent keys and ranges are validated only once", dense("loss"))
+@bug(
+    "store.db.coordinator",
+    "a reader's absent keys and ranges are validated only once",
+    dense("loss"),
+    tune=token_chaser,
+)
 def validated_once() -> Any:
     return patch.object(coordinator, "can_recur", lambda read: False)
 
