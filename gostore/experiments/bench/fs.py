@@ -64,15 +64,16 @@ class SeaweedFs:
         self._url = f"http://{filer.rpartition('.')[0]}"
 
     async def connect(self, stack: AsyncExitStack) -> None:
-        """Wait until the cluster accepts writes. Raises ``Timeout``."""
+        """Wait until the cluster accepts concurrent writes, which takes longer than for one. Raises ``Timeout``."""
         self._session = await stack.enter_async_context(aiohttp.ClientSession(self._url, raise_for_status=True))
         deadline_s = time.monotonic() + START_TIMEOUT_S
         while True:
-            try:
-                return await self.write("/ready", os.urandom(10_000))
-            except aiohttp.ClientError as error:
-                if time.monotonic() > deadline_s:
-                    raise Timeout(f"SeaweedFS accepts no write after {START_TIMEOUT_S:g} s: {error}") from None
+            writes = (self.write(f"/ready/{number}", os.urandom(10_000)) for number in range(IN_FLIGHT))
+            errors = [error for error in await asyncio.gather(*writes, return_exceptions=True) if error is not None]
+            if not errors:
+                return
+            if time.monotonic() > deadline_s:
+                raise Timeout(f"SeaweedFS accepts no writes after {START_TIMEOUT_S:g} s: {errors[0]}")
             await asyncio.sleep(QUIET_S)
 
     async def write(self, path: str, content: bytes) -> None:
