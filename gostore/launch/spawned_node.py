@@ -19,6 +19,7 @@ from gostore.common.system import parent_death
 from gostore.common.system.process import signals
 from gostore.common.system.process.children import adopt_sockets, private_streams, use_utf8_output
 from gostore.launch.supervisor import apply_options, run_node_and_exit
+from gostore.store import deferred_rest
 from gostore.store.config import process_config
 
 
@@ -39,6 +40,7 @@ def main() -> NoReturn:
         threading.Thread(target=_obey, args=(orders,), name="lifeline", daemon=True).start()
         sockets = adopt_sockets(order["sockets"])
         apply_options(order)
+        deferred_rest.is_enabled = True
         entry = pkgutil.resolve_name(order["entry"])
         gc.freeze()
         gc.enable()

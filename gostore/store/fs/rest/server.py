@@ -29,6 +29,7 @@ import asyncio
 import base64
 import binascii
 import hmac
+import socket
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from http import HTTPStatus
@@ -132,6 +133,10 @@ class RestServer:
                 "choose another, or 0 for any free one"
             ) from None
         self.port = runner.addresses[0][1]
+
+    async def adopt(self, connection: socket.socket) -> None:
+        """Serve a connection that was accepted before the start."""
+        await asyncio.get_running_loop().connect_accepted_socket(self._server, connection)
 
     async def stop(self) -> None:
         """Stop the server, giving requests in flight :data:`STOP_TIMEOUT_S` seconds to finish."""
