@@ -42,7 +42,7 @@ class SequenceDiagram:
         self._title = title
         self._rows: list[Row] = []
         self._events: list[Event] = []
-        for bus in (cluster._connected().env.events, *cluster._event_buses().values()):
+        for bus in (cluster._connected().env.events, *cluster.queries.event_buses().values()):
             bus.subscribe(self._events.append, [*CATEGORIES, "write", "transaction"])
 
     def _matches(self, after: Event | None, kind: str, fields: dict[str, Any]) -> Iterator[Event]:

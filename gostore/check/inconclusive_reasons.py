@@ -88,7 +88,7 @@ def byzantine_nodes_of(run: Any) -> tuple[str, ...]:
 
 def node_code_of(run: Any) -> list[object]:
     """Return the user's classes, roles or functions that the nodes of a cluster run. A plain history has none."""
-    return list(run._node_code()) if hasattr(run, "_node_code") else []
+    return list(run.node_code()) if hasattr(run, "node_code") else []
 
 
 def correct_nodes(run: Any, deliveries: Iterable[Delivery]) -> list[str]:

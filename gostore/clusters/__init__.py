@@ -10,8 +10,10 @@ The package is flat on purpose: nearly every other module implements one job of 
 ``Cluster`` is the base class of every cluster: ``Testbed`` adds the store, and ``UserCodeCluster`` the history,
 failures and statistics of a user's own code. On that, ``ProtocolCluster`` builds a protocol's requests and deliveries,
 and ``SimHostCluster`` the hosts of ordinary programs. Notebooks, views, labs and checks use only these interfaces.
-These classes declare the public methods, and delegate each job to a module beside them, such as
-``clusters/status_polling.py`` for waiting and ``clusters/fault_log.py`` for the record of faults.
+These classes declare the public methods, and delegate each job to a part that owns its state. Every cluster has
+``NodeReports`` (``clusters/node_reports.py``), ``EventFeed`` (``clusters/event_feed.py``) and ``FailureLog``
+(``clusters/failure_log.py``). A store adds ``StoreObserver`` (``clusters/store_observer.py``) and ``Loads``
+(``clusters/store_load/loads.py``).
 
 A node reports what each of its objects and layers assumes, and each message that is slower than that
 (``protocol/node_models.py``). The cluster's ``ModelWatch`` (``clusters/model_watch.py``) compares these models with its
@@ -24,7 +26,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from gostore.clusters.base import Cluster, check_arguments
-from gostore.clusters.event_subscriptions import SEEN, SEEN_MESSAGES_A_S
+from gostore.clusters.event_feed import SEEN, SEEN_MESSAGES_A_S
 from gostore.common.system.lazy import lazy
 
 if TYPE_CHECKING:

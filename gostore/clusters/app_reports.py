@@ -55,7 +55,7 @@ class AppReports:
 
     def describe(self, cluster: Testbed) -> list[AppReport]:
         """Return a report of each app, in the order of their starts."""
-        members = cluster._member_names
+        members = cluster.member_names
         apps = {name: self._report(cluster, name, role, members) for name, role in cluster.apps.items()}
         reports = {tag: apps[name] for name in apps for tag in self._tags[name]}
         living = {tag for name in apps if cluster.process_state(name).alive for tag in list(self._tags[name])[-1:]}

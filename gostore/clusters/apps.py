@@ -2,16 +2,15 @@
 
 As for a protocol, a process's name determines its role. Apps belong to the program and not to the store, so
 ``cluster.json`` does not record them. They are among ``cluster.nodes``, so that faults and calls take their names.
-Whatever waits for the store, counts its majority or sums its counters uses ``cluster._member_names`` instead.
+Whatever waits for the store, counts its majority or sums its counters uses ``cluster.member_names`` instead.
 """
 
 from __future__ import annotations
 
-import asyncio
 import importlib
 import itertools
 from collections import defaultdict, deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -19,11 +18,9 @@ from gostore.clusters.user_class_validation import SLOT_OWNERS, checked_source
 from gostore.common.address import Address
 from gostore.common.errors import BadRequest, ConfigError, PolicyError
 from gostore.common.policy_slots import SERVICE_PREFIX
-from gostore.faults.injector import cover_new_nodes
 from gostore.protocol.roles import Role, node_names, role_of, roles_in
 from gostore.protocol.values import pack
 from gostore.store.api.lease_records import app_tag
-from gostore.store.client.nodes import ProcessState
 
 if TYPE_CHECKING:
     from gostore.clusters.store_cluster import Testbed
@@ -114,17 +111,9 @@ def _packed_parameters(name: str, role: Role) -> bytes:
     return pack(dict(role.parameters))
 
 
-async def start_apps(cluster: Testbed, names: Sequence[str]) -> None:
-    """Start new apps, and wait until they run. Raises the error of the first that fails."""
-    await cluster._create_apps(names)
-    await cover_new_nodes(cluster.faults)
-    await cluster._wait_apps(names)
-
-
-def name_of_added_app(cluster: Testbed, name: str | None, settings: Mapping[str, Any]) -> str | None:
+def name_of_added_app(cluster: Testbed, apps: Apps | None, name: str | None, settings: Mapping[str, Any]) -> str | None:
     """Return the app that the arguments of ``add_node`` select by name or role, or None for a node of the store."""
-    apps = cluster._apps
-    role = settings.get("role", cluster._role_of(name or ""))
+    role = settings.get("role", cluster.role_of(name or ""))
     if role is None:
         return None
     if apps is None or not isinstance(role, str) or role not in apps.roles:
@@ -138,25 +127,3 @@ def name_of_added_app(cluster: Testbed, name: str | None, settings: Mapping[str,
         raise BadRequest(f"there are {apps.count_max:,} apps already, the most that this cluster can run")
     numbered = (f"{role}{number}" for number in itertools.count(1))
     return name or next(free for free in numbered if free not in cluster.nodes)
-
-
-async def add_app(cluster: Testbed, name: str) -> str:
-    """Start one more app. If that fails, the cluster is as before."""
-    assert cluster._apps is not None, "the name is that of an app"
-    cluster._apps.added.add(name)
-    try:
-        await start_apps(cluster, [name])
-    except BaseException:
-        if cluster._running and name in cluster.nodes:
-            await asyncio.shield(cluster._discard_app(name))
-            cluster._connected().apps.pop(name, None)
-        raise
-    return name
-
-
-async def remove_app(cluster: Testbed, name: str) -> None:
-    """Stop an app gracefully if it runs, and delete its data."""
-    if cluster.process_state(name) is ProcessState.RUNNING:
-        await cluster.faults.stop(name)
-    await cluster._forget_node(name)
-    cluster._connected().apps.pop(name, None)

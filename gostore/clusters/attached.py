@@ -11,9 +11,8 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from gostore.clusters.base import STATUS_TIMEOUT_S
+from gostore.clusters.node_reports import STATUS_TIMEOUT_S, WAIT_STATUS_TIMEOUT_S
 from gostore.clusters.run_records import PRINTED_MAX
-from gostore.clusters.status_polling import WAIT_STATUS_TIMEOUT_S
 from gostore.clusters.store_cluster import Testbed
 from gostore.clusters.transport_faults import TransportFaults, send_link_faults
 from gostore.common.errors import GoStoreError, NotSupported
@@ -72,17 +71,19 @@ class AttachedCluster(Testbed):
         """New members whose addresses are being requested from the node that reported them."""
         self._record_faults(connection.env, time_s=lambda: asyncio.get_running_loop().time(), node="client")
         # The events carry the time of the event loop. Its origin for display is the moment of attaching.
-        since_attaching_s, _ = self._time()
+        since_attaching_s, _ = self.clock_reading()
         self.events.origin_s = asyncio.get_running_loop().time() - since_attaching_s
         self.faults = AttachedFaults(self, lambda name: self.process_state(name).answers)
-        self._receive_events(connection)
+        self.feed.on_clock = self._note_clock
+        self.feed.receive_from(connection, self.events.deliver)
+        self.reports.listeners.append(lambda _, status: self._take_members(status))
 
     async def start(self) -> AttachedCluster:
         """Fetch the list of members and start collecting their events. Nodes that are down are skipped."""
-        if not self._running:
+        if not self.is_running:
             await self._boot()
-            self._running = True
-            await self._ask_all("status", 2.0)  # only to store each node's status; the timeout is in seconds
+            self.is_running = True
+            await self.reports.ask_all("status", 2.0)  # only to store each node's status; the timeout is in seconds
         return self
 
     start_sync = sync_twin(start)
@@ -105,12 +106,12 @@ class AttachedCluster(Testbed):
         if connection is None:
             return
         if self.faults.active:
-            self._running = True  # stop() has cleared this, but only a running cluster can send the heals
+            self.is_running = True  # stop() has cleared this, but only a running cluster can send the heals
             try:
                 await self.faults.heal()
             except GoStoreError as error:
                 connection.env.log.warning("some links may still have faults: %s", error)
-            self._running = False
+            self.is_running = False
         self._connection = None
 
     async def _add_node(self, name: str | None, settings: Mapping[str, Any]) -> str:
@@ -125,25 +126,21 @@ class AttachedCluster(Testbed):
         """
         return self._clock_matches == {True}
 
-    def _note_clock(self, *, is_ours: bool) -> None:
+    def _note_clock(self, is_ours: bool) -> None:
         self._clock_matches.add(is_ours)
         self.events.shares_clock = self.shares_clock
 
     # membership changes, which happen independently of this program
 
-    def _learn(self, name: str, status: dict[str, Any]) -> None:
-        super()._learn(name, status)
-        self._take_members(status)
-
     def _take_members(self, status: Mapping[str, Any]) -> None:
         """Update :attr:`nodes` from the membership view in a node's status, unless a newer view is known."""
         connection = self._connection
-        if connection is None or status["epoch"] < self._opinions.epoch:
+        if connection is None or status["epoch"] < self.observer.opinions.epoch:
             return
         # The connection takes the members' addresses from the view.
         connection.learn(status)
         for member, facts in status["members"].items():
-            self._opinions.hear(member, status["epoch"], facts["state"])
+            self.observer.opinions.hear(member, status["epoch"], facts["state"])
             self._note_return(member)
             self._note_incarnation(member, facts["incarnation"])
             self._rest_ports[member] = facts["rest_port"]
@@ -159,12 +156,12 @@ class AttachedCluster(Testbed):
         followed_incarnation = self._lives.setdefault(member, incarnation)
         if followed_incarnation != incarnation:
             self._lives[member] = incarnation
-            self._follow_again(member)
+            self.feed.start_following(member)
 
     def _add_member(self, member: str, connection: Connection) -> None:
         """Add the handle of a new member, collect its events, and extend the active faults to it."""
         self.nodes.add(NodeHandle(self, self._runner, member))
-        self._follow_again(member)
+        self.feed.start_following(member)
         if self.faults.active:
             connection.env.tasks.start(self._cover_new_nodes(), name=f"faults of {member}")
 
@@ -183,22 +180,17 @@ class AttachedCluster(Testbed):
         member = event.data["member"]
         self._note_return(member)
         is_unknown = member not in self.nodes and member not in self._asked_about
-        if is_unknown and self._opinions.state_of(member) not in _GONE:
+        if is_unknown and self.observer.opinions.state_of(member) not in _GONE:
             self._asked_about[member] = None
             self._connection.env.tasks.start(self._meet(member, event.node), name=f"meet {member}")
 
     def _note_return(self, member: str) -> None:
         """Track whether a member is away. When it is back, resubscribe to its events: it may be a new process."""
-        if self._opinions.state_of(member) in _GONE:
+        if self.observer.opinions.state_of(member) in _GONE:
             self._away[member] = None
         elif member in self._away:
             del self._away[member]
-            self._follow_again(member)
-
-    def _follow_again(self, name: str) -> None:
-        """Start a task that subscribes to the events of a node."""
-        if self._connection is not None and name in self.nodes:
-            self._connection.env.tasks.start(self._follow(name), name=f"follow {name}")
+            self.feed.start_following(member)
 
     async def _look(self) -> StoreSnapshot:
         """Query the nodes and return a snapshot of the cluster's status.
@@ -207,15 +199,15 @@ class AttachedCluster(Testbed):
         """
         # `super()._look()` skips the members that are away. One that answered last time is queried even after a heal.
         on_faulty_links = {name for link in self.faults.links() for name in link}
-        to_query = [name for name in self._away if name in on_faulty_links or name in self._cut_off]
-        replies = await self._ask_nodes(to_query, "status", STATUS_TIMEOUT_S)
-        self._cut_off = list(successful_statuses(replies))
+        to_query = [name for name in self._away if name in on_faulty_links or name in self.observer.cut_off]
+        replies = await self.reports.ask_nodes(to_query, "status", STATUS_TIMEOUT_S)
+        self.observer.cut_off = list(successful_statuses(replies))
         return await super()._look()
 
     async def _meet(self, member: str, reporter: str) -> None:
         """Learn the address of a newly joined ``member`` by requesting the status of the node that reported it."""
         try:
-            self._learn(reporter, await self.call(reporter, "admin", "status"))
+            self.reports.learn(reporter, await self.call(reporter, "admin", "status"))
         except GoStoreError:
             pass  # the next event, or the next status, reports it again
         finally:
@@ -223,7 +215,7 @@ class AttachedCluster(Testbed):
 
     def statuses(self) -> dict[str, dict[str, Any]]:
         """Return the latest status that each node has reported, by node name."""
-        return dict(self._statuses)
+        return dict(self.reports.statuses)
 
     async def find_running(self, names: Sequence[str]) -> dict[str, int | None]:
         """Return those of the members ``names`` whose process replies, even if the cluster counts them as offline.
@@ -238,10 +230,10 @@ class AttachedCluster(Testbed):
 
     def process_state(self, name: str) -> ProcessState:
         """Infer the state of a node's process from the membership, as this program cannot see the process."""
-        return ProcessState.STOPPED if self._opinions.state_of(name) in _GONE else ProcessState.RUNNING
+        return ProcessState.STOPPED if self.observer.opinions.state_of(name) in _GONE else ProcessState.RUNNING
 
     def state_of(self, name: str) -> str:
-        return self._opinions.state_of(name)
+        return self.observer.opinions.state_of(name)
 
     def _zone_of(self, name: str) -> str:
         return self._zones.get(name, "")
@@ -257,5 +249,5 @@ class AttachedCluster(Testbed):
             return None
         return f"http://{address.shown_host}:{port}"
 
-    def _time(self) -> tuple[float, int]:
+    def clock_reading(self) -> tuple[float, int]:
         return self._noted(machine_time_s() - self._begun_s), self._begun_ms

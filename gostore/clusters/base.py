@@ -8,6 +8,11 @@ coroutines run. Subclasses define what runs on the nodes: the full store for
 
 Every coroutine method has a blocking version whose name ends in ``_sync``. ``async with`` and ``with`` start the
 cluster and stop it.
+
+A cluster has parts, each with its own state: ``reports`` asks the nodes, ``feed`` collects their events,
+``failure_log`` and ``fault_log`` record what has gone wrong, and ``copy_watch`` guards the user's variables. The parts,
+the views and the searches use only members without an underscore. Those that users do not need are declared with
+``hidden_members``. A member with an underscore is for subclasses.
 """
 
 from __future__ import annotations
@@ -20,13 +25,11 @@ import asyncio
 import contextlib
 import inspect
 import threading
-import traceback
 import weakref
 from abc import ABC, abstractmethod
 from collections import Counter, defaultdict
-from collections.abc import Callable, Container, Coroutine, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Coroutine, Generator, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Self, Unpack, cast, overload
 
@@ -36,47 +39,36 @@ from gostore.check.predicates import name_of, subject_of, truth_of
 from gostore.check.result import CheckResult, inconclusive
 from gostore.check.witnesses import with_witness
 from gostore.clusters.churn import Churn
-from gostore.clusters.cluster_text import summary_html, summary_line
-from gostore.clusters.event_subscriptions import (
-    FOLLOWED,
-    SEEN,
-    Subscription,
-    add_subscription,
-    categories_in,
-    check_categories,
-    renew_subscriptions,
-    subscribe_remotely,
-)
+from gostore.clusters.cluster_text import member_advice, summary_html, summary_line
+from gostore.clusters.copy_watch import CopyWatch
+from gostore.clusters.event_feed import EventFeed, Subscription
 from gostore.clusters.eventual_condition import ConditionWait
-from gostore.clusters.fault_log import FaultLog, describe_faulty_links
+from gostore.clusters.failure_log import FailureLog
+from gostore.clusters.fault_log import FaultLog
 from gostore.clusters.journal import Journal
-from gostore.clusters.journal.idle_traffic import IdleTrafficFilter
 from gostore.clusters.last_looks import look_together
+from gostore.clusters.node_reports import NodeReports
+from gostore.clusters.node_selection import select_nodes
 from gostore.clusters.sampling import take_samples
-from gostore.clusters.status_polling import poll_until
-from gostore.clusters.unseen_failures import UnseenFailures
-from gostore.common.default_seed import checks_of_row
-from gostore.common.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Timeout, Unavailable
+from gostore.common.errors import BadRequest, ConfigError, GoStoreError, Timeout, Unavailable
 from gostore.common.events import KINDS, Event
-from gostore.common.member_guesses import CLUSTER_RECIPES, MEMBER_NOTES, recipe_for
+from gostore.common.member_guesses import CLUSTER_RECIPES, recipe_for
 from gostore.common.notebook_markup import html_output
 from gostore.common.sync_wrappers import Runner, SyncTwins, note_poll, sync_twin, varies
 from gostore.common.system.env import Env
 from gostore.common.system.lazy_views import load_view
 from gostore.common.tab_completion import hidden_members
-from gostore.common.usage_hints import MemberHints, guessed_member, suggests_keywords
+from gostore.common.usage_hints import MemberHints, suggests_keywords
 from gostore.common.user_arguments import from_numpy_scalar, is_number
-from gostore.common.usercode.runtime.error_reports import describe_user_error, line_below
 from gostore.common.varying import NOTES, Varying, is_noted
 from gostore.common.verdict import CheckCoverage
 from gostore.common.view_arguments import Encoding, GraphList, GraphSource, Layout, Show
 from gostore.faults import Faults
 from gostore.protocol.assumptions import overridden_bounds
 from gostore.protocol.notices import caveat_bounds
-from gostore.store.api.results.snapshot import FaultyLink
 from gostore.store.client.nodes import NodeHandle, Nodes, ProcessState
 from gostore.store.client.status.varying_reports import note_report
-from gostore.store.client.status.wait_conditions import Condition, Missing, Statuses, successful_statuses
+from gostore.store.client.status.wait_conditions import Condition, Missing, Statuses, describe
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -84,9 +76,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from gostore.check.node_globals import NodeGlobals
-    from gostore.clusters.caller_watch import CallerWatch
-    from gostore.clusters.event_barrier import EventBarrier
-    from gostore.clusters.network.latency import NetworkModel, RegionLatencies
+    from gostore.clusters.network.latency import NetworkModel
     from gostore.protocol.layer_views import Hide
     from gostore.public_types import (
         ClusterSnapshot,
@@ -109,12 +99,6 @@ READY_TIMEOUT_S: Final = 60.0
 
 LOG_LINES: Final = 12
 """Number of final lines of a node's log that an error message includes."""
-
-STATUS_TIMEOUT_S: Final = 0.5
-"""Timeout, in seconds, of a status request for a snapshot. A slower node is shown with its last known status."""
-
-UNCAUGHT_MAX: Final = 100
-"""Number of different unhandled exceptions that a cluster keeps."""
 
 HINTS_MAX: Final = 1_000
 _hints: Final[dict[tuple[type, str, int], str]] = {}
@@ -155,8 +139,13 @@ def check_arguments(*, timeout_s: Any, policies: Any) -> None:
         raise ConfigError(f"policies = {policies!r:.100}: expected slot -> class, e.g. {{'placement': MyRing}}")
 
 
-@hidden_members("attribute_hint", "heard", "start_timeout_s")
-@hidden_members("flush_events", "journal", "log_of", "pid_of", "process_state", "rest_url_of", "state_of", "why_ended")
+@hidden_members(
+    "attribute_hint", "check_running", "checked_connection", "clock_reading", "connection", "copy_watch", "failure_log",
+    "fault_log", "feed", "flush_events", "has_stopped", "heard", "is_read_directly", "is_running", "joins", "journal",
+    "last_looks", "log_of", "member_names", "network_model", "new_rng", "node_code", "observing", "pid_of",
+    "process_state", "publish_fault", "reports", "rest_url_of", "role_of", "run_observation", "runner", "show_copies",
+    "start_timeout_s", "state_of", "why_ended",
+)  # fmt: skip
 class Cluster(SyncTwins, ABC, MemberHints):
     """A running cluster, real or simulated.
 
@@ -170,8 +159,8 @@ class Cluster(SyncTwins, ABC, MemberHints):
     """Where the nodes run: "processes", "simulation", "hosts" or "classroom"."""
     heard: ClassVar[Container[str]] = KINDS
     """The kinds of events that are passed to :meth:`_on_event`."""
-    _is_read_directly: ClassVar[bool] = False
-    """Whether snapshots and subscriptions never wait, so that :meth:`_read` needs no event loop."""
+    is_read_directly: ClassVar[bool] = False
+    """Whether snapshots and subscriptions never wait, so that :meth:`run_observation` needs no event loop."""
     _runs_programs: ClassVar[bool] = False
     """Whether the nodes are simulated hosts that run the user's own programs."""
     _recipes = CLUSTER_RECIPES
@@ -179,51 +168,32 @@ class Cluster(SyncTwins, ABC, MemberHints):
 
     def __init__(self, name: str, runner: Runner) -> None:
         self.name = name
-        self._runner = runner
-        self._observing = threading.RLock()  # held while a store is polled and drawn; a simulated one stands still
+        self.runner = self._runner = runner
+        self.observing = threading.RLock()  # held while a store is polled and drawn; a simulated one stands still
         self._initial_nodes: frozenset[str] = frozenset()  # the nodes of the first start; empty until then
         self.nodes: Nodes = Nodes()
         self.events = Journal(runner)
         self.ready_s = 0.0
         """Seconds from the launch until all nodes were ready."""
         self.start_timeout_s = READY_TIMEOUT_S
-        # Minimum pause between two polls of all nodes while waiting, for a backend that delivers every event
-        # immediately.
-        self._look_gap_s = 0.0
         self._connection: Connection | None = None
-        self._barrier: EventBarrier | None = None  # only real nodes need one, as their events arrive late
-        self._running = False
-        self._stopped = False  # tells a cluster that was stopped from one that has not started yet
-        self._joins = 0  # the number of nodes that add_node has added
+        self.is_running = False
+        self.has_stopped = False  # tells a cluster that was stopped from one that has not started yet
+        self.joins = 0  # the number of nodes that add_node has added
         self._removals: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)  # held while a node is removed
         self._generators: Counter[str] = Counter()  # the number of random generators made for each purpose
-        self._statuses: dict[str, dict[str, Any]] = {}  # each node's latest status report
-        self._subscriptions = [Subscription("always", FOLLOWED, 0.0)]  # the rate applies to message events only
-        self._watched_messages_per_s = -1.0  # the user's rate, which is independent of that of a view
-        self._last_looks: list[Callable[[], None]] = []  # by which views read the nodes once more before a stop
+        self.last_looks: list[Callable[[], None]] = []  # by which views read the nodes once more before a stop
         self._on_stop: dict[object, Callable[[], None]] = {}  # the callbacks of on_stop, by a key that cancels them
         self._last_snapshot: ClusterSnapshot = {}  # the snapshot that stop() takes
-        self._fault_log = FaultLog()
-        self._unseen_failures = UnseenFailures()
-        self._uncaught: dict[str, None] = {}  # an ordered set of the reports of unhandled exceptions
-        self._callers: CallerWatch | None = None
-        """Watches what the user's code reads after its calls, in a test of hosts and in a sweep."""
-        self._row_checks = checks_of_row()
-        if self._runs_programs or self._row_checks is not None:
-            from gostore.clusters import caller_watch  # Other clusters need no analysis of code.
-
-            self._callers = caller_watch.CallerWatch()
+        self.reports = NodeReports(self, self._explain_wait)
+        self.feed = EventFeed(self, self._subscribe)
+        self.fault_log = FaultLog()
+        self.failure_log = FailureLog()
+        self.copy_watch = CopyWatch(self, of_hosts=self._runs_programs)
         self._is_exiting = False
         """Whether the end of a ``with`` block is stopping the cluster, and will report the unseen failures itself."""
         # A weak reference: the endpoint holds the journal, and must not keep the cluster alive.
-        weak_self = weakref.ref(self)
-
-        def forward(event: Event) -> None:
-            cluster = weak_self()
-            if cluster is not None:
-                cluster._on_event(event)
-
-        self.events.subscribe(forward, self.heard)
+        self.events.subscribe(weak_callback(self._on_event), self.heard)
         if is_noted(runner):
             NOTES.clusters.add(self)
             self.events.subscribe(_note_times)
@@ -285,7 +255,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
         return None
 
     @abstractmethod
-    def _time(self) -> tuple[float, int]:
+    def clock_reading(self) -> tuple[float, int]:
         """Return (seconds since the launch, Unix time of the launch in milliseconds), on the backend's clock."""
 
     def _noted[T](self, value: T, before: str = "", after: str = "") -> T:
@@ -302,7 +272,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
         """
         return f"is {self.process_state(name)}"
 
-    def _read(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+    def run_observation(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         """Run a coroutine that only takes a snapshot or subscribes to events."""
         return self._runner.run_sync(coroutine)
 
@@ -331,13 +301,9 @@ class Cluster(SyncTwins, ABC, MemberHints):
         """Return a snapshot of the cluster's status from the nodes' last reports, without querying them."""
 
     @property
-    def _member_names(self) -> list[str]:
+    def member_names(self) -> list[str]:
         """The nodes that make up the cluster itself: all but the apps beside a store."""
         return list(self.nodes)
-
-    def _learn(self, name: str, status: dict[str, Any]) -> None:
-        """Remember a node's latest status report. This hook is called for every report that arrives."""
-        self._statuses[name] = status
 
     def _on_event(self, event: Event) -> None:
         """Hook that is called for each new event from the cluster whose kind is listed in :attr:`heard`."""
@@ -355,43 +321,34 @@ class Cluster(SyncTwins, ABC, MemberHints):
     def _why_not_running(self) -> str:
         """Return the message of the error for a call to a cluster that is not running."""
         call = "gs.simulate(...)" if self.backend == "simulation" else "gs.launch(...)"
-        if self._stopped:
+        if self.has_stopped:
             return f"the cluster is not running: it was stopped; start a new one, as with `await {call}`"
         return (
             f"the cluster is not running: start it with `cluster = await {call}`, "
             f"or in a script with `with {call} as cluster:`"
         )
 
-    def _check_running(self) -> None:
-        if not self._running:
+    def check_running(self) -> None:
+        """Raise :class:`Unavailable` unless the cluster runs."""
+        if not self.is_running:
             raise Unavailable(self._why_not_running())
 
-    def _network_model(self) -> NetworkModel | None:
+    def network_model(self) -> NetworkModel | None:
         """Return the regions and latencies, if this kind of cluster can have any."""
         return None
 
-    def _client_region(self, region: str) -> str:
-        """Return the table's name for a client's region. Raises :class:`BadRequest` or :class:`NotSupported`."""
-        network = self._network_model()
-        if network is None or (self.backend != "simulation" and not network.placement.regions):
-            raise NotSupported(
-                f"region = {region!r:.80}: this cluster has no regions; leave it out, or give gs.launch or gs.simulate "
-                "a table as latency="
-            )
-        try:
-            return network.placement.checked_region(region, "region")
-        except ConfigError as error:
-            raise BadRequest(error.message) from None
+    @property
+    def connection(self) -> Connection | None:
+        """The client's connection to the nodes, from their start until the cluster is shut down."""
+        return self._connection
 
-    def _latency_from(self, region: str, node: str) -> float:
-        """Return the typical seconds that a request takes from a client in ``region`` to ``node``."""
-        source = self._client_region(region)
-        network = cast("NetworkModel", self._network_model())
-        return cast("RegionLatencies", network.latency).typical_s(source, network.placement.regions[node])
+    def checked_connection(self) -> Connection:
+        """Return the connection for a request. Raises :class:`Unavailable` unless the cluster runs."""
+        return self._connected()
 
     def _connected(self) -> Connection:
-        """Return the client's connection to the nodes. Raises :class:`Unavailable` if there is none."""
-        if self._connection is None or not self._running:
+        """Choose the connection for a request. A backend may have several, or refuse the request."""
+        if self._connection is None or not self.is_running:
             raise Unavailable(self._why_not_running())
         return self._connection
 
@@ -426,40 +383,11 @@ class Cluster(SyncTwins, ABC, MemberHints):
 
     async def statistics(self) -> dict[str, Report]:
         """Return each node's statistics since its start, by node name. Nodes that do not respond are omitted."""
-        reports = successful_statuses(await self._ask_all("statistics", READY_TIMEOUT_S))
+        reports = await self.reports.collect("statistics", READY_TIMEOUT_S)
         note_report(self._runner, "statistics", list(reports.values()))
         return self.nodes.keyed(reports)
 
     statistics_sync = sync_twin(statistics)
-
-    async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
-        """Call an ``admin`` RPC on all running nodes concurrently; return results or errors in launch order.
-
-        The replies to ``status`` are also remembered, through :meth:`_learn`.
-        """
-        answering = [name for name in self._member_names if self.process_state(name).answers]
-        replies = await self._ask_nodes(answering, function, timeout_s)
-        if function == "status":
-            for name, status in successful_statuses(replies).items():
-                self._learn(name, status)
-        return replies
-
-    async def _ask_nodes(
-        self, names: Sequence[str], function: str, timeout_s: float, *args: object
-    ) -> dict[str, dict[str, Any] | GoStoreError]:
-        """Call an ``admin`` RPC on these nodes concurrently, and return each node's result or error."""
-        connection = self._connected()
-
-        async def ask(name: str) -> dict[str, Any] | GoStoreError:
-            try:
-                reply = await connection.call_node(name, "admin", function, *args, timeout_s=timeout_s)
-            except GoStoreError as error:
-                return error
-            value: dict[str, Any] = reply.value
-            return value
-
-        replies = await asyncio.gather(*map(ask, names))
-        return dict(zip(names, replies, strict=True))
 
     def state_of(self, name: str) -> str:
         """Return the state of a node, such as ``running``, ``paused`` or ``killed``.
@@ -483,7 +411,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
             Timeout: The time is over. The message names the nodes and what they lack, and shows the end of the first
                 node's log.
         """
-        await poll_until(self, condition, what, timeout_s)
+        await self.reports.poll_until(condition, what, timeout_s)
 
     wait_until_sync = sync_twin(wait_until)
 
@@ -529,10 +457,10 @@ class Cluster(SyncTwins, ABC, MemberHints):
         if not callable(predicate):
             raise ConfigError(f"eventually({predicate!r:.100}): expected a function that returns True or False")
         check_number("within_s", within_s)
-        self._check_running()
+        self.check_running()
         subject = subject_of("eventually", predicate)
         waited_s = await self._wait_for_predicate(predicate, within_s, peek)
-        unseen = self._why_unseen(self._watch_copies([predicate]))
+        unseen = self.copy_watch.why_unseen(self.copy_watch.watch([predicate]))
         if waited_s is None:
             clause = with_witness(f"{subject} is still false after {within_s:g} s", predicate)
             raise Timeout("; ".join(filter(None, [clause, unseen, *self._obstacles()])))
@@ -548,58 +476,13 @@ class Cluster(SyncTwins, ABC, MemberHints):
 
     eventually_sync = sync_twin(eventually)
 
-    def _node_code(self) -> Sequence[object]:
+    def node_code(self) -> Sequence[object]:
         """Return the user's classes, roles or functions of which each node runs its own copy."""
         return ()
 
-    def _watch_copies(self, readers: Iterable[object], of_displays: bool = False) -> NodeGlobals:
-        """Return a watch of the variables that the ``readers`` use, although each node has its own copy of them."""
-        from gostore.check.node_globals import NodeGlobals  # Only checks need the analysis of code.
-
-        return NodeGlobals(readers, self._node_code(), of_hosts=self._runs_programs, of_displays=of_displays)
-
-    def _show_copies(self, watch: NodeGlobals, *, is_last: bool = True) -> None:
+    def show_copies(self, watch: NodeGlobals, *, is_last: bool = True) -> None:
         """Let ``watch`` note what the nodes have changed in their copies. Real processes cannot show theirs."""
         watch.assume_writes()
-
-    def _why_unseen(self, watch: NodeGlobals, reader: str | None = None) -> str:
-        """Return why the readers of ``watch`` cannot see what the nodes have done to a variable, or ""."""
-        if watch:
-            self._show_copies(watch)
-        return watch.reason(reader)
-
-    @contextlib.contextmanager
-    def _refusing_unseen(self, readers: Iterable[object]) -> Iterator[None]:
-        """Raise :class:`ConfigError` after the block if the ``readers``, or watched callers, miss the nodes' changes.
-
-        An error of the block gets a note instead, because the unseen change may be its cause.
-        """
-        from gostore.clusters.caller_watch import note_unseen  # Only copies of user code need its analysis.
-
-        watch = self._watch_copies(readers)
-        if self._callers is not None:
-            self._callers.add_callers()
-            self._callers.begin(self._watch_copies)
-        try:
-            yield
-        except Exception as error:
-            if reason := self._why_unseen(watch):
-                note_unseen(error, reason)
-            raise
-        if reason := self._why_unseen(watch):
-            raise ConfigError(reason)
-        self._report_to_callers(is_last=False)
-
-    def _show_copies_to_callers(self, *, is_last: bool = True) -> None:
-        if self._callers is not None and self._running:
-            for watch in self._callers.watches():
-                self._show_copies(watch, is_last=is_last)
-
-    def _report_to_callers(self, error: BaseException | None = None, *, is_last: bool = True) -> None:
-        """Raise :class:`ConfigError` if the watched callers miss the nodes' changes, or add that to their ``error``."""
-        if self._callers is not None:
-            self._show_copies_to_callers(is_last=is_last)
-            self._callers.report(error)
 
     def _obstacles(self) -> list[str]:
         """Describe what may keep the cluster from making progress: a known failure, and the active faults."""
@@ -632,6 +515,11 @@ class Cluster(SyncTwins, ABC, MemberHints):
 
         return await ConditionWait(is_met).run(within_s)
 
+    def _explain_wait(self, missing: Missing) -> str:
+        """Say why a wait has failed, followed by the end of the log of the first node that lacks something."""
+        first_node, _ = missing[0]
+        return f"{self._trouble() or describe(missing)}{self._log_end(first_node)}"
+
     def _log_end(self, name: str) -> str:
         """Return the last lines of a node's log as the end of an error message, or "" if there are none."""
         lines = self.log_of(name, LOG_LINES) if name in self.nodes else []
@@ -651,19 +539,15 @@ class Cluster(SyncTwins, ABC, MemberHints):
         """
 
         def missing(statuses: Statuses) -> Missing:
-            crashed = [name for name in self._member_names if self.process_state(name) is ProcessState.CRASHED]
-            unmet = self._why_each_ended(crashed) + self._not_ready(statuses)
+            crashed = [name for name in self.member_names if self.process_state(name) is ProcessState.CRASHED]
+            unmet = self.reports.why_each_ended(crashed) + self._not_ready(statuses)
             if not unmet and not statuses:  # a cluster in which no node runs is not ready either
-                return self._why_each_ended(self._member_names)
+                return self.reports.why_each_ended(self.member_names)
             return unmet
 
         await self.wait_until(missing, "the cluster is not ready", timeout_s)
 
     wait_ready_sync = sync_twin(wait_ready)
-
-    def _why_each_ended(self, names: Iterable[str]) -> Missing:
-        """Pair each of these nodes with the description of how its process has ended."""
-        return [(name, self.why_ended(name)) for name in names]
 
     # the cluster's clock
 
@@ -684,11 +568,11 @@ class Cluster(SyncTwins, ABC, MemberHints):
             coroutine: A coroutine object, such as ``main()``. In a simulation, its sleeps and timeouts use virtual
                 time.
         """
-        if not self._node_code():
+        if not self.node_code():
             return self._runner.run_sync(coroutine)
         from gostore.check.calling_code import code_of_coroutine  # Only copies of user code need its analysis.
 
-        with self._refusing_unseen(code_of_coroutine(coroutine)):
+        with self.copy_watch.refusing_unseen(code_of_coroutine(coroutine)):
             return self._runner.run_sync(coroutine)
 
     # events
@@ -701,9 +585,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
         Args:
             *nodes: The names or labels of the nodes.
         """
-        if self._barrier is not None:
-            names = tuple(map(self.nodes.name_of, nodes))
-            await self._barrier.flush(names or None)  # None stands for all nodes
+        await self.feed.flush(nodes)
 
     flush_events_sync = sync_twin(flush_events)
 
@@ -720,29 +602,13 @@ class Cluster(SyncTwins, ABC, MemberHints):
         Raises:
             BadRequest: A category does not exist, or the rate is not a number.
         """
-        check_categories(categories, self.nodes)
-        messages_per_s = from_numpy_scalar(messages_per_s)
-        if messages_per_s is not None and not is_number(messages_per_s):
-            raise BadRequest(f"messages_per_s = {messages_per_s!r:.60}: expected a number, or -1 for all messages")
-        if messages_per_s is not None:
-            self._watched_messages_per_s = messages_per_s
-        if "message" in categories:
-            messages_per_s = self._watched_messages_per_s
-            self.events.idle_filter = None  # the user has asked for messages, so none is hidden as idle traffic
-        await add_subscription(self, categories, messages_per_s)
+        await self.feed.watch(categories, messages_per_s)
 
     watch_sync = sync_twin(watch)
 
-    async def _follow(self, name: str) -> None:
-        """Subscribe to the events of a node that has just started, retrying for as long as the node is alive."""
-        await renew_subscriptions(self, name)
-
-    async def _subscribe(self, name: str, subscription: str, categories: Sequence[str], messages_per_s: float) -> bool:
-        """Ask a node to send its events of these categories to the journal. Return whether it has agreed."""
-        return await subscribe_remotely(self, name, subscription, categories, messages_per_s)
-
-    def _note_clock(self, *, is_ours: bool) -> None:
-        """Note whether a node reads this program's monotonic clock. A cluster that starts its nodes knows already."""
+    async def _subscribe(self, name: str, subscription: Subscription) -> bool:
+        """Make a subscription at a node, in the way of this backend. Return whether the node has agreed."""
+        return await self.feed.subscribe_remotely(name, subscription)
 
     # snapshots and visualization
 
@@ -752,18 +618,14 @@ class Cluster(SyncTwins, ABC, MemberHints):
 
         This may take about a second if a node does not respond.
         """
-        if self._running:
+        if self.is_running:
             return await self._look_closely()
         if self._last_snapshot:  # stop() has taken it while the nodes were still running
             return self._last_snapshot
         # `begun` tells a view whether the cluster has run at all.
-        return {**self._recall(), "begun": self._stopped}
+        return {**self._recall(), "begun": self.has_stopped}
 
     snapshot_sync = sync_twin(snapshot)
-
-    def _links(self) -> list[FaultyLink]:
-        """Return the network links that have an injected fault, as dictionaries for the cluster's status snapshot."""
-        return describe_faulty_links(self.faults, self.nodes.topology)
 
     @overload
     def view(
@@ -855,7 +717,8 @@ class Cluster(SyncTwins, ABC, MemberHints):
             "hide": hide,
         }  # fmt: skip
         if graph is None:
-            self._prepare_for_view()
+            self.feed.watch_for_view()
+            self._start_for_view()
             view = load_view("ClusterView", "view")(self, layout=layout, dock=dock, update_s=update_s, **encodings)
             return cast("ClusterView", view)
         if given := [name for name, value in encodings.items() if value is not None]:
@@ -864,14 +727,8 @@ class Cluster(SyncTwins, ABC, MemberHints):
         view = load_view("view_graphs", "view")(self, graph, layout=layout, dock=dock, update_s=update_s)
         return cast("GraphView", view)
 
-    def _prepare_for_view(self) -> None:
-        if "message" not in categories_in(self._subscriptions):
-            self.events.idle_filter = IdleTrafficFilter()
-        self._read(add_subscription(self, SEEN))
-        self._start_for_view()
-
     def _start_for_view(self) -> None:
-        if self.backend == "simulation" and not (self._running or self._stopped):
+        if self.backend == "simulation" and not (self.is_running or self.has_stopped):
             # Unlike real processes, a simulation that nobody stops costs nothing.
             self.start_sync()
 
@@ -885,7 +742,8 @@ class Cluster(SyncTwins, ABC, MemberHints):
             BadRequest: An argument is invalid.
             NotSupported: The notebook packages are not installed.
         """
-        self._prepare_for_view()
+        self.feed.watch_for_view()
+        self._start_for_view()
         player: FilmPlayer = load_view("film_cluster", "film")(self, **options)
         return player
 
@@ -963,31 +821,16 @@ class Cluster(SyncTwins, ABC, MemberHints):
 
     @html_output
     def _repr_html_(self) -> str:
-        return summary_html(self)
+        return summary_html(self, self._describe_network(), self._why_not_running())
 
     # hints for missing members
 
     def _member_hint(self, name: str) -> str:
         key = (type(self), name, len(vars(self)))  # A cluster gains attributes while it starts.
-        hint = _hints.get(key) or self._find_member(name)
+        hint = _hints.get(key) or recipe_for(name, self._recipes) or member_advice(self, name)
         if len(_hints) < HINTS_MAX:
             _hints[key] = hint
         return hint
-
-    def _find_member(self, name: str) -> str:
-        """Return the advice for a missing member, which may be one of a handle, as in ``cluster.faults.kill``."""
-        if recipe := recipe_for(name, self._recipes):
-            return recipe
-        members = dir(self)
-        handles = {handle: getattr(self, handle) for handle in ("faults", "cls", "db", "fs") if handle in members}
-        places = [f"cluster.{handle}.{name}" for handle, value in handles.items() if hasattr(type(value), name)]
-        if own := guessed_member(name, members):
-            places.insert(0, f"cluster.{own}")
-        if not places:
-            guesses = {handle: guessed_member(name, dir(value)) for handle, value in handles.items()}
-            places = [f"cluster.{handle}.{meant}" for handle, meant in guesses.items() if meant]
-        note = MEMBER_NOTES.get(own.removesuffix("_sync"), "")
-        return f"did you mean {' or '.join(places)}?{note}" if places else super()._member_hint(name)
 
     def attribute_hint(self, name: str, attribute: str) -> str:
         """Return how to read an attribute of the node ``name`` that its handle lacks, or ``""``."""
@@ -1000,7 +843,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
         After ``gs.connect``, the clock starts with the connection.
         """
         note_poll(self._runner)
-        return self._time()[0]
+        return self.clock_reading()[0]
 
     # start and stop
 
@@ -1010,23 +853,20 @@ class Cluster(SyncTwins, ABC, MemberHints):
         Returns:
             The cluster itself.
         """
-        if self._running:
+        if self.is_running:
             return self
-        if self._callers is not None:
-            self._callers.begin(self._watch_copies)
-        if self._row_checks is not None:
-            self._row_checks[id(self)] = self._report_to_callers  # A row need not stop its cluster.
+        self.copy_watch.start()
         try:
             await self._boot()
             self._initial_nodes = self._initial_nodes or frozenset(self.nodes)
-            self._running = True
+            self.is_running = True
             await self.wait_ready(self.start_timeout_s)
             await self._came_up()
         except BaseException:
-            self._running = False
+            self.is_running = False
             await asyncio.shield(self._shut_down())  # a cancellation must not leave nodes running
             raise
-        self.ready_s = self._time()[0]  # the seconds since the launch
+        self.ready_s = self.clock_reading()[0]  # the seconds since the launch
         return self
 
     start_sync = sync_twin(start)
@@ -1036,25 +876,23 @@ class Cluster(SyncTwins, ABC, MemberHints):
 
         Issues a :class:`~gostore.common.errors.NodeFailureWarning` for node failures that nobody has inspected.
         """
-        if self._running and self._last_looks:
+        if self.is_running and self.last_looks:
             with contextlib.suppress(RuntimeError):  # An interpreter that is exiting starts no thread.
-                await asyncio.to_thread(look_together, list(self._last_looks))
-        if self._running:
-            self._show_copies_to_callers()
+                await asyncio.to_thread(look_together, list(self.last_looks))
+        if self.is_running:
+            self.copy_watch.show_to_callers()
             try:
                 self._last_snapshot = {**await self._look(), "running": False}
             except GoStoreError:
                 pass  # keep the previous snapshot: a cluster that cannot answer must still stop
-            self._running = False
-            self._stopped = True
+            self.is_running = False
+            self.has_stopped = True
             for callback in list(self._on_stop.values()):  # a copy, because a callback may cancel itself
                 callback()
         await self._shut_down()
-        if self._row_checks is not None:
-            self._row_checks.pop(id(self), None)
+        self.copy_watch.stop()
         if not self._is_exiting:  # otherwise the end of the `with` block warns
-            self._unseen_failures.warn(self.name)
-            self._report_to_callers()
+            self._report_unseen(None)
 
     stop_sync = sync_twin(stop)
 
@@ -1082,9 +920,7 @@ class Cluster(SyncTwins, ABC, MemberHints):
         """Stop the cluster. Unseen node failures become a warning, or a note on the ``error`` that ends the block."""
         self._is_exiting = True
         await self.stop()
-        self._is_exiting = False
-        self._unseen_failures.warn(self.name, error)
-        self._report_to_callers(error)
+        self._report_unseen(error)
 
     def __enter__(self) -> Self:
         return self.start_sync()
@@ -1093,77 +929,35 @@ class Cluster(SyncTwins, ABC, MemberHints):
         """Stop the cluster, and report the unseen node failures as :meth:`__aexit__` does."""
         self._is_exiting = True
         self.stop_sync()
+        self._report_unseen(error)
+
+    def _report_unseen(self, error: BaseException | None) -> None:
         self._is_exiting = False
-        self._unseen_failures.warn(self.name, error)
-        self._report_to_callers(error)
+        self.failure_log.warn(self.name, error)
+        self.copy_watch.report_to_callers(error)
 
     def __await__(self) -> Generator[Any, None, Self]:
         return self.start().__await__()
 
-    # steps of a backend's start
+    # faults and failures
 
     def _record_faults(self, env: Env, time_s: Callable[[], float], node: str = "testbed") -> None:
         """Start recording this program's injected faults in the cluster's event log, with times from ``time_s``."""
-        self._fault_log.begin(self.events, env, time_s, node)
+        self.fault_log.begin(self.events, env, time_s, node)
 
-    def _receive_events(self, connection: Connection) -> None:
-        """Let real nodes send their events to the journal through ``connection``."""
-        # Imported here, because a simulated protocol needs neither threads nor the RPC layer.
-        from gostore.clusters.event_barrier import EventBarrier
-        from gostore.store.client.io_thread import client_thread
-        from gostore.store.client.journal_receiver import JournalReceiver
-
-        # The endpoint must not keep the cluster alive.
-        on_error = partial(weak_callback(self._report_exception), "a subscriber of the journal")
-        connection.endpoint.register(JournalReceiver(partial(self._event_sink(), on_error=on_error)))
-        self._barrier = EventBarrier(client_thread(), connection, self._answering_nodes)
-        # From now on, a query of the journal first waits for the events that the nodes still buffer.
-        self.events.barrier = self._barrier.catch_up
-
-    def _event_sink(self) -> Callable[..., None]:
-        """Return the function that takes the nodes' batches of events. It must not keep the cluster alive."""
-        return self.events.deliver
-
-    def _answering_nodes(self) -> list[str]:
-        """Return the nodes whose process can answer a request. A cluster that is not running has none."""
-        if not self._running:
-            return []
-        return [name for name in self.nodes if self.process_state(name).answers]
-
-    # faults and failures
-
-    def _publish_fault(self, kind: str, arguments: Mapping[str, Any]) -> None:
+    def publish_fault(self, kind: str, arguments: Mapping[str, Any]) -> None:
         """Record a fault. A heal's argument ``of`` describes the fault that ends, whose event becomes the cause."""
-        self._fault_log.publish(kind, arguments)
+        self.fault_log.publish(kind, arguments)
 
     def node_failures(self) -> list[str]:
         """Describe each exception that crashed a node or that no code handled. These failures then count as seen."""
         reports = self._failure_reports()
-        self._unseen_failures.take()  # only to mark them as seen
+        self.failure_log.take()  # only to mark them as seen
         return reports
 
     def _failure_reports(self) -> list[str]:
         """Return the reports of :meth:`node_failures`. Subclasses add the failures that they know of."""
-        return list(self._uncaught)
-
-    def _report_exception(self, where: str, error: BaseException) -> None:
-        """Add an exception that no code has handled to :meth:`node_failures`. ``where`` is usually a node's name.
-
-        The report quotes the line that raised it. Beyond :data:`UNCAUGHT_MAX` reports, it is dropped.
-        """
-        source_line = ""
-        if frames := traceback.extract_tb(error.__traceback__, limit=-1):
-            innermost = frames[-1]
-            source_line = line_below(f"{innermost.filename}:{innermost.lineno}", innermost.line or "")
-        report = f"{where} has an unhandled exception{self._seed_suffix()}: {describe_user_error(error)}{source_line}"
-        if len(self._uncaught) < UNCAUGHT_MAX:
-            self._uncaught[report] = None
-            self._unseen_failures.add(report, where)
-
-    def _seed_suffix(self) -> str:
-        """Return the text that names a simulation's seed in a report. It is empty for a real cluster."""
-        seed = getattr(self, "seed", None)
-        return "" if seed is None else f" [seed {seed!r}]"
+        return list(self.failure_log.uncaught)
 
     # joins and departures
 
@@ -1182,15 +976,15 @@ class Cluster(SyncTwins, ABC, MemberHints):
         Raises:
             BadRequest: The name is taken, or is not a string.
         """
-        self._check_running()
+        self.check_running()
         if name is not None and not isinstance(name, str):
             raise BadRequest(f"name = {name!r}: expected a string; add one node at a time")
         if name is not None and name in self.nodes:
             raise BadRequest(f"there is a node {name!r} already")
         added = await self._add_node(name, settings)
-        self._joins += 1
+        self.joins += 1
         await self._wait_added(added)
-        self._check_running()  # The wait also ends if another call has stopped all nodes.
+        self.check_running()  # The wait also ends if another call has stopped all nodes.
         return self.nodes[added]
 
     add_node_sync = sync_twin(add_node)
@@ -1209,10 +1003,10 @@ class Cluster(SyncTwins, ABC, MemberHints):
             BadRequest: The node does not exist, is the last one, or is offline with data that a store may need.
             Timeout: A store's other nodes have not taken over the node's data in time. Repeat the call to continue.
         """
-        self._check_running()
+        self.check_running()
         if name not in self.nodes:
             raise BadRequest(f"node {name!r} does not exist; existing nodes: {', '.join(self.nodes)}")
-        if self._member_names == [self.nodes[name].name]:
+        if self.member_names == [self.nodes[name].name]:
             raise BadRequest(f"{name} is the last node; stop the cluster instead")
         name = self.nodes[name].name  # It may have been a label.
         remove = self._remove_node if accept_lost_files else self._remove_safely
@@ -1255,8 +1049,8 @@ class Cluster(SyncTwins, ABC, MemberHints):
             ConfigError: An argument is invalid.
             NotSupported: This cluster does not have the fault.
         """
-        self._check_running()
-        return Churn(self, self._select_nodes(nodes), session_s, downtime_s, fault)
+        self.check_running()
+        return Churn(self, select_nodes(self, nodes), session_s, downtime_s, fault)
 
     churn_sync = sync_twin(churn)
 
@@ -1277,10 +1071,10 @@ class Cluster(SyncTwins, ABC, MemberHints):
         """
         check_number("seconds", seconds)
         check_number("every_s", every_s)
-        self._check_running()
-        watch = self._watch_copies([function])
-        samples = await take_samples(self, function, seconds, every_s)
-        if reason := self._why_unseen(watch):
+        self.check_running()
+        watch = self.copy_watch.watch([function])
+        samples = await take_samples(self._sampled_by, function, seconds, every_s)
+        if reason := self.copy_watch.why_unseen(watch):
             raise ConfigError(f"sample: {reason}")
         return samples
 
@@ -1290,36 +1084,15 @@ class Cluster(SyncTwins, ABC, MemberHints):
         """Return the argument for the function of :meth:`sample`, or None if it is not available just now."""
         return self
 
-    def _new_rng(self, purpose: str) -> Random:
+    def new_rng(self, purpose: str) -> Random:
         """Return an independent random generator. In a simulation, the seed determines it."""
         # The count enters the seed, so that two generators for the same purpose differ.
         self._generators[purpose] += 1
-        seed = getattr(self, "seed", None)
+        seed = self.failure_log.seed
         if seed is None:
             return Random()
         return Random(f"{seed} {purpose} {self._generators[purpose]}")
 
-    def _role_of(self, name: str) -> str | None:
+    def role_of(self, name: str) -> str | None:
         """Return the role of a node, or None if the cluster has no roles."""
         return None
-
-    def _select_nodes(self, given: Any, *, is_strict: bool = True) -> list[str]:
-        """Return the names that a node, a role or a collection of those stands for. None stands for all nodes.
-
-        With ``is_strict``, a selection that matches no node raises :class:`BadRequest`.
-        """
-        if given is None:
-            return list(self.nodes)
-        given = self.nodes.name_of(given)  # turns a label or a handle into a name, and leaves anything else
-        if isinstance(given, str) and given in self.nodes:
-            return [given]
-        if isinstance(given, Iterable) and not isinstance(given, str):
-            selected: set[str] = set()
-            for part in given:
-                selected.update(self._select_nodes(part, is_strict=is_strict))
-            names = sorted(selected)
-        else:  # it can only be a role
-            names = [name for name in self.nodes if self._role_of(name) == given]
-        if is_strict and not names:
-            raise BadRequest(f"{given!r:.60} names no node or role; existing nodes: {', '.join(self.nodes):.200}")
-        return names

@@ -40,9 +40,9 @@ class Churn(SyncTwins):
         self._session_s = waiting_time_of(session_s, "session_s", "node", cluster.nodes.label_of)
         self._downtime_s = waiting_time_of(downtime_s, "downtime_s", "node", cluster.nodes.label_of)
         self._cluster = cluster
-        self._runner = cluster._runner  # runs the blocking methods, such as stop_sync
+        self._runner = cluster.runner  # runs the blocking methods, such as stop_sync
         self._fault = fault
-        self._rng: Random = cluster._new_rng("churn")
+        self._rng: Random = cluster.new_rng("churn")
         self._up = len(names)  # the number of these nodes that the churn has not taken down
         self._changes: list[tuple[float, str, str, int]] = []  # the rows of table()
         self._sleepers: dict[asyncio.Future[None], None] = {}  # an ordered set with one future for each waiting task
@@ -67,7 +67,7 @@ class Churn(SyncTwins):
     async def stop(self) -> None:
         """End the churn, and bring back the nodes that it has taken down. Raises the error that ended it, if any."""
         self._wake_all()
-        if self._cluster._running:  # otherwise its stop has cancelled the tasks
+        if self._cluster.is_running:  # otherwise its stop has cancelled the tasks
             await asyncio.gather(*self._tasks)
         self._forget_stop()
         if self._error is not None:
@@ -92,7 +92,7 @@ class Churn(SyncTwins):
             # As a failure of the cluster, the error makes verdicts inconclusive and fails a sweep's row.
             if self._error is None:
                 self._error = error
-                self._cluster._report_exception("the churn", error)
+                self._cluster.failure_log.add_exception("the churn", error)
             self._wake_all()
 
     def _can_leave(self, name: str) -> bool:
@@ -134,17 +134,17 @@ class Churn(SyncTwins):
 
     async def _add_successor(self, name: str) -> str:
         """Add a node with the role of the node ``name`` and, on a graph, in its position. Return the new name."""
-        role = self._cluster._role_of(name)
+        role = self._cluster.role_of(name)
         settings: dict[str, Any] = {} if role is None else {"role": role}
         if self._positions is None:
             successor = await self._cluster.add_node(**settings)
             return successor.name
-        return await cast("GraphCluster", self._cluster)._succeed(name, self._positions, settings)
+        return await cast("GraphCluster", self._cluster).join_as_successor(name, self._positions, settings)
 
     def _record(self, name: str, change: str, difference: int) -> None:
         """Add a row to the table. ``difference`` is the change of the number of nodes that are up."""
         self._up += difference
-        time_s, _ = self._cluster._time()
+        time_s, _ = self._cluster.clock_reading()
         self._changes.append((time_s, name, change, self._up))
 
     async def _sleep(self, seconds: float) -> None:

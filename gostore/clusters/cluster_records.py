@@ -39,15 +39,15 @@ class ClusterRecords(RecordSource):
     def note_request(self, node: str, operation: int) -> None:
         """Note that the request with this ID in the history has reached ``node``."""
         if operation >= 0:
-            self._marks.append(_Mark(self.cluster._delivered_total, node, operation))
+            self._marks.append(_Mark(self.cluster.delivered_total, node, operation))
 
     def note_restart(self, node: str) -> None:
-        self._marks.append(_Mark(self.cluster._delivered_total, node, None))
+        self._marks.append(_Mark(self.cluster.delivered_total, node, None))
 
     def version(self) -> Hashable:
         cluster = self.cluster
-        unanswered = cluster._unanswered_operations() if self._has_abandoned else None
-        counts = cluster._delivered_total, len(self._marks), len(cluster.history), len(unanswered or ())
+        unanswered = cluster.unanswered_operations() if self._has_abandoned else None
+        counts = cluster.delivered_total, len(self._marks), len(cluster.history), len(unanswered or ())
         # The flag is set only while the records are read, after their version. A late answer must then change it.
         return id(self), counts, self._has_abandoned, id(cluster.history.latest)
 
@@ -57,7 +57,7 @@ class ClusterRecords(RecordSource):
         return self._byzantine[1]
 
     def sandboxed(self) -> Collection[str]:
-        return self.cluster._sandboxed_nodes()
+        return self.cluster.sandboxed_nodes()
 
     def whole(self) -> Records:
         cluster = self.cluster
@@ -83,7 +83,7 @@ class ClusterRecords(RecordSource):
 
     def _unanswered(self) -> Collection[tuple[str, int | None]] | None:
         """Return the node and the ID of each request of which that node has answered no attempt, if that is known."""
-        if (open_attempts := self.cluster._unanswered_operations()) is None:
+        if (open_attempts := self.cluster.unanswered_operations()) is None:
             return None
         attempts = Counter((mark.node, mark.operation) for mark in self._marks)
         return {request for request, count in Counter(open_attempts).items() if count >= attempts[request]}
@@ -92,7 +92,7 @@ class ClusterRecords(RecordSource):
         """Return the marks, and at their end the requests whose arrival no real process has reported yet."""
         operations = self.cluster.history.operations
         # The lists are copied, because the events of real nodes arrive on another thread.
-        unconfirmed = [operations[number] for number in list(self.cluster._unconfirmed)]
+        unconfirmed = [operations[number] for number in list(self.cluster.unconfirmed)]
         late = [_Mark(deliveries, one.argument["node"], one.id) for one in unconfirmed]
         return [*self._marks, *late]
 

@@ -64,7 +64,7 @@ class Announcement(NamedTuple):
     arguments: Mapping[str, Any]
 
 
-@hidden_members("enter_next_graph", "first_topology", "has_graph_per_round")
+@hidden_members("enter_next_graph", "first_topology", "has_graph_per_round", "join_as_successor")
 class GraphCluster(UserCodeCluster):
     """The part of :class:`~gostore.clusters.protocol_cluster.ProtocolCluster` for graphs and synchronous rounds."""
 
@@ -165,7 +165,7 @@ class GraphCluster(UserCodeCluster):
 
     def _fail_run(self, error: Exception) -> None:
         """Report an error of the function of :meth:`set_graph`, which has no caller."""
-        self._report_exception("the function of set_graph", error)
+        self.failure_log.add_exception("the function of set_graph", error)
 
     def _note_graph(self, graph: Topology | Callable[[int], NetworkxGraph | None]) -> None:
         """Remember the argument of :meth:`set_graph`, if the run can be repeated."""
@@ -190,7 +190,7 @@ class GraphCluster(UserCodeCluster):
             if name not in topology and name not in topology.departed:
                 new_nodes.append(node)
                 continue
-            role = self._role_of(name)
+            role = self.role_of(name)
             if role is not None and node.attributes.get("role", role) != role:
                 raise BadRequest(f"the node {node.label!r} cannot change its role, {role!r}; use a new label instead")
             names[node.label] = name
@@ -320,7 +320,7 @@ class GraphCluster(UserCodeCluster):
         if "role" not in attributes:
             return False
         any_node = next(iter(self.nodes))
-        return self._role_of(any_node) is not None  # otherwise the cluster has no roles
+        return self.role_of(any_node) is not None  # otherwise the cluster has no roles
 
     async def _join_with(
         self, name: str, node: GraphNode, links: Mapping[Ends, Attributes], settings: Mapping[str, Any]
@@ -331,11 +331,14 @@ class GraphCluster(UserCodeCluster):
         is_bare = node.label == name and not node.attributes and not links
         await self._change_graph(change, None if is_bare else self._announce(change))
 
-    async def _succeed(self, name: str, positions: NodePositions, settings: Mapping[str, Any]) -> str:
+    def join_as_successor(self, name: str, positions: NodePositions, settings: Mapping[str, Any]) -> Awaitable[str]:
         """Add a new node in the position that the node ``name`` has left, and return its name.
 
         Churn calls this. ``positions`` has remembered the attributes and the links of the departed node.
         """
+        return self._succeed(name, positions, settings)
+
+    async def _succeed(self, name: str, positions: NodePositions, settings: Mapping[str, Any]) -> str:
         async with self._graph_lock:
             topology = self._checked_topology("churn")
             label = positions.next_label(topology)
@@ -356,7 +359,7 @@ class GraphCluster(UserCodeCluster):
 
     def _checked_topology(self, call: str) -> Topology:
         """Return the graph of the running cluster. Without one, raise an error that names the method ``call``."""
-        self._check_running()
+        self.check_running()
         if self.topology is None:
             raise NotSupported(f"{call}: this cluster has no graph; start it on one, such as nx.complete_graph(5)")
         return self.topology
@@ -392,7 +395,7 @@ class GraphCluster(UserCodeCluster):
             Timeout: The protocol has not settled in time. The message says what keeps the nodes busy.
         """
         check_number("timeout_s", timeout_s)
-        self._check_running()
+        self.check_running()
         if activities := await self._wait_quiet(timeout_s, timers=timers):
             shown = activities[:SHOWN_MAX]
             if len(activities) > SHOWN_MAX:

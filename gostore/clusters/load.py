@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.check.history import OPERATIONS_MAX, History
 from gostore.clusters.base import Cluster, check_number
+from gostore.clusters.node_selection import latency_from, select_nodes
 from gostore.clusters.retries import attempt_timeout_of
 from gostore.clusters.sampling import import_pandas
 from gostore.common.durations import waiting_time_of
@@ -174,7 +175,7 @@ class BaseLoadGenerator(ABC):
         if options.expected_requests() > REQUESTS_MAX:
             raise BadRequest(f"a load sends at most {REQUESTS_MAX:,} requests; lower the rate or shorten the load")
         self._cluster = cluster
-        self._latency_from = functools.cache(cluster._latency_from)
+        self._latency_from = functools.cache(functools.partial(latency_from, cluster))
         self._options = options
         self._prefix = f"load{number}-"
         self._values = itertools.count((number - 1) * VALUES_PER_LOAD + 1)
@@ -193,15 +194,15 @@ class BaseLoadGenerator(ABC):
         self._request = _as_function(request, "request", (*offered, *self._request_arguments))
         # `to` is either a function that chooses each node, or a selection of candidates from which one is drawn.
         self._choose_node = _as_function(to, "to", offered) if callable(to) else None
-        self._candidates = [] if callable(to) else cluster._select_nodes(cluster._member_names if to is None else to)
-        self._joins_seen = cluster._joins  # the candidates are selected again when this count has grown
+        self._candidates = [] if callable(to) else select_nodes(cluster, cluster.member_names if to is None else to)
+        self._joins_seen = cluster.joins  # the candidates are selected again when this count has grown
         self._regions = options.region if isinstance(options.region, list | tuple) else [options.region]
         self._think_s = waiting_time_of(0 if options.think_s is None else options.think_s, "think_s", "client")
         self._weights = _cumulative_zipf_weights(options.keys, options.skew)
         # With separate generators, two protocols get the same arrivals and requests from the same seed.
-        self._timing = cluster._new_rng("load")  # arrivals and think times
-        self._content = cluster._new_rng("load")  # keys, and the draws of the user's functions
-        self._routing = cluster._new_rng("load")  # the choice among the candidates
+        self._timing = cluster.new_rng("load")  # arrivals and think times
+        self._content = cluster.new_rng("load")  # keys, and the draws of the user's functions
+        self._routing = cluster.new_rng("load")  # the choice among the candidates
         self._rows: list[RequestRow] = []
         self.completions: list[RequestRow] = []  # in the order of their ends
         self.ended_s: float | None = None
@@ -422,10 +423,10 @@ class BaseLoadGenerator(ABC):
     def _draw_node(self, rng: Random, region: Any) -> str | None:
         """Return a running node among the targets, or any target if all are down: a random one, or a nearest one."""
         cluster = self._cluster
-        if self._joins_seen != cluster._joins:  # a node has joined, and may be among the targets
-            self._joins_seen = cluster._joins
-            to = cluster._member_names if self._to is None else self._to
-            self._candidates = cluster._select_nodes(to, is_strict=False) or self._candidates
+        if self._joins_seen != cluster.joins:  # a node has joined, and may be among the targets
+            self._joins_seen = cluster.joins
+            to = cluster.member_names if self._to is None else self._to
+            self._candidates = select_nodes(cluster, to, is_strict=False) or self._candidates
 
         def is_up(name: str) -> bool:
             return name in cluster.nodes and cluster.process_state(name).alive
@@ -495,7 +496,7 @@ class BaseLoadGenerator(ABC):
         last = bisect(self.completions, end_s + 5e-10, key=attrgetter("ended_s"))
         replies = [row.outcome for row in self.completions[first:last]].count("ok")
         table.attrs["throughput"] = replies / (end_s - warmup_s) if end_s > warmup_s else math.nan
-        if is_noted(self._cluster._runner):  # Any row identifies the table, so that a selection is recognized too.
+        if is_noted(self._cluster.runner):  # Any row identifies the table, so that a selection is recognized too.
             NOTES.passages.extend(("load", f"{latency_ms:.6f}") for latency_ms in table["latency_ms"].dropna())
         return table
 
@@ -526,7 +527,7 @@ class LoadGenerator(BaseLoadGenerator):
     async def _send(self, drawn: dict[str, Any], request: tuple[Any, ...]) -> tuple[str, Any]:
         cluster = self._cluster
         node = drawn["node"]
-        cluster._check_running()
+        cluster.check_running()
         if node not in cluster.nodes:  # it was removed
             return "unavailable", None
         options = {"timeout_s": self._options.timeout_s, "client": drawn["client"], "region": drawn["region"]}

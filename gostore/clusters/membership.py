@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
-from gostore.clusters.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
+from gostore.clusters.node_reports import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.common.errors import BadRequest, TooLarge, Unavailable
 from gostore.common.events import Event
 from gostore.common.member_guesses import CLS_RECIPES
@@ -18,7 +18,6 @@ from gostore.common.user_arguments import from_numpy_scalar, is_number
 from gostore.common.varying import VERSION, Varying
 from gostore.store.api.results.status import MemberBeliefs
 from gostore.store.client.status.membership_reports import newest_reporter
-from gostore.store.client.status.wait_conditions import successful_statuses
 
 if TYPE_CHECKING:
     from gostore.clusters.store_cluster import Testbed
@@ -47,7 +46,7 @@ class ClsHandle(SyncTwins, MemberHints):
 
     def __init__(self, cluster: Testbed) -> None:
         self._cluster = cluster
-        self._runner = cluster._runner
+        self._runner = cluster.runner
 
     @varies(Varying("epoch"))
     async def beliefs(self, node: str | None = None) -> MemberBeliefs:
@@ -61,8 +60,8 @@ class ClsHandle(SyncTwins, MemberHints):
             Timeout: The node does not answer.
         """
         cluster = self._cluster
-        cluster._check_running()
-        statuses = successful_statuses(await cluster._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX))
+        cluster.check_running()
+        statuses = await cluster.reports.collect("status")
         name = newest_reporter(statuses) if node is None else cluster.nodes.name_of(node)
         if name is None:
             raise Unavailable("no node answers, so the membership is unknown; restart or resume a node")
@@ -121,7 +120,7 @@ class MembershipWatch(SyncTwins):
 
     def __init__(self, cluster: Testbed) -> None:
         self._cluster = cluster
-        self._runner = cluster._runner
+        self._runner = cluster.runner
         self._reports: deque[MembershipChange] = deque(maxlen=UNREAD_CHANGES_MAX)
         self._latest: dict[str, tuple[int, str]] = {}  # each member's (epoch, state)
         self._arrived = asyncio.Event()

@@ -165,7 +165,7 @@ class ModelWatch:
 
     @cached_property
     def _roles(self) -> Mapping[str, Role]:
-        return {} if self._cluster._roles is None else self._cluster._roles.given
+        return {} if self._cluster.role_programs is None else self._cluster.role_programs.given
 
     @cached_property
     def _groups(self) -> dict[str, str]:
@@ -205,7 +205,7 @@ class ModelWatch:
         """Compare an injected fault, or its end, with all models."""
         self._note_lasting_outages()
         node = arguments.get("node", "")
-        self._disturbed_s = self._cluster._time()[0]
+        self._disturbed_s = self._cluster.clock_reading()[0]
         self._is_disturbed_at_random = self.has_random_faults
         self._has_held_back |= kind in (*_CUTS, "pause", "loss")
         if kind in _CRASHES:
@@ -342,7 +342,7 @@ class ModelWatch:
         # In the crash-recovery model, a node that comes back is not faulty. Even all may restart together.
         down = self._among(model, self._down)
         if outage := next(self._count_breaches(model, down, self._consequence_of_crashes(model)), None):
-            since_s, _ = self._outages.get(model, (self._cluster._time()[0], None))
+            since_s, _ = self._outages.get(model, (self._cluster.clock_reading()[0], None))
             self._outages[model] = since_s, outage
         else:
             self._outages.pop(model, None)
@@ -350,7 +350,7 @@ class ModelWatch:
     def _note_lasting_outages(self) -> None:
         """Count it as a breach if too many nodes have been down for a while, or are when the run has ended."""
         for model, (since_s, outage) in self._outages.items():
-            if not self._cluster._running or self._cluster._time()[0] >= since_s + OUTAGE_S_MAX:
+            if not self._cluster.is_running or self._cluster.clock_reading()[0] >= since_s + OUTAGE_S_MAX:
                 self._note(model, [outage])
 
     def _count_breaches(self, model: ScopedModel, faulty: Collection[str], consequence: str) -> Iterator[Breach]:
@@ -423,7 +423,7 @@ class ModelWatch:
                 yield _delay_breach(model, f"the latency between its regions is up to {latency_s:g} s", bound_s)
 
     def _compare_delay(self, receiver: str, message: SlowMessage) -> None:
-        sent_s = self._cluster._time()[0] - message.age_s - message.delay_s
+        sent_s = self._cluster.clock_reading()[0] - message.age_s - message.delay_s
         faults = self._cluster.faults.active
         delays = [fault.arguments for fault in faults if fault.kind == "delay"]
         slowed_s = self.latency_s + sum(one["delay_s"] + one.get("jitter_s", 0.0) for one in delays)

@@ -23,6 +23,7 @@ from gostore.clusters.graph_cluster import GraphCluster
 from gostore.clusters.load import LoadGenerator, LoadOptions
 from gostore.clusters.model_watch import ModelWatch
 from gostore.clusters.network.latency import RegionLatencies
+from gostore.clusters.node_selection import client_region
 from gostore.clusters.retries import RETRY_POLICY, attempt_timeout_of
 from gostore.clusters.run_records import PRINTED_MAX as PRINTED_MAX  # noqa: PLC0414 - other modules import it from here
 from gostore.clusters.run_records import ClientRequest, RequestRecorder, copy_for_history, show_note
@@ -113,8 +114,8 @@ class Deliveries(list[Delivery]):
 
 @hidden_members("hidden_layers", "submissions", "take_over")
 @hidden_members(
-    "classes", "late_nodes", "model_watch", "printed", "programs", "record_source", "request_ids",
-    "state_history",
+    "classes", "delivered_total", "late_nodes", "model_watch", "printed", "programs", "record_source", "request_ids",
+    "role_programs", "sandboxed_nodes", "state_history", "unanswered_operations", "unconfirmed",
 )  # fmt: skip
 class ProtocolCluster(GraphCluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
@@ -126,18 +127,18 @@ class ProtocolCluster(GraphCluster):
 
     classes: ClassTable
     """The user's own classes of typed values, in which replies and deliveries arrive."""
-    _roles: RolePrograms | None
+    role_programs: RolePrograms | None
 
     def __init__(self, name: str, runner: Runner) -> None:
         super().__init__(name, runner)
-        self.history = History(MODEL, now=lambda: self._time()[0])
+        self.history = History(MODEL, now=lambda: self.clock_reading()[0])
         self.history.run = self
         self.late_nodes: set[str] = set()
         """The nodes that have restarted, or that joined after the first request or delivery."""
         # Kept outside the journal, where other events would evict them: checks need every delivery.
         self._delivered: deque[Delivery] = deque(maxlen=DELIVERIES_KEPT_MAX)
-        self._delivered_total = 0  # also counts those that were dropped
-        self._unconfirmed: dict[int, int] = {}
+        self.delivered_total = 0  # also counts those that were dropped
+        self.unconfirmed: dict[int, int] = {}
         """For each request whose arrival no node has reported, by its id, the number of deliveries when it was sent."""
         self._handled: dict[int, int] = {}
         """For each request that has reached its node, by its id in the history, the number of deliveries before it."""
@@ -160,15 +161,15 @@ class ProtocolCluster(GraphCluster):
             raise ConfigError(f"{graph_only[0]}: this cluster has no graph; start it on one, such as nx.path_graph(5)")
         if unknown := [key for key in settings if key != "role"]:
             raise ConfigError(f"{unknown[0]}: a node of a protocol cluster has no settings")
-        if self._roles is not None:
-            return self._roles.new_node(name, settings.get("role"), used)
+        if self.role_programs is not None:
+            return self.role_programs.new_node(name, settings.get("role"), used)
         if settings:  # only `role` can be left
             raise ConfigError("role is not allowed: this cluster was started without roles, so all nodes are alike")
         return name
 
     def _new_names(self, nodes: Sequence[GraphNode]) -> dict[Hashable, str]:
         """Map the labels of joining nodes to names that no node has had. With roles, each name tells the role."""
-        if self._roles is None:
+        if self.role_programs is None:
             return super()._new_names(nodes)
         # Every engine derives a node's class from its name, so the name follows the role, not the label.
         names: dict[Hashable, str] = {}
@@ -176,14 +177,16 @@ class ProtocolCluster(GraphCluster):
         for name in self._role_names_so_far():
             self._note_highest(name, highest)
         # A label such as "server4" is itself a name. These nodes come first, so that no generated name takes theirs.
-        named_labels = {node.label for node in nodes if isinstance(node.label, str) and self._role_of(node.label)}
+        named_labels = {node.label for node in nodes if isinstance(node.label, str) and self.role_of(node.label)}
         named_first = sorted(nodes, key=lambda node: node.label not in named_labels)  # False sorts before True
         for label, attributes in named_first:
             role = attributes.get("role")
             wanted_name = str(label) if label in named_labels else None
-            if role is None and wanted_name is None and len(self._roles.roles) > 1:
-                raise ConfigError(f"the new node {label!r} needs the attribute 'role': {', '.join(self._roles.roles)}")
-            name = self._roles.new_node(wanted_name, role, highest.values())
+            if role is None and wanted_name is None and len(self.role_programs.roles) > 1:
+                raise ConfigError(
+                    f"the new node {label!r} needs the attribute 'role': {', '.join(self.role_programs.roles)}"
+                )
+            name = self.role_programs.new_node(wanted_name, role, highest.values())
             names[label] = name
             self._note_highest(name, highest)
         return names
@@ -195,14 +198,14 @@ class ProtocolCluster(GraphCluster):
 
     def _note_highest(self, name: str, highest: dict[str | None, str]) -> None:
         """Make ``name`` the entry of its role in ``highest``, unless that has a higher number."""
-        role = self._role_of(name)
+        role = self.role_of(name)
         # Comparing the lengths first puts "server10" after "server9".
         highest[role] = max(highest.get(role, name), name, key=lambda node: (len(node), node))
 
     # requests
 
     def _check_may_ask(self) -> None:
-        self._check_running()
+        self.check_running()
 
     async def ask(
         self,
@@ -258,12 +261,12 @@ class ProtocolCluster(GraphCluster):
         self._check_may_ask()
         send: Callable[..., Awaitable[Any]] = self._ask
         if region is not None:
-            send = partial(self._ask, region=self._client_region(region))
+            send = partial(self._ask, region=client_region(self, region))
         operation = self._recorder.invoke(self.history, node, kind, args, client)
         request = ClientRequest(operation.id, self._recorder.ids.next_of(operation.process), kind, args)
         request = self._note_request(node, request, {"timeout_s": timeout_s, "region": region, "retry": retry})
         if self.backend != "simulation":  # a process reports its events late, or not at all if it is killed
-            self._unconfirmed[operation.id] = self._delivered_total
+            self.unconfirmed[operation.id] = self.delivered_total
         try:
             if attempt_s is None:
                 result = await send(request, node, timeout_s)
@@ -299,7 +302,7 @@ class ProtocolCluster(GraphCluster):
         rotated = names[start:] + names[:start]
         for name in rotated:
             is_honest = not is_byzantine(programs.get(name))
-            if is_honest and self._role_of(name) == self._role_of(node) and self.process_state(name).alive:
+            if is_honest and self.role_of(name) == self.role_of(node) and self.process_state(name).alive:
                 return name
         return node
 
@@ -394,7 +397,7 @@ class ProtocolCluster(GraphCluster):
             transactions=transactions,
             steps_max=steps_max,
         )
-        self._check_running()
+        self.check_running()
         self._loads += 1
         if isinstance(to, Mapping):  # a graph's view of its nodes is callable too, but is no function that picks one
             to = list(to)
@@ -402,8 +405,8 @@ class ProtocolCluster(GraphCluster):
 
     load_sync = sync_twin(load)
 
-    def _role_of(self, name: str) -> str | None:
-        return None if self._roles is None else role_of(name, tuple(self._roles.roles))
+    def role_of(self, name: str) -> str | None:
+        return None if self.role_programs is None else role_of(name, tuple(self.role_programs.roles))
 
     async def _sampled_by(self, function: Callable[[Any], Any]) -> Any:
         """Return the nodes' objects for the function of :meth:`sample`, or None if one is not available just now."""
@@ -415,14 +418,14 @@ class ProtocolCluster(GraphCluster):
 
     def node_groups(self) -> list[frozenset[str]]:
         """Return the nodes of each group: those of the roles, and those of the layers that declare assumptions."""
-        of_roles = groups_of(self._roles.given, self.nodes) if self._roles is not None else ()
+        of_roles = groups_of(self.role_programs.given, self.nodes) if self.role_programs is not None else ()
         groups = [frozenset(group.nodes) for group in of_roles if group.name != UNGROUPED]
         groups += [nodes for nodes, _ in self.model_watch.layer_groups()]
         return list(dict.fromkeys(groups))
 
     def _expects_errors(self) -> bool:
         """Return whether requests may fail without a bug, so that a caller who catches their errors learns nothing."""
-        return bool(self._fault_log.recent or self._loads)
+        return bool(self.fault_log.recent or self._loads)
 
     def attribute_hint(self, name: str, attribute: str) -> str:
         if attribute.removesuffix("_sync") in ("ask", "request", "send", "call"):
@@ -446,7 +449,7 @@ class ProtocolCluster(GraphCluster):
         )
         if not cause and is_healthy and not self.events.of_kind("send", node=node):
             cause = "`return None` in on_request does not send a reply; call request.reply() to reply with None"
-        network = self._network_model()
+        network = self.network_model()
         hint = network.latency.unit_hint if network and isinstance(network.latency, RegionLatencies) else ""
         error = Timeout("\n".join(filter(None, (message, cause, hint))))
         if self._failures:  # the message quotes the first failure
@@ -473,8 +476,8 @@ class ProtocolCluster(GraphCluster):
         super()._record_faults(env, time_s, node)
         self.model_watch.first_nodes = self.model_watch.first_nodes or tuple(self.nodes)
 
-    def _publish_fault(self, kind: str, arguments: Mapping[str, Any]) -> None:
-        super()._publish_fault(kind, arguments)
+    def publish_fault(self, kind: str, arguments: Mapping[str, Any]) -> None:
+        super().publish_fault(kind, arguments)
         self.model_watch.note_fault(kind, arguments)
 
     def _obstacles(self) -> list[str]:
@@ -491,7 +494,7 @@ class ProtocolCluster(GraphCluster):
         """
         self.events.catch_up()
         kept = self._delivered.copy()
-        forgotten = self._delivered_total - len(kept)
+        forgotten = self.delivered_total - len(kept)
         note_poll(self._runner)
         return Deliveries(kept, forgotten, self)
 
@@ -511,7 +514,7 @@ class ProtocolCluster(GraphCluster):
         Args:
             kinds: A mapping whose keys are the kinds of requests that do not count.
         """
-        submissions = find_submissions(self.history.operations, self._handled, self._unconfirmed, kinds or {})
+        submissions = find_submissions(self.history.operations, self._handled, self.unconfirmed, kinds or {})
         return submissions, list(self._restarts)
 
     @abstractmethod
@@ -553,7 +556,7 @@ class ProtocolCluster(GraphCluster):
         open_game = load_view("take_over", "take_over")
         return cast("Player", open_game(self.recording_sync(), self.original_programs(), check, step))
 
-    def _node_code(self) -> Sequence[object]:
+    def node_code(self) -> Sequence[object]:
         return self.origin.code() if self.origin else ()
 
     def instances(self) -> dict[Any, Any]:
@@ -637,11 +640,11 @@ class ProtocolCluster(GraphCluster):
         """Call ``observer`` with the nodes' objects every ``stride`` callbacks in this block, in a simulation."""
         return nullcontext()
 
-    def _unanswered_operations(self) -> Collection[tuple[str, int]] | None:
+    def unanswered_operations(self) -> Collection[tuple[str, int]] | None:
         """Return the node and the ID in the history of each attempt that a node has yet to answer, if that is known."""
         return None
 
-    def _sandboxed_nodes(self) -> Collection[str]:
+    def sandboxed_nodes(self) -> Collection[str]:
         """Return the running nodes of a simulation whose code runs in another process, as that of a student does."""
         return ()
 
@@ -656,22 +659,22 @@ class ProtocolCluster(GraphCluster):
         kind = event.kind
         if kind == "deliver":
             # The deque is full, and has dropped nothing yet.
-            is_first_overflow = len(self._delivered) == self._delivered_total == self._delivered.maxlen
+            is_first_overflow = len(self._delivered) == self.delivered_total == self._delivered.maxlen
             if is_first_overflow:
-                _log.warning("more than %s deliveries: the oldest are dropped", f"{self._delivered_total:,}")
+                _log.warning("more than %s deliveries: the oldest are dropped", f"{self.delivered_total:,}")
             self._delivered.append(Delivery(event.node, event.data["value"], event.time_s, event))
-            self._delivered_total += 1
+            self.delivered_total += 1
         elif kind == "request":
             operation_id = event.data["operation"]
-            self._handled.setdefault(operation_id, self._delivered_total)  # of several attempts, the first counts
-            self._unconfirmed.pop(operation_id, None)
+            self._handled.setdefault(operation_id, self.delivered_total)  # of several attempts, the first counts
+            self.unconfirmed.pop(operation_id, None)
             self.record_source.note_request(event.node, operation_id)
         elif kind == "node_started":
             is_restart = event.data["incarnation"] > 1
             if is_restart or self._joins_late(event.node):
                 self.late_nodes.add(event.node)
             if is_restart:
-                self._restarts.append(Restart(event.node, self._delivered_total))
+                self._restarts.append(Restart(event.node, self.delivered_total))
                 self.record_source.note_restart(event.node)
         elif kind == "note":
             self.printed = show_note(event, self.printed)

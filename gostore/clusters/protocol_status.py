@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
+from gostore.clusters.fault_log import describe_faulty_links
 from gostore.store.client.nodes import ProcessState
 from gostore.store.client.status.snapshot import SCHEMA_VERSION
 
@@ -20,7 +21,7 @@ _COUNTER_TYPES: Final = (int, float)
 
 def protocol_snapshot(cluster: UserCodeCluster, fresh: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
     """Build a snapshot from each node's latest report. ``fresh`` has the nodes that have just answered."""
-    time_s, started_ms = cluster._time()
+    time_s, started_ms = cluster.clock_reading()
     nodes = [_describe_node(cluster, name, has_answered=name in fresh) for name in cluster.nodes]
     return {
         "version": SCHEMA_VERSION,
@@ -31,13 +32,13 @@ def protocol_snapshot(cluster: UserCodeCluster, fresh: Mapping[str, Mapping[str,
         "world": cluster.backend,
         "time_s": round(time_s, 3),
         "started_ms": started_ms,
-        "running": cluster._running,
+        "running": cluster.is_running,
         "nodes": nodes,
         # A protocol has neither a token ring nor Raft groups, but the schema is shared with the store's snapshots.
         "arcs": [],
         "groups": [],
-        "links": cluster._links(),
-        "messages": messages_of(cluster._statuses.values()),
+        "links": describe_faulty_links(cluster.faults, cluster.nodes.topology),
+        "messages": messages_of(cluster.reports.statuses.values()),
         "delivered": sum(node["counters"].get("delivered", 0) for node in nodes),
     }
 
@@ -45,7 +46,7 @@ def protocol_snapshot(cluster: UserCodeCluster, fresh: Mapping[str, Mapping[str,
 def _describe_node(cluster: UserCodeCluster, name: str, *, has_answered: bool) -> dict[str, Any]:
     """Return a node's entry in a snapshot. It is stale if the node could have answered, but has not."""
     process = cluster.process_state(name)
-    status = cluster._statuses.get(name, {})  # empty if the node has never answered
+    status = cluster.reports.statuses.get(name, {})  # empty if the node has never answered
     counters = status.get("figures", {})
     return {
         "name": name,

@@ -7,7 +7,7 @@ import copy
 import dataclasses
 import inspect
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from gostore.common.errors import BadRequest, ConfigError, NotSupported
@@ -18,7 +18,8 @@ from gostore.common.usercode.module_origin import imported
 if TYPE_CHECKING:
     import pandas as pd
 
-    from gostore.clusters.base import Cluster
+type SubjectOf = Callable[[Callable[[Any], Any]], Awaitable[Any]]
+"""Returns the argument for a sampled function, or None if that is not available just now."""
 
 SAMPLES_MAX: Final = 1_000_000
 """The most rows that one table of samples may have."""
@@ -34,7 +35,7 @@ def import_pandas() -> Any:
 
 
 async def take_samples(
-    cluster: Cluster, function: Callable[[Any], Any], seconds: float, every_s: float
+    subject_of: SubjectOf, function: Callable[[Any], Any], seconds: float, every_s: float
 ) -> pd.DataFrame:
     """Call ``function`` now and every ``every_s`` for ``seconds``, and return one row for each result.
 
@@ -55,15 +56,15 @@ async def take_samples(
         await asyncio.sleep(max(0.0, begin_s + time_s - loop.time()))
         # If the next sample is due already, this one stays empty, so that slow samples do not pile up.
         is_missed = loop.time() > begin_s + time_s + every_s
-        result = None if is_missed else await _take_sample(cluster, function)
+        result = None if is_missed else await _take_sample(subject_of, function)
         rows.append({"time_s": time_s, **_columns_of(result)})
     await asyncio.sleep(max(0.0, begin_s + seconds - loop.time()))  # the rest after the last whole interval
     return pandas.DataFrame(rows)
 
 
-async def _take_sample(cluster: Cluster, function: Callable[[Any], Any]) -> Any:
+async def _take_sample(subject_of: SubjectOf, function: Callable[[Any], Any]) -> Any:
     """Return the result of ``function`` for the cluster's present state, or None if that is not available."""
-    subject = await cluster._sampled_by(function)
+    subject = await subject_of(function)
     if subject is None:
         return None
     result = function(subject)

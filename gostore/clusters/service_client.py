@@ -58,7 +58,7 @@ class ServiceClient:
         self._given = given
         self._roles = roles
         self.classes = ClientClasses(self._value_classes)
-        self.history = History(MODEL, now=lambda: proxy._time()[0])
+        self.history = History(MODEL, now=lambda: proxy.clock_reading()[0])
         self.history.empty_hint = (
             "; calls of db and fs are recorded only by cluster.load(..., record=True), "
             "for the model 'register' or 'transactions'"
@@ -164,7 +164,7 @@ class ServiceClient:
                 self.history.operations.clear()
 
     def _connection(self) -> Connection:
-        connection: Connection = self._cluster._connected()
+        connection: Connection = self._cluster.checked_connection()
         return connection
 
     @observed("service.call", is_read=False)
@@ -184,11 +184,13 @@ class ServiceClient:
         return [name for name in owners if self._cluster.process_state(name).answers]
 
     async def ping(self, name: str, timeout_s: float) -> None:
-        await self._cluster._connected().call_node(name, "admin", "ping", timeout_s=timeout_s, leave=Leave.PROBED)
+        await self._cluster.checked_connection().call_node(
+            name, "admin", "ping", timeout_s=timeout_s, leave=Leave.PROBED
+        )
 
     async def wait_offline(self, name: str) -> None:
         """Wait until the cluster has declared a node offline, or the node has left."""
         while True:
             await asyncio.sleep(OFFLINE_POLL_S)
-            if self._cluster._opinions.state_of(name) in ("offline", "left"):
+            if self._cluster.observer.opinions.state_of(name) in ("offline", "left"):
                 return

@@ -17,7 +17,7 @@ import warnings
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from gostore.clusters.status_polling import WAIT_STATUS_TIMEOUT_S_MAX, poll_until
+from gostore.clusters.node_reports import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.common.adaptive_timeouts import BACKLOG_S
 from gostore.common.errors import (
     Forgotten,
@@ -83,7 +83,7 @@ class Settling:
         if applied is not False:
             left_s = max(deadline_s - loop.time(), 0.0)
             with contextlib.nullcontext() if applied else contextlib.suppress(NotSupported):
-                await poll_until(cluster, wait_conditions.not_applied(), UNSETTLED, left_s, "applied_positions")
+                await cluster.reports.poll_until(wait_conditions.not_applied(), UNSETTLED, left_s, "applied_positions")
         self._known_down = _down(cluster)
         if is_recovering:
             return
@@ -101,11 +101,11 @@ class Settling:
         # No ping shows that a disk or a CPU is as slow as before, so the nodes must then keep their timeouts.
         keeps_pace = any(kind not in ended for kind, _ in self._slowed)
         has_lagged = not ended.isdisjoint(("busy", "resume"))
-        running = cluster._answering_nodes()
+        running = cluster.reports.answering_nodes()
         replies = await _tell(cluster, running, "forget_faults", WAIT_STATUS_TIMEOUT_S_MAX, has_lagged, keeps_pace)
-        connection = cluster._connected()
+        connection = cluster.checked_connection()
         connection.endpoint.pace.forget(asyncio.get_running_loop().time())
-        for name in cluster._answering_nodes():
+        for name in cluster.reports.answering_nodes():
             connection.records.pop(name, None)
         if failures := _failures(replies):
             self._ended |= ended
@@ -116,13 +116,13 @@ class Settling:
 
         Return the failures.
         """
-        reports = successful_statuses(await cluster._ask_all("local_containers", WAIT_STATUS_TIMEOUT_S_MAX))
+        reports = await cluster.reports.collect("local_containers")
         containers = dict(sorted(item for report in reports.values() for item in report["containers"].items()))
         processes = {node: report["incarnation"] for node, report in reports.items()}
         is_warm = containers == self._warm_containers and (only_new or processes == self._warm_processes)
         if is_warm or not containers:
             return []
-        connection = cluster._connected()
+        connection = cluster.checked_connection()
         nodes = _tell(cluster, list(reports), "warm_up", WARM_UP_TIMEOUT_S, containers)
         replies, _ = await asyncio.gather(nodes, connection.routes.load(list(containers)))
         connection.restart_rotation()  # A failover is quicker through a replica, so the node whose turn it is matters.
@@ -150,13 +150,13 @@ async def _wait_collected(cluster: Testbed, timeout_s: float) -> None:
 
 async def _tell(cluster: Testbed, nodes: Sequence[str], function: str, timeout_s: float, *args: object) -> Statuses:
     """Call an idempotent function of these nodes, and once more if a node has just restarted or resumed."""
-    replies = await cluster._ask_nodes(nodes, function, timeout_s, *args)
+    replies = await cluster.reports.ask_nodes(nodes, function, timeout_s, *args)
     again = [node for node, reply in replies.items() if isinstance(reply, Forgotten | Unavailable)]
     if not again:
         return replies
     if any(isinstance(replies[node], Unavailable) for node in again):
         await asyncio.sleep(BACKLOG_S)  # For this long, a resumed node takes all requests for expired ones.
-    return replies | await cluster._ask_nodes(again, function, timeout_s, *args)
+    return replies | await cluster.reports.ask_nodes(again, function, timeout_s, *args)
 
 
 def _warn_of(failures: list[str], effect: str) -> None:
@@ -165,7 +165,7 @@ def _warn_of(failures: list[str], effect: str) -> None:
 
 
 def _down(cluster: Testbed) -> set[str]:
-    return set(cluster._member_names).difference(cluster._answering_nodes())
+    return set(cluster.member_names).difference(cluster.reports.answering_nodes())
 
 
 def _failures(replies: Statuses) -> list[str]:
@@ -190,10 +190,10 @@ def _instability(cluster: Testbed, deferring: list[str], *, with_handovers: bool
         for status in replies.values():
             if failures := status.get("shard_failures"):  # A user's log stays stopped until its node restarts.
                 raise Timeout(f"{UNSETTLED}, and cannot settle: {failures[0]}")
-        down = (name for name in cluster._member_names if name not in statuses)
+        down = (name for name in cluster.member_names if name not in statuses)
         unmet = wait_conditions.not_settled(statuses, down)
         if not unmet and not statuses:  # a cluster in which no node runs is not settled either
-            return cluster._why_each_ended(cluster._member_names)
+            return cluster.reports.why_each_ended(cluster.member_names)
         if with_handovers:
             unmet += [
                 (name, f"hands shard {handover['shard']} over to {handover['to']}")

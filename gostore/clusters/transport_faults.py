@@ -29,8 +29,8 @@ class TransportFaults(Faults):
 
     def __init__(self, cluster: Cluster, answers: Callable[[str], bool]) -> None:
         """``answers`` tells whether the node with a given name can answer a request."""
-        super().__init__(cluster._runner, lambda: list(cluster.nodes), cluster._publish_fault, cluster.process_state)
-        self._connected = cluster._connected
+        super().__init__(cluster.runner, lambda: list(cluster.nodes), cluster.publish_fault, cluster.process_state)
+        self._connected = cluster.checked_connection
         self._answers = answers
 
     async def _set_links(self, changed: Mapping[Link, LinkFault]) -> None:

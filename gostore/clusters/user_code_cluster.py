@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Unpack, cast
 
 from gostore.check.history import History
-from gostore.clusters.base import STATUS_TIMEOUT_S, Cluster
+from gostore.clusters.base import Cluster
 from gostore.clusters.cluster_origin import ClusterOrigin
+from gostore.clusters.node_reports import STATUS_TIMEOUT_S
 from gostore.clusters.protocol_status import attributes_in, protocol_snapshot, sum_statistics
 from gostore.clusters.run_records import under_running_cell
-from gostore.clusters.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.common.errors import PolicyError, ReadReceipt, Unavailable
 from gostore.common.events import Event
 from gostore.common.sync_wrappers import Runner, sync_twin, varies
@@ -30,7 +30,7 @@ from gostore.protocol.class_loading import Runnable
 from gostore.protocol.layer_views import HiddenLayers, Hide, class_names_in
 from gostore.protocol.rounds import SYNCHRONOUS
 from gostore.store.client.nodes import ProcessState
-from gostore.store.client.status.wait_conditions import Missing, Statuses, silent, successful_statuses
+from gostore.store.client.status.wait_conditions import Missing, Statuses, silent
 
 if TYPE_CHECKING:
     from gostore.check.specification import Specification
@@ -63,7 +63,7 @@ class Failure:
         return f"{self.node} failed in {self.callback} at {self.time_s:.3f} s{seed_suffix}: {error}{source_line}"
 
 
-@hidden_members("is_within_round", "note_round", "origin", "original_programs")
+@hidden_members("copied_objects", "is_within_round", "note_round", "origin", "original_programs")
 class UserCodeCluster(Cluster):
     """The base class of clusters that run the user's own code, which is a protocol or the programs of hosts."""
 
@@ -83,7 +83,6 @@ class UserCodeCluster(Cluster):
         super().__init__(name, runner)
         self.events.cluster = self.events.owner = weakref.ref(self)
         self._failures: list[Failure] = []
-        self._seed: int | str | None = None  # a simulation sets it, for the reports of failures
 
     # the user's code, as views read it
 
@@ -95,13 +94,17 @@ class UserCodeCluster(Cluster):
     async def _node_objects(self) -> dict[str, Any] | None:
         """Return the protocol object of each running node, or a copy of it; None if one is not available just now."""
 
+    def copied_objects(self) -> dict[str, Any]:
+        """Return a copy of each running node's protocol object, or no objects if a node does not reply just now."""
+        return self.run(self._node_objects()) or {}
+
     # results of the run
 
     def note_round(self, *, has_ended: bool) -> None:
         """Record that the nodes begin to take their turns of a round, or that all have taken them."""
-        if self._fault_log.bus is not None:
+        if self.fault_log.bus is not None:
             # `rounds` counts the ended ones, so the present round is the next number.
-            self._fault_log.bus.publish("round", number=self.rounds + 1, has_ended=has_ended)
+            self.fault_log.bus.publish("round", number=self.rounds + 1, has_ended=has_ended)
         self.is_within_round = not has_ended
         if has_ended:
             self.rounds += 1
@@ -162,7 +165,7 @@ class UserCodeCluster(Cluster):
 
     async def attributes(self) -> dict[str, dict[str, str]]:
         """Return the attributes of the user's protocol object on every node, as short strings."""
-        statuses = successful_statuses(await self._ask_all("status", WAIT_STATUS_TIMEOUT_S_MAX))
+        statuses = await self.reports.collect("status")
         return self.nodes.keyed(attributes_in(statuses))
 
     attributes_sync = sync_twin(attributes)
@@ -183,7 +186,7 @@ class UserCodeCluster(Cluster):
     @property
     def failures(self) -> list[Failure]:
         """The exceptions that the user's code raised, in order of arrival. Reading them marks them as seen."""
-        self._unseen_failures.take()  # only to mark them as seen
+        self.failure_log.take()  # only to mark them as seen
         return self._failures
 
     def _record_failure(self, event: Event) -> None:
@@ -195,27 +198,27 @@ class UserCodeCluster(Cluster):
             line=event.data["line"],
             text=event.data["text"],
             time_s=event.time_s,
-            seed=self._seed,
+            seed=self.failure_log.seed,
             event=event,
         )
         self._failures.append(failure)
-        self._unseen_failures.add(str(failure), _cause_of(failure))
+        self.failure_log.add(str(failure), _cause_of(failure))
         under_running_cell(_log.error, str(failure))
 
     async def stop(self) -> None:
         """Stop all nodes. Calling it again has no effect."""
-        if self._running:
+        if self.is_running:
             # No event announces a process that has died without an exception, so this is the last chance to warn.
             for report in self._unreported_failures().values():
-                if not self._unseen_failures.receipt(report).is_read:
-                    self._unseen_failures.add(report)
+                if not self.failure_log.receipt(report).is_read:
+                    self.failure_log.add(report)
         await super().stop()
 
     def _failure_reports(self) -> list[str]:
         """Describe each exception of which a node died, and each process that died without reporting one."""
         exits = self._unreported_failures().values()
         for report in exits:  # the caller sees them now, so stop() need not warn of them
-            self._unseen_failures.receipt(report).is_read = True
+            self.failure_log.receipt(report).is_read = True
         return [*map(str, self._failures), *exits, *super()._failure_reports()]
 
     def _unreported_failures(self) -> dict[str, str]:
@@ -235,7 +238,7 @@ class UserCodeCluster(Cluster):
         if failure := self._latest_failure(node):
             error.receipt = self._receipt_of(failure)
         elif silent_exit := self._unreported_failures().get(node):
-            error.receipt = self._unseen_failures.receipt(silent_exit)
+            error.receipt = self.failure_log.receipt(silent_exit)
         return error
 
     def _start_error(self, node: str) -> PolicyError:
@@ -246,7 +249,7 @@ class UserCodeCluster(Cluster):
 
     def _receipt_of(self, failure: Failure) -> ReadReceipt:
         """Return the receipt that marks a failure as seen, for an error that quotes it."""
-        return self._unseen_failures.receipt(_cause_of(failure))
+        return self.failure_log.receipt(_cause_of(failure))
 
     def _latest_failure(self, node: str) -> Failure | None:
         return next((failure for failure in reversed(self._failures) if failure.node == node), None)
@@ -261,8 +264,7 @@ class UserCodeCluster(Cluster):
         return silent(statuses)
 
     async def _look(self) -> dict[str, Any]:
-        replies = await self._ask_all("status", STATUS_TIMEOUT_S)
-        return protocol_snapshot(self, successful_statuses(replies))
+        return protocol_snapshot(self, await self.reports.collect("status", STATUS_TIMEOUT_S))
 
     def _recall(self) -> dict[str, Any]:
         return protocol_snapshot(self, {})

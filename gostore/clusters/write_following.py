@@ -122,7 +122,7 @@ async def follow_read(
     _check_arguments(cluster, target, via, timeout_s)
     check_consistency(consistency)
     if container is not None:
-        store = RemoteKeyValue(cluster._connected, via)
+        store = RemoteKeyValue(cluster.checked_connection, via)
         read = partial(store.get, container, target, consistency=consistency, timeout_s=timeout_s)
         plan = _Plan(f"the key {target!r}", read)
     elif not target.startswith("/"):
@@ -143,11 +143,13 @@ async def follow_read(
 
 async def _capture[N: Narrator](cluster: Testbed, plan: _Plan, narrator: type[N], timeout_s: float) -> _CapturedCall[N]:
     """Make a call while all events are captured."""
-    running = [name for name in cluster._member_names if cluster.process_state(name).answers]
-    journal = Journal(cluster._runner)
-    capture = EventCapture(cluster._connected(), cluster.events, journal, running, cluster._event_buses())
+    running = [name for name in cluster.member_names if cluster.process_state(name).answers]
+    journal = Journal(cluster.runner)
+    capture = EventCapture(
+        cluster.checked_connection(), cluster.events, journal, running, cluster.queries.event_buses()
+    )
     origin: EventId = ("followed write", id(capture))  # an invented cause that marks the events of this call
-    leaderless = any(map(is_leaderless, cluster._statuses.values()))
+    leaderless = any(map(is_leaderless, cluster.reports.statuses.values()))
     loop = asyncio.get_running_loop()
     async with capture:
         begun_s = loop.time()
@@ -164,7 +166,7 @@ async def _capture[N: Narrator](cluster: Testbed, plan: _Plan, narrator: type[N]
     if error is not None and not events.requests and not isinstance(error, Timeout | Unavailable | Unreachable):
         raise error  # the client has refused the arguments, so there is nothing to follow
     notes = tuple(f"Steps at {node} may be missing: it {why}." for node, why in capture.unobserved.items())
-    down = {name: str(state) for name in cluster._member_names if not (state := cluster.process_state(name)).answers}
+    down = {name: str(state) for name in cluster.member_names if not (state := cluster.process_state(name)).answers}
     return _CapturedCall(
         narrator(events, plan.subject, down, cluster.shares_clock, leaderless), result, error, duration_s, notes
     )
@@ -211,7 +213,7 @@ async def _plan_copy(cluster: Testbed, path: str, size: int, sample: bytes, via:
     """Plan the write of a temporary copy beside an existing file, or of ``sample`` if the file cannot be read."""
     fs = cluster.fs
     directory, _, _ = path.rpartition("/")
-    copy = f"{directory}/followed-{cluster._connected().env.rng.getrandbits(32):08x}"
+    copy = f"{directory}/followed-{cluster.checked_connection().env.rng.getrandbits(32):08x}"
     try:
         data = await _briefly(fs.read(path, 0, COPY_SIZE_BYTES_MAX))
         written = "a temporary copy of " + ("it" if len(data) == size else f"its first {len(data):,} bytes")
@@ -237,7 +239,7 @@ async def _plan_key(
         except GoStoreError as error:
             note = f"The container {CONTAINER}, which is used for this write, could not be prepared: {error.message}"
     write = Write("set", container, key, "followed" if value is NO_VALUE else value)
-    store = RemoteKeyValue(cluster._connected, via)
+    store = RemoteKeyValue(cluster.checked_connection, via)
     # A commit with its own timeout is not batched with others.
     return _Plan(f"the key {key!r}", lambda: store.commit((), [write], timeout_s=timeout_s, level=level), note)
 

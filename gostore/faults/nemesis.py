@@ -151,7 +151,7 @@ class Nemesis:
     """
 
     def __init__(self, target: FaultTarget, schedule: Sequence[Step] = ()) -> None:
-        check_schedule(schedule, target.nodes, getattr(target, "_client_machines", ()))
+        check_schedule(schedule, target.nodes, getattr(target, "client_machines", ()))
         self._target = target
         self._schedule = sorted(schedule, key=lambda step: (step.at_s, step.until_s, step.word))
         self._active: dict[int, Injection] = {}

@@ -155,7 +155,7 @@ def test_whatever_is_clicked_the_screen_tells_one_truth(tools: ModuleType, chrom
 
 
 def now(cluster: Any) -> float:
-    return float(cluster._time()[0])
+    return float(cluster.clock_reading()[0])
 
 
 def rewind(

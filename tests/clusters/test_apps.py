@@ -426,7 +426,7 @@ def test_random_faults_leave_the_store_a_majority_and_may_stop_all_apps():
     with gs.simulate(3, apps={"echo": gs.role(Echo, 2)}, **SMALL) as cluster:
         most = {"n": 0, "echo": 0}
         for seed in range(30):
-            steps = cluster._draw_faults(Random(seed), 60, ["kill"], None, ())
+            steps = cluster.draw_faults(Random(seed), 60, ["kill"], None, ())
             for step in steps:
                 down = [one.arguments["node"] for one in steps if one.at_s <= step.at_s < one.until_s]
                 most = {role: max(most[role], sum(name.startswith(role) for name in down)) for role in most}

@@ -490,14 +490,14 @@ def test_a_load_neither_waits_for_a_silent_node_nor_counts_its_past(monkeypatch:
     silent = {"n2"}
     with gs.launch(2, db={"shards": 2}) as cluster:
         cluster.load_sync(None, "ycsb-a", clients=1, count=20, keys=20, timeout_s=60)
-        ask_nodes = cluster._ask_nodes
+        ask_nodes = cluster.reports.ask_nodes
 
         async def ask(names: list[str], function: str, timeout_s: float) -> Any:
             if function == "statistics" and silent.intersection(names):
                 await asyncio.Future()
             return await ask_nodes(names, function, timeout_s)
 
-        monkeypatch.setattr(cluster, "_ask_nodes", ask)
+        monkeypatch.setattr(cluster.reports, "ask_nodes", ask)
         table = cluster.load_sync(None, "ycsb-c", clients=1, count=1, insert=False)
         assert "n2" in table.attrs["totals"]["incomplete"]
 

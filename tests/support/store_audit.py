@@ -23,7 +23,7 @@ class _StatusClient:
 
     def __init__(self, cluster: Any) -> None:
         self.snapshot = cluster.snapshot
-        self.statuses = lambda: cluster._statuses
+        self.statuses = lambda: cluster.reports.statuses
         self.fs = cluster.fs
         self.admin = self
 

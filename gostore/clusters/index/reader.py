@@ -8,7 +8,6 @@ import weakref
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from gostore.clusters.event_subscriptions import add_subscription
 from gostore.clusters.index.activity import EVENTS_MAX, SERVICE_OF
 from gostore.clusters.index.contents import ROOT_ID, chunks_named
 from gostore.clusters.index.file_changes import FileChanges
@@ -63,7 +62,7 @@ class ClusterIndex(StoreIndex):
         # A node with another clock may join a cluster of hosts at any time.
         super().__init__(shared_clock=cluster.shares_clock and cluster.backend != "hosts")
         self._cluster: Testbed = weakref.proxy(cluster)
-        self.polling = cluster._observing
+        self.polling = cluster.observing
         """Hold this lock to keep the index, and a simulation, at one moment. Queries never wait for it."""
         self.has_more = False
         """Whether the latest poll has left pages of the inventories unread."""
@@ -80,10 +79,10 @@ class ClusterIndex(StoreIndex):
     @property
     def connection(self) -> Connection | None:
         """The connection of the cluster's own client, or None after the cluster has stopped."""
-        return self._cluster._connection
+        return self._cluster.connection
 
     def follow(self) -> None:
-        self._cluster._read(add_subscription(self._cluster, ["transaction"]))
+        self._cluster.run_observation(self._cluster.feed.add(["transaction"]))
 
     def poll(self, age_s_max: float = 0.0) -> dict[str, Any]:
         """Take a snapshot, read the next pages of the inventories, and return the snapshot. Do not modify it.
@@ -126,8 +125,8 @@ class ClusterIndex(StoreIndex):
     def _conditions(self) -> object:
         cluster: Any = self._cluster
         processes = [cluster.process_state(name) for name in list(cluster.nodes)]
-        progress = (cluster.sim.callbacks, cluster.sim.now) if cluster._is_read_directly else None
-        return cluster._running, processes, cluster.faults.active, self.activity.counts["cls"], progress
+        progress = (cluster.sim.callbacks, cluster.sim.now) if cluster.is_read_directly else None
+        return cluster.is_running, processes, cluster.faults.active, self.activity.counts["cls"], progress
 
     def read_all(self) -> Mapping[str, Any]:
         """Read the inventories to their ends, and return the last snapshot. Raises :class:`Unavailable`."""
@@ -178,7 +177,7 @@ class ClusterIndex(StoreIndex):
         disks = self._ask("chunks", {name: self._disks[name].cursor for name in up})
         named = {chunk for page in headers.values() for row in page.rows.values() for chunk in chunks_named(row)}
         owners = self._read_owners(snapshot, named)
-        if self._cluster._stopped:  # The answers are incomplete, and the index keeps the last state.
+        if self._cluster.has_stopped:  # The answers are incomplete, and the index keeps the last state.
             return False
         with self._lock:
             self._owners.update(owners)
@@ -317,6 +316,6 @@ class ClusterIndex(StoreIndex):
     def _ask(self, question: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Put a question to some nodes, each with its argument, and return the answers of those that give one."""
         try:
-            return self._cluster._ask_inventories(question, arguments) if arguments else {}
+            return self._cluster.queries.read_inventories(question, arguments) if arguments else {}
         except GoStoreError:  # The cluster has stopped.
             return {}

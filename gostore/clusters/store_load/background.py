@@ -41,17 +41,17 @@ class BackgroundLoad(SyncTwins):
     """
 
     def __init__(self, cluster: Testbed, generator: StoreLoadGenerator) -> None:
-        self._runner = cluster._runner
+        self._runner = cluster.runner
         self._cluster = cluster
         self._generator = generator
         self.faults: list[tuple[float, str]] = []
         self._error: Exception | None = None
         self._is_running = True
         self._shown: dict[int, LoadInterval] = {}  # the intervals of the latest report, by number
-        assert cluster._fault_log.bus is not None
-        self._cancellations = [cluster._fault_log.bus.subscribe(self._note_fault), cluster.on_stop(self._cancel)]
+        assert cluster.fault_log.bus is not None
+        self._cancellations = [cluster.fault_log.bus.subscribe(self._note_fault), cluster.on_stop(self._cancel)]
         self._task = asyncio.create_task(self._run())
-        cluster._load_report = self._report
+        cluster.loads.report = self._report
 
     async def _run(self) -> None:
         try:
@@ -59,13 +59,13 @@ class BackgroundLoad(SyncTwins):
         except Exception as error:
             # As a failure of the cluster, the error is reported even if nobody waits for the load.
             self._error = error
-            self._cluster._report_exception("the load", error)
+            self._cluster.failure_log.add_exception("the load", error)
         finally:
             self._is_running = False
             for cancel in self._cancellations:
                 cancel()
-            if self._cluster._load_report == self._report:
-                self._cluster._load_report = self._report().copy  # ends the cycle, which keeps the cluster alive
+            if self._cluster.loads.report == self._report:
+                self._cluster.loads.report = self._report().copy  # ends the cycle, which keeps the cluster alive
 
     def _cancel(self) -> None:
         self._is_running = False

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from gostore.clusters.status_polling import WAIT_STATUS_TIMEOUT_S_MAX
+from gostore.clusters.node_reports import WAIT_STATUS_TIMEOUT_S_MAX
 from gostore.clusters.store_totals import Statistics, subtract_totals, sum_processes
 from gostore.common.errors import GoStoreError
 
@@ -47,7 +47,7 @@ class CostMeter:
         after = await self._read(END_WAIT_S)
         earlier: list[Statistics] = []
         later: list[Statistics] = []
-        incomplete = {*self._before, *self._cluster._member_names}
+        incomplete = {*self._before, *self._cluster.member_names}
         for name in sorted(incomplete):
             first = self._before.get(name)
             last = after.get(name) or first
@@ -73,15 +73,15 @@ class CostMeter:
     async def _read(self, wait_s: float) -> dict[str, _Reading | None]:
         """Return an entry for each node. It is None until that node has answered."""
         cluster = self._cluster
-        readings: dict[str, _Reading | None] = dict.fromkeys(cluster._member_names)
+        readings: dict[str, _Reading | None] = dict.fromkeys(cluster.member_names)
 
         async def ask(name: str) -> None:
             functions = ("statistics", "status")
-            calls = (cluster._ask_nodes([name], function, WAIT_STATUS_TIMEOUT_S_MAX) for function in functions)
+            calls = (cluster.reports.ask_nodes([name], function, WAIT_STATUS_TIMEOUT_S_MAX) for function in functions)
             statistics, status = (replies[name] for replies in await asyncio.gather(*calls))
             if not isinstance(statistics, GoStoreError) and not isinstance(status, GoStoreError):
                 readings[name] = _Reading(status["incarnation"], statistics)
-                cluster._learn(name, status)
+                cluster.reports.learn(name, status)
 
         requests = [asyncio.create_task(ask(name)) for name in readings if cluster.process_state(name).answers]
         self._requests += requests

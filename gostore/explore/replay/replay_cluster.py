@@ -663,7 +663,7 @@ class RecordedCluster(SimProtocolCluster):
         if event.kind == "fault" and data["fault"] in (*LINK_CHANGES, SET_GRAPH) and self.topology is not None:
             self._replay_graph_change(data["fault"], data["arguments"])
         if event.kind == "fault":
-            self._publish_fault(data["fault"], data["arguments"])
+            self.publish_fault(data["fault"], data["arguments"])
             start_step = self.begun.get(data["arguments"].get("node"))
             # In a simulation, a node may be killed and restarted at the same time; do not kill the new incarnation.
             if data["fault"] in _ENDING and start_step is not None and start_step.time_s < event.time_s:

@@ -13,11 +13,13 @@ from gostore.check.calling_code import calling_frames
 from gostore.check.history import Operation
 from gostore.check.reachable_code import UNSET
 from gostore.clusters.base import weak_callback
+from gostore.clusters.node_reports import Replies
 from gostore.common.default_seed import choose_seed
-from gostore.common.errors import BadRequest, ConfigError, GoStoreError, NotSupported, Unavailable
+from gostore.common.errors import BadRequest, ConfigError, NotSupported, Unavailable
 from gostore.common.events import Event, Events
 from gostore.common.exception_groups import main_error
 from gostore.common.sync_wrappers import sync_twin
+from gostore.common.tab_completion import hidden_members
 from gostore.common.usage_hints import suggests_keywords
 from gostore.common.usercode.literals import ATOMS
 from gostore.common.usercode.module_origin import is_library
@@ -157,6 +159,7 @@ class ProgramFaults(HostFaults):
         return super()._node(node)
 
 
+@hidden_members("show_copies_after_steps")
 class SimHostCluster(SimulatedCluster, ProtocolStubs):
     """A simulated cluster of ordinary asyncio programs. :func:`gostore.simulate_hosts` creates it.
 
@@ -188,29 +191,30 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
         self.channels = "lossy"
         self.history = PublishedHistory(model, now=partial(getattr, world.scheduler, "now"))
         self.history.run = self
-        self._seed = self.history.seed = world.seed
-        self.faults = ProgramFaults(cast(Any, self))
+        self.history.seed = world.seed
+        self.faults = ProgramFaults(self, self._process_controls())
+        self.reports.read_directly = self._read_hosts
         self._hosts: dict[str, _HostRecord] = {}
         for name, program in hosts.items():
             self._add_host(name, program)
         watch_later_cells(self)
 
     @property
-    def _client_machines(self) -> tuple[str, ...]:
+    def client_machines(self) -> tuple[str, ...]:
         return (self.sim.net.client,)
 
-    def _node_code(self) -> Sequence[object]:
+    def node_code(self) -> Sequence[object]:
         targets = (getattr(record.program, "target", record.program) for record in self._hosts.values())
         return list({id(target): target for target in targets}.values())
 
-    def _show_copies(self, watch: NodeGlobals, *, is_last: bool = True) -> None:
+    def show_copies(self, watch: NodeGlobals, *, is_last: bool = True) -> None:
         from gostore.sim.hosts.main_thread import HostCopies
 
         kernel = self.sim.scheduler
         with kernel.unloaded():
             watch.compare(HostCopies.of(kernel.loops), is_last=is_last)
 
-    def _show_copies_after_steps(self, watch: NodeGlobals) -> None:
+    def show_copies_after_steps(self, watch: NodeGlobals) -> None:
         """Show ``watch`` each process's copies whenever it has run."""
         from gostore.sim.hosts.main_thread import HostCopies
 
@@ -230,7 +234,7 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
             BadRequest: The host has no copy of ``value``.
             Unavailable: The cluster is not running.
         """
-        self._check_running()
+        self.check_running()
         if host not in self._hosts:
             raise BadRequest(f"host {host!r} does not exist; existing hosts: {', '.join(self._hosts)}")
         variables = cast("HostNode", self.sim.node(host)).loop.variables
@@ -245,10 +249,9 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
 
     def _report_after_call(self) -> None:
         """Apply the rule for copies to the code after any call, because a test need not stop its cluster."""
-        if self._running and self._callers is not None and calling_frames():  # A live view calls too.
-            self._callers.add_callers()
-            self._callers.begin(self._watch_copies)
-            self._report_to_callers(is_last=False)
+        if self.is_running and self.copy_watch.callers is not None and calling_frames():  # A live view calls too.
+            self.copy_watch.add_callers()
+            self.copy_watch.report_to_callers(is_last=False)
 
     def _of(self, name: str) -> _HostRecord:
         return self._hosts[name]
@@ -277,8 +280,8 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
     # processes
 
     async def _boot(self) -> None:
-        if self._callers:  # A search has none.
-            self._sim_runner.after_call = weak_callback(self._report_after_call)
+        if self.copy_watch.callers:  # A search has none.
+            self.runner.after_call = weak_callback(self._report_after_call)
         client = self.sim.client()
         self._record_faults(client.env, partial(getattr, self.sim.scheduler, "now"))
         self._observe(client)
@@ -356,7 +359,7 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
         self, session_s: Duration, downtime_s: Duration, *, nodes: NodeSelection = None, fault: str = "kill"
     ) -> Churn:
         """Let hosts leave and return in the background. The fault ``"replace"`` raises :class:`NotSupported`."""
-        self._check_running()
+        self.check_running()
         if fault == "replace":
             raise NotSupported("churn cannot replace a host, because a new one needs a program; use fault='lose_disk'")
         return await super().churn(session_s, downtime_s, nodes=nodes, fault=fault)
@@ -371,14 +374,14 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
         for record in self._hosts.values():
             if record.life.alive:
                 record.life = ProcessState.STOPPED
-        self._sim_runner.over = True
+        self.runner.over = True
 
     async def wait_ready(self, timeout_s: float = 0.0) -> None:
         """Return at once, because only a program's own clients can tell whether it is ready."""
 
-    async def _ask_all(self, function: str, timeout_s: float) -> dict[str, dict[str, Any] | GoStoreError]:
+    def _read_hosts(self, function: str) -> Replies:
         """Return the statistics or the status of each host that has been started. Its disk's syncs count as saves."""
-        replies: dict[str, dict[str, Any] | GoStoreError] = {}
+        replies: Replies = {}
         for name in self._hosts:
             if name not in self.sim.nodes:
                 continue
@@ -386,12 +389,12 @@ class SimHostCluster(SimulatedCluster, ProtocolStubs):
             figures = {"saves": node.disk.coverage["syncs"]}
             status = {"life": node.incarnation, "figures": figures}
             replies[name] = figures if function == "statistics" else dict(status)
-            self._learn(name, status)
+            self.reports.learn(name, status)
         return replies
 
     def _connected(self) -> NoReturn:
         """Raise :class:`Unavailable` for ``call``, and for a handle's ``status`` and ``statistics``, which use it."""
-        self._check_running()
+        self.check_running()
         raise Unavailable(
             "hosts have no remote functions to call; reach a program through clients of your own in cluster.run(...), "
             "or read cluster.snapshot() and cluster.statistics()"

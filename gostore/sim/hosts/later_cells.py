@@ -29,7 +29,7 @@ def watch_later_cells(cluster: SimHostCluster) -> None:
     for callback in list(shell.events.callbacks["post_run_cell"]):
         if isinstance(callback, _CellWatch):
             shell.events.unregister("post_run_cell", callback)
-    if cluster._callers:
+    if cluster.copy_watch.callers:
         shell.events.register("post_run_cell", _CellWatch(shell, cluster))
 
 
@@ -54,7 +54,7 @@ class _CellWatch:
         self._shell = shell
         self._cluster = weakref.ref(cluster)
         self._callers_seen = 0
-        variables = reachable_from(cluster._node_code()).variables.values()
+        variables = reachable_from(cluster.node_code()).variables.values()
         self._originals = [(one, one.get(), contents_of(one.get(), [WHOLE])) for one in variables]
         self._copies: list[OwnVariables] = []
         cluster.on_stop(self._keep_copies)
@@ -67,14 +67,16 @@ class _CellWatch:
 
     def __call__(self, result: Any) -> None:
         cluster = self._cluster()
-        if cluster is None or result is None or not cluster._callers:
+        if cluster is None or result is None or not cluster.copy_watch.callers:
             return
-        if len(cluster._callers) > self._callers_seen:  # The cell has called the cluster, which has watched it.
-            self._callers_seen = len(cluster._callers)
+        if (
+            len(cluster.copy_watch.callers) > self._callers_seen
+        ):  # The cell has called the cluster, which has watched it.
+            self._callers_seen = len(cluster.copy_watch.callers)
             return
         cell = CallingCode.of_cell(self._shell.transform_cell(result.info.raw_cell), self._shell.user_ns)
         self._keep_copies()
-        for watch in filter(None, (cluster._watch_copies([cell], of_displays) for of_displays in (False, True))):
+        for watch in filter(None, (cluster.copy_watch.watch([cell], of_displays) for of_displays in (False, True))):
             untouched = self._untouched()
             watch.compare((_CopiesOfUntouched(one, untouched) for one in self._copies), is_last=True)
             if reason := watch.reason():

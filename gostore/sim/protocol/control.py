@@ -63,7 +63,7 @@ class ProtocolControl:
     """Reads and steers one simulated protocol cluster."""
 
     def __init__(self, cluster: SimProtocolCluster) -> None:
-        self.lock = cluster._sim_runner._turn
+        self.lock = cluster.runner._turn
         """Hold this lock so that several calls see the same instant."""
         self.cluster = cluster
         self._scheduler = cluster.sim.scheduler
@@ -233,7 +233,7 @@ class ProtocolControl:
             self._run_scheduler(self.now_s + seconds, CALLBACKS_MAX, until)
 
     def _run_scheduler(self, until_s: float, callbacks_max: int, is_done: Callable[[], bool] | None) -> None:
-        runner = self.cluster._sim_runner
+        runner = self.cluster.runner
         with self.lock:
             self._check_running()
             with runner.around(), runner._bounds.applied():
@@ -347,7 +347,7 @@ class ProtocolControl:
             raise errors[0]
 
     def _check_running(self) -> None:
-        if self._scheduler.dead or not self.cluster._running:
+        if self._scheduler.dead or not self.cluster.is_running:
             raise Unavailable("this simulated cluster is not running")
 
 

@@ -9,7 +9,7 @@ class OutsideReader:
     """The ``lock`` that keeps a simulation at one moment, and the context ``reading``, which also refuses requests."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
-        self.lock = cluster._sim_runner._turn
-        self.reading = cluster._sim_runner.reading
-        self.observe_in = cluster._sim_runner.observe_in
-        self.observers = cluster._sim_runner.observers
+        self.lock = cluster.runner._turn
+        self.reading = cluster.runner.reading
+        self.observe_in = cluster.runner.observe_in
+        self.observers = cluster.runner.observers

@@ -99,7 +99,7 @@ class WatchedRun:
         self.checks = PropertyChecks(spec, cluster.nodes if names is None else names)
         self.checks.node_code = node_code_of(cluster)
         if self.watches_globals:
-            self.checks.variables = cluster._watch_copies(spec.judges)
+            self.checks.variables = cluster.copy_watch.watch(spec.judges)
         self.violation: RunViolation | None = None
         self.error: Exception | None = None
         """An exception of the user's property, which has ended the run."""

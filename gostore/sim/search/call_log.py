@@ -266,7 +266,7 @@ class CallLog:
 
     async def _record_method(self, method: Operation, proceed: Proceed, callers: _Callers) -> Any:
         """Give a method of a lock, a lease or an election a row, which its calls take over one after the other."""
-        _, classes = self._cluster._user_classes()
+        classes = self._cluster.service_client.classes
         text = describe_call(method, classes)
         first = StoryRow(self._cluster.sim.now, self.current_client().name, text, self._quoted(callers), _PENDING)
         self.rows.append(first)
@@ -285,7 +285,7 @@ class CallLog:
 
     async def _record(self, operation: Operation, proceed: Proceed, callers: _Callers, method: Operation | None) -> Any:
         sim = self._cluster.sim
-        _, classes = self._cluster._user_classes()
+        classes = self._cluster.service_client.classes
         client = self.current_client()
         name = call_name(operation)
         function = self._function_of(callers, name)

@@ -58,7 +58,7 @@ class DbHistory:
             return await proceed()
         key = connection, self._log.current_client().name
         if key not in self._recordings:
-            shards = next(iter(self._cluster._machines.values())).configuration.db.shards
+            shards = self._cluster.first_configuration.db.shards
             load = LoadRecording(self.history, connection, "", self._separators, shards)
             self._recordings[key] = RequestRecording(load, key[1])
         try:
@@ -97,11 +97,11 @@ class ObservedProgram:
         scheduler.around = self._running
         self._report_uncaught: Callable[[str, BaseException], None] | None = scheduler.on_uncaught
         scheduler.on_uncaught = self._on_uncaught
-        cluster._on_node_running = self._attach_services
+        cluster.on_node_running = self._attach_services
 
     def attach_client(self) -> None:
         """Observe the calls of the test itself, once the cluster has started."""
-        self._attach(self._cluster._connected())
+        self._attach(self._cluster.checked_connection())
         self._cluster.sim.client().loop.set_task_factory(self.log.create_task)
 
     def _attach(self, connection: Connection) -> None:
@@ -123,7 +123,7 @@ class ObservedProgram:
         try:
             return await proceed()
         finally:
-            on_refusal = self._cluster._sim_runner.on_refusal
+            on_refusal = self._cluster.runner.on_refusal
             if on_refusal is not None and isinstance(error := sys.exception(), Exception):
                 await on_refusal(error)
 
@@ -162,7 +162,7 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
             deadline_s = cluster.sim.now + CALL_WAIT_S
             while len(faults.injected) < len(faults.planned) and cluster.sim.now < deadline_s:
                 await cluster.sleep(POLL_S)
-            await cluster._sim_runner.run(faults.end())
+            await cluster.runner.run(faults.end())
         if missed := len(faults.planned) - len(faults.injected):
             raise BadRequest(
                 f"perform could not inject {plural(missed, 'fault')} of the schedule, because no call that could have "
@@ -180,21 +180,21 @@ def perform_with_call_faults(cluster: SimCluster, schedule: Sequence[Any]) -> Co
         end_if_abandoned()
         return await proceed()
 
-    cluster._end_abandoned_faults()
+    cluster.end_abandoned_faults()
     with ExitStack() as if_invalid:
-        log = CallLog(cluster, LineFinder(cluster._user_classes()[0]))
+        log = CallLog(cluster, LineFinder(cluster.service_client.service_classes))
         if_invalid.callback(log.unsubscribe)
         faults = CallFaults(cluster, log, schedule)
         undo = if_invalid.pop_all()
     faults.is_active = True
     undo.callback(sys.set_coroutine_origin_tracking_depth, sys.get_coroutine_origin_tracking_depth())
     sys.set_coroutine_origin_tracking_depth(ORIGIN_DEPTH)
-    undo.callback(setattr, cluster, "_on_node_running", cluster._on_node_running)
-    cluster._on_node_running = attach_services
-    undo.callback(setattr, cluster, "_end_abandoned_faults", cluster._end_abandoned_faults)
-    cluster._end_abandoned_faults = end_if_abandoned
-    attach(cluster._connected())
-    for name, node in cluster._running_processes().items():
+    undo.callback(setattr, cluster, "on_node_running", cluster.on_node_running)
+    cluster.on_node_running = attach_services
+    undo.callback(setattr, cluster, "end_abandoned_faults", cluster.end_abandoned_faults)
+    cluster.end_abandoned_faults = end_if_abandoned
+    attach(cluster.checked_connection())
+    for name, node in cluster.running_processes().items():
         if cluster.process_state(name) is not ProcessState.STARTING:
             attach_services(node)
     coroutine = perform()

@@ -15,7 +15,6 @@ from typing import Any, Final, Self
 from aiohttp import web
 
 from gostore.clusters import SEEN, Testbed
-from gostore.clusters.event_subscriptions import add_subscription
 from gostore.viz.assets import script, style
 from gostore.viz.live.control.controller import TRAITS
 from gostore.viz.live.page_controller import PageController
@@ -91,7 +90,7 @@ class LiveViewServer:
 
     async def __aenter__(self) -> Self:
         self._loop = asyncio.get_running_loop()
-        await asyncio.to_thread(self._source.run, add_subscription(self._source, SEEN))  # on the cluster's own loop
+        await asyncio.to_thread(self._source.run, self._source.feed.add(SEEN))  # on the cluster's own loop
         self._view = await asyncio.to_thread(
             PageController, self._source, self._publish, show_values=self._shows_values
         )

@@ -112,7 +112,7 @@ def test_a_watch_records_every_message_until_a_rate_is_set(has_view: bool) -> No
     with simulate(3, seed=1, db={"shards": 1}) as cluster:
         cluster.db.create_container_sync("c")
         if has_view:
-            cluster._prepare_for_view()
+            cluster.feed.watch_for_view()
             assert share_recorded() < 0.2
         cluster.watch_sync("message")
         assert share_recorded() >= 1

@@ -171,7 +171,7 @@ def test_health_names_exactly_the_zones_whose_loss_stops_the_store(zones, down):
                 cluster.faults.kill_sync(cluster.nodes_in(down))
                 cluster.wait_settled_sync()
             vital = cluster.snapshot_sync()["health"]["vital_zones"]
-            notes = health.notes({name: cluster._statuses[name] for name in cluster.running()})
+            notes = health.notes({name: cluster.reports.statuses[name] for name in cluster.running()})
             assert any(f"the loss of zone {zone} would stop" in note for note in notes) == (zone in vital)
             assert vital.get(zone, {"masters": False, "shards": []}) == stopped_without(cluster, zone)
 

@@ -22,7 +22,7 @@ def told(cluster: SimCluster) -> list[str]:
     """What the status says, with those silent that do not answer it."""
     nodes = cluster.snapshot_sync()["nodes"]
     silent = [node["name"] for node in nodes if node["stale"] or not node["alive"]]
-    answers = {name: status for name, status in cluster._statuses.items() if name not in silent}
+    answers = {name: status for name, status in cluster.reports.statuses.items() if name not in silent}
     lost = cluster.fs.lost_sync() if any(status["repair"]["lost"] for status in answers.values()) else []
     return [str(problem) for problem in (*health.problems(answers, silent), *health.losses(lost))]
 

@@ -22,7 +22,7 @@ def look(cluster: SimCluster) -> list[str]:
         if node["stale"] or not node["alive"]:
             silent.append(node["name"])
         else:
-            answers[node["name"]] = cluster._statuses[node["name"]]
+            answers[node["name"]] = cluster.reports.statuses[node["name"]]
     return [problem.kind for problem in health.problems(answers, silent)]
 
 
@@ -64,7 +64,7 @@ def test_a_cluster_that_could_not_lose_another_node_is_not_healthy() -> None:
     with gs.simulate(3, seed=5, db={"shards": 1}) as cluster:
         cluster.wait_settled_sync()
         assert look(cluster) == []
-        answers = dict(cluster._statuses)
+        answers = dict(cluster.reports.statuses)
     (leader,) = [name for name, status in answers.items() if status["voting"]["leads"]]
 
     def with_status(**changed: Any) -> list[str]:
@@ -83,7 +83,7 @@ def test_a_node_that_runs_is_never_to_be_started_or_removed() -> None:
         cluster.wait_state_sync("n2", "offline")
         cluster.wait_settled_sync()
         cluster.snapshot_sync()
-        answers = {name: cluster._statuses[name] for name in ("n1", "n3")}
+        answers = {name: cluster.reports.statuses[name] for name in ("n1", "n3")}
     known = answers["n1"]["members"]["n2"]["incarnation"]
 
     def told(answers: dict[str, Any], running: dict[str, int | None]) -> str:
@@ -203,7 +203,7 @@ def test_the_status_names_lost_files_and_disks_that_damage_data() -> None:
         assert cluster.fs.scrub_sync() == {"checked": 3, "damaged": 1, "unreached": []}
         cluster.wait_settled_sync()
         assert look(cluster) == []
-        (note,) = health.notes(cluster._statuses)
+        (note,) = health.notes(cluster.reports.statuses)
         assert note == "n1 has replaced 1 damaged piece of files since its start: its disk may be failing"
         assert metric(cluster, "n1", "copies_damaged_total") == 1
         for name in cluster.nodes:

@@ -199,7 +199,7 @@ def _problems(cluster: SimCluster) -> list[str]:
     from gostore.store.client.status import health
 
     cluster.snapshot_sync()
-    return list(map(str, health.problems(cluster._statuses, [])))
+    return list(map(str, health.problems(cluster.reports.statuses, [])))
 
 
 def test_a_small_process_needs_some_memory_as_well() -> None:

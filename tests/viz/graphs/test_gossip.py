@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 import gostore as gs
-from gostore.clusters import event_subscriptions
+from gostore.clusters import event_feed
 from gostore.clusters.journal.event_clock import EventClock
 from gostore.common.hlc import stamp_wall_ms
 from gostore.common.system.platforms import machine_time_s
@@ -249,7 +249,7 @@ def test_real_nodes_have_true_durations_unless_a_program_has_another_clock(stack
     local = Watch(stack, nullcontext(stack.enter_context(gs.connect(cluster.path)).cluster))
     assert local.cluster.shares_clock
     with monkeypatch.context() as patch:  # This program's machine has been up for an hour longer.
-        patch.setattr(event_subscriptions, "machine_time_s", lambda: machine_time_s() + 3600)
+        patch.setattr(event_feed, "machine_time_s", lambda: machine_time_s() + 3600)
         remote = stack.enter_context(gs.connect(cluster.path))
         assert not remote.cluster.shares_clock
     untimed, main = (stack.enter_context(closing(view)) for view in (remote.view("gossip"), remote.view()))

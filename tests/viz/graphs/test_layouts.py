@@ -183,7 +183,7 @@ def test_the_pictures_say_what_is_unknown_when_no_node_answers(start):
 
 def test_a_picture_that_could_not_be_updated_says_so_and_is_not_live(start, monkeypatch):
     cluster, ring, *_ = start(3)
-    monkeypatch.setattr(cluster, "_ask_inventories", lambda *_: {})
+    monkeypatch.setattr(cluster.queries, "read_inventories", lambda *_: {})
     ring.refresh()
     assert (type(ring.error), ring.picture["status"]) == (Unavailable, "not updated")
     assert "The ring cannot be read now. The picture shows its last known state." in Reading(ring).story

@@ -125,7 +125,7 @@ def test_nothing_is_read_at_rest_while_hidden_or_after_the_end(cluster, show):
     view._controller.refresher.cells.running = True
     cluster.faults.kill_sync("n2")
     cluster.sleep_sync(1)
-    assert not cluster._sim_runner.observers
+    assert not cluster.runner.observers
     update(view)
     assert (len(calls), view.picture["status"]) == (1, "paused while out of sight")
     view.receive({"type": "sight", "view": "page", "seen": True})
@@ -208,8 +208,8 @@ def test_an_observer_of_the_stores_view_can_refresh_a_graph_that_waits_for_the_p
     def read(cluster):
         has_begun.set()
         assert is_polling.wait(60)
-        got_poll.append(cluster._observing.acquire(timeout=20))  # as cluster.graph("ring") does, but with a limit
-        cluster._observing.release()
+        got_poll.append(cluster.observing.acquire(timeout=20))  # as cluster.graph("ring") does, but with a limit
+        cluster.observing.release()
         return nx.Graph()
 
     with gs.launch(1) as cluster:
@@ -219,7 +219,7 @@ def test_an_observer_of_the_stores_view_can_refresh_a_graph_that_waits_for_the_p
         is_polling.clear()
         update.start()
         assert has_begun.wait(60)
-        with cluster._observing:  # as while the observers of a picture run
+        with cluster.observing:  # as while the observers of a picture run
             is_polling.set()
             view.refresh()
         update.join()

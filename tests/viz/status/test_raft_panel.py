@@ -194,13 +194,13 @@ def test_primary_backup_gives_what_it_has(simulated: SimCluster) -> None:
 
 def test_who_does_not_look_does_not_pay(simulated: SimCluster) -> None:
     asked: list[str] = []
-    ask = simulated._ask_all
+    ask = simulated.reports.ask_all
 
     async def counted(function: str, timeout_s: float) -> Any:
         asked.append(function)
         return await ask(function, timeout_s)
 
-    simulated._ask_all = counted  # type: ignore[method-assign]
+    simulated.reports.ask_all = counted  # type: ignore[method-assign]
     simulated.wait_settled_sync()
     status = simulated.nodes["n1"].status_sync()
     simulated.stop_sync()

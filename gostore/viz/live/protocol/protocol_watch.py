@@ -20,8 +20,6 @@ from collections import deque
 from collections.abc import Mapping
 from typing import Any, Final
 
-from gostore.clusters.event_subscriptions import add_subscription
-from gostore.clusters.node_outlines import copied_objects, reported_outlines
 from gostore.clusters.protocol_cluster import ProtocolCluster
 from gostore.clusters.user_code_cluster import UserCodeCluster
 from gostore.common.errors import BadRequest
@@ -204,7 +202,7 @@ class ProtocolWatch:
             self.control.listen_to_reasons()
             self._observing.callback(self.control.ignore_reasons)
         elif self.cluster.backend != "simulation" and isinstance(self.cluster, UserCodeCluster):
-            self.cluster.run(add_subscription(self.cluster, ["reason"]))
+            self.cluster.run(self.cluster.feed.add(["reason"]))
 
     def close(self) -> None:
         self._observing.close()
@@ -327,10 +325,11 @@ class ProtocolWatch:
                     self.read()
                 return self.control.snapshot()
         snapshot = dict(self.cluster.snapshot_sync())
-        outlines = reported_outlines(self.cluster)
+        reports = dict(self.cluster.reports.statuses)  # a copy, because the client thread may update them meanwhile
+        outlines = {name: Outline.from_wire(one["outline"]) for name, one in reports.items() if "outline" in one}
         if self.encodings.needs_objects:
             self._names = set(self.cluster.nodes)
-            copies = copied_objects(self.cluster) if snapshot["running"] else {}
+            copies = self.cluster.copied_objects() if snapshot["running"] else {}
             outlines = {
                 name: outlines[name]._replace(fields=self._fields_of(name, app))
                 for name, app in copies.items()

@@ -1,4 +1,4 @@
-"""Tracks the node failures of a cluster that its user has not inspected, so that none passes unnoticed in a test.
+"""Records the failures of a cluster, and which of them its user has not inspected, so that none passes unnoticed.
 
 A failure counts as seen when the user has asked for the cluster's failures, when a check has reported it, or when the
 user has read the message of an exception that quotes it. Merely catching that exception is enough only if no fault was
@@ -13,23 +13,53 @@ __lazy_modules__ = OWN_MODULES
 
 import os
 import sys
+import traceback
 import warnings
 from collections.abc import Hashable
 from typing import Final
 
 from gostore.common.errors import NodeFailureWarning, ReadReceipt
-from gostore.common.usercode.runtime.error_reports import note_failure
+from gostore.common.usercode.runtime.error_reports import describe_user_error, line_below, note_failure
 
 LISTED_MAX: Final = 5
 """The most failures that one warning quotes."""
 
+UNCAUGHT_MAX: Final = 100
+"""Number of different unhandled exceptions that a cluster keeps."""
 
-class UnseenFailures:
-    """The reports of a cluster's node failures that nobody has read yet."""
+
+class FailureLog:
+    """The exceptions of a cluster that no code has handled, and the reports of all failures that nobody has read."""
 
     def __init__(self) -> None:
+        self.seed: int | str | None = None
+        """The seed that a simulation's reports name."""
+        self.uncaught: dict[str, None] = {}
+        """An ordered set of the reports of unhandled exceptions."""
         self._reports: dict[str, ReadReceipt] = {}  # each report, with the receipt that says whether it was read
         self._receipts: dict[Hashable, ReadReceipt] = {}  # the present receipt of each cause, which its reports share
+
+    @property
+    def seed_suffix(self) -> str:
+        """The text that names a simulation's seed in a report. It is empty for a real cluster."""
+        return "" if self.seed is None else f" [seed {self.seed!r}]"
+
+    def add_exception(self, where: str, error: BaseException) -> None:
+        """Record an exception that no code has handled, with the line that raised it. ``where`` is usually a node."""
+        source_line = ""
+        if frames := traceback.extract_tb(error.__traceback__, limit=-1):
+            innermost = frames[-1]
+            source_line = line_below(f"{innermost.filename}:{innermost.lineno}", innermost.line or "")
+        description = describe_user_error(error)
+        self.add_uncaught(f"{where} has an unhandled exception{self.seed_suffix}: {description}{source_line}", where)
+
+    def add_uncaught(self, report: str, cause: Hashable) -> bool:
+        """Record the report of an unhandled exception. Beyond :data:`UNCAUGHT_MAX`, drop it and return False."""
+        if len(self.uncaught) >= UNCAUGHT_MAX:
+            return False
+        self.uncaught[report] = None
+        self.add(report, cause)
+        return True
 
     def add(self, report: str, cause: Hashable = None) -> None:
         """Record a failure, unless a sweep or a grader collects it. Failures of one bug have the same ``cause``."""
