@@ -114,8 +114,9 @@ class Deliveries(list[Delivery]):
 
 @hidden_members("hidden_layers", "submissions", "take_over")
 @hidden_members(
-    "classes", "delivered_total", "late_nodes", "model_watch", "printed", "programs", "record_source", "request_ids",
-    "role_programs", "sandboxed_nodes", "state_history", "unanswered_operations", "unconfirmed",
+    "after_callbacks", "classes", "delivered_total", "late_nodes", "model_watch", "printed", "programs",
+    "record_source", "request_ids", "role_programs", "sandboxed_nodes", "state_history", "unanswered_operations",
+    "unconfirmed",
 )  # fmt: skip
 class ProtocolCluster(GraphCluster):
     """A cluster that runs the user's protocol. ``gs.simulate`` and ``gs.launch`` create it for a class.
@@ -618,7 +619,7 @@ class ProtocolCluster(GraphCluster):
         poll_share = POLL_SHARE if stride > 1 else 0.0
         if peek is not None:
             return await wait.run(within_s, poll_share)
-        with self._after_callbacks(partial(wait.notice, is_true), stride):
+        with self.after_callbacks(partial(wait.notice, is_true), stride):
             return await wait.run(within_s, poll_share)
 
     async def _replies_to(self, peek: str) -> dict[str, Any]:
@@ -634,7 +635,7 @@ class ProtocolCluster(GraphCluster):
         replies = await asyncio.gather(*map(reply_of, names))
         return dict(zip(names, replies, strict=True))
 
-    def _after_callbacks(
+    def after_callbacks(
         self, observer: Callable[[Mapping[str, Any]], None], stride: int = 1
     ) -> AbstractContextManager[None]:
         """Call ``observer`` with the nodes' objects every ``stride`` callbacks in this block, in a simulation."""

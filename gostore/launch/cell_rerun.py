@@ -45,13 +45,13 @@ class CellClusterTracker:
     def _earlier(self, cell: Any) -> list[ProcessClusterBase]:
         """Return the clusters that earlier runs of this cell launched and that are still running."""
         clusters = [reference() for run, reference in self._launched.get(cell, ()) if run != self._run]
-        return [cluster for cluster in clusters if cluster is not None and not cluster._belongings.ended]
+        return [cluster for cluster in clusters if cluster is not None and not cluster.is_released]
 
     def make_room(self, path: str | os.PathLike[str] | None) -> None:
         """Stop any cluster in ``path`` that an earlier run of this cell launched, to free the directory."""
         if path is not None:
             for cluster in self._earlier(self._cell()):
-                if cluster._place.root == Path(expand_home(path)).absolute():
+                if cluster.path == Path(expand_home(path)).absolute():
                     cluster.stop_sync()
 
     def launched(self, cluster: ProcessClusterBase) -> None:

@@ -18,11 +18,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Hashable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from gostore.common.errors import GoStoreError
 from gostore.protocol import DATAGRAM_CHANNELS
 from gostore.protocol.driver import Timer
 from gostore.protocol.rounds import ROUND_S, ROUND_TIMER, HeldTimer
+from gostore.store.comm.peers import CASTS_WAITING_S_MAX
 
 if TYPE_CHECKING:
     from gostore.launch.protocol_cluster import ProtocolProcesses
@@ -34,6 +36,11 @@ Fields = tuple[int, int, float, str, bytes]
 TIMER_S_MIN: Final = 0.001
 """The shortest timer. The handle that uvloop returns for a shorter one cannot tell when it is due."""
 
+
+POLL_TIMEOUT_S: Final = 1.0
+
+LOSS_S: Final = CASTS_WAITING_S_MAX + 0.5
+"""The time without any activity after which a datagram that has not arrived counts as lost, beyond injected delays."""
 
 IDLE_S: Final = 0.05
 """The time between two polls of nodes that need no round."""
@@ -127,11 +134,25 @@ class NodeRounds:
         return True
 
 
+async def call_nodes(cluster: ProtocolProcesses, names: list[str], function: str, *args: Any) -> dict[str, Any]:
+    """Return each node's result of a function of its protocol service, or None if it has not answered."""
+
+    async def call(name: str) -> Any:
+        try:
+            connection = cluster.checked_connection()
+            reply = await connection.call_node(name, "protocol", function, *args, timeout_s=POLL_TIMEOUT_S)
+        except GoStoreError:
+            return None
+        return reply.value
+
+    return dict(zip(names, await asyncio.gather(*map(call, names)), strict=True))
+
+
 async def run_rounds(cluster: ProtocolProcesses) -> None:
     """End one round after another whenever a node needs it, until the task is cancelled."""
     while True:
         await asyncio.sleep(ROUND_S)
-        reports = await cluster._call_nodes(cluster._begun_nodes(), "activity", False)
+        reports = await call_nodes(cluster, cluster.begun_nodes(), "activity", False)
         if not any(report and report["needs_round"] for report in reports.values()):
             await asyncio.sleep(IDLE_S)
             continue
@@ -153,11 +174,11 @@ async def _complete(
 
     ``order`` has all senders of the round, for the phase ``turn``.
     """
-    waiting = [name for name in cluster._begun_nodes() if only is None or name in only]
+    waiting = [name for name in cluster.begun_nodes() if only is None or name in only]
     while waiting:
-        names = order or cluster._begun_nodes()
-        results = await cluster._call_nodes(waiting, "round", phase, names)
-        if waiting := [name for name in cluster._begun_nodes() if name in results and not results[name]]:
+        names = order or cluster.begun_nodes()
+        results = await call_nodes(cluster, waiting, "round", phase, names)
+        if waiting := [name for name in cluster.begun_nodes() if name in results and not results[name]]:
             await asyncio.sleep(ROUND_S / 5)
 
 
@@ -172,7 +193,7 @@ async def wait_quiet(cluster: ProtocolProcesses, timeout_s: float, *, timers: bo
     changed_s = now()
     before = None
     while True:
-        reports = await cluster._call_nodes(cluster._begun_nodes(), "activity", timers)
+        reports = await call_nodes(cluster, cluster.begun_nodes(), "activity", timers)
         activities = [f"{name} does not answer" for name, report in reports.items() if report is None]
         answers = {name: report for name, report in reports.items() if report is not None}
         for name, report in answers.items():
@@ -183,8 +204,16 @@ async def wait_quiet(cluster: ProtocolProcesses, timeout_s: float, *, timers: bo
             before = reports
             changed_s = now()
             activities.append("the nodes are still running callbacks")
-        elif cluster.channels in DATAGRAM_CHANNELS and now() - changed_s < cluster._datagram_lifetime_s(missing):
+        elif cluster.channels in DATAGRAM_CHANNELS and now() - changed_s < _datagram_lifetime_s(cluster, missing):
             activities.append("messages may be in flight")
         if not activities or now() >= deadline_s:
             return activities
         await asyncio.sleep(ROUND_S)
+
+
+def _datagram_lifetime_s(cluster: ProtocolProcesses, missing: int) -> float:
+    """Return how long a datagram may still arrive if the nodes have sent ``missing`` more than they received."""
+    if not missing and not cluster.fault_log.recent:  # duplicates and restarts can balance the counts by chance
+        return 0.0
+    delays = [fault.arguments for fault in cluster.fault_log.recent if fault.kind == "delay"]
+    return LOSS_S + sum(float(one["delay_s"] + one.get("jitter_s", 0.0)) for one in delays)

@@ -76,7 +76,7 @@ def test_the_command_line_gives_a_notice_about_overridden_tokens(tmp_path):
         assert notices_of_command(cluster, "a", [*add, "a"]) == []
         assert notices_of_command(cluster, "b", [*add, "b", "--set", "ring.tokens_per_node=32"]) == [notice]
         target = read_connection(cluster.path)
-        address = cluster._processes["n1"].address
+        address = cluster.process_table["n1"].address
         node = ["node", "--name", "c", "--join", str(address)]
         variables = {"GOSTORE_SECRET": target.secret, "GOSTORE_DB__SHARDS": "1", "GOSTORE_RING__TOKENS_PER_NODE": "32"}
         assert notices_of_command(cluster, "c", node, **variables) == [notice]

@@ -52,13 +52,13 @@ def test_a_node_whose_port_was_taken_gets_another(tmp_path: Path) -> None:
         cluster.fs.write_sync("/a", b"x")
         place: Any = cluster
         cluster.nodes["n2"].kill_sync()
-        port = place._processes["n2"].ports["tcp"]
+        port = place.process_table["n2"].ports["tcp"]
         with socket.create_server(("127.0.0.1", port)):
             cluster.nodes["n2"].restart_sync()
             cluster.wait_settled_sync()
             assert cluster.fs.read_sync("/a", via="n2") == b"x"
             record = json.loads((tmp_path / "c" / "cluster.json").read_text())
-            assert record["nodes"]["n2"]["ports"]["tcp"] == place._processes["n2"].ports["tcp"] != port
+            assert record["nodes"]["n2"]["ports"]["tcp"] == place.process_table["n2"].ports["tcp"] != port
 
 
 @pytest.mark.slow

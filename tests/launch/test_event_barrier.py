@@ -61,7 +61,7 @@ def test_a_coroutine_on_the_client_thread_flushes_explicitly(cluster):
 
 @pytest.mark.parametrize("end", ["kill", "pause", "stop"])
 def test_observed_events_survive_the_end_of_their_node(cluster, end, monkeypatch):
-    monkeypatch.setattr("gostore.launch.process_cluster.LAST_EVENTS_TIMEOUT_S", 120)
+    monkeypatch.setattr("gostore.launch.process_table.LAST_EVENTS_TIMEOUT_S", 120)
     for value in range(3):
         cluster.ask_sync("n1", "relay", value, timeout_s=120)
     getattr(cluster if end == "stop" else cluster.nodes["n2"], f"{end}_sync")()

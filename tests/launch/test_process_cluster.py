@@ -91,7 +91,7 @@ def test_kill_and_restart_keep_the_ports(little: Little) -> None:
     with little(3) as cluster:
         before, pid = cluster.nodes["n2"].rest_url, cluster.nodes["n2"].pid
         assert pid is not None
-        address = cluster._processes["n2"].address
+        address = cluster.process_table["n2"].address
         cluster.nodes["n2"].kill_sync()
         assert alive([pid]) == []
         assert (cluster.nodes["n2"].state, cluster.nodes["n2"].pid, cluster.nodes["n2"].rest_url) == (
@@ -102,7 +102,7 @@ def test_kill_and_restart_keep_the_ports(little: Little) -> None:
         with pytest.raises(BadRequest, match="kill is not possible: n2 is killed"):
             cluster.nodes["n2"].kill_sync()
         cluster.nodes["n2"].restart_sync()
-        assert cluster._processes["n2"].address == address
+        assert cluster.process_table["n2"].address == address
         assert cluster.nodes["n2"].rest_url == before
         cluster.wait_ready_sync()
         assert cluster.nodes["n2"].logs() == "n2 begins\nn2 begins"
@@ -117,7 +117,7 @@ def test_a_node_that_ends_just_before_it_is_killed_can_be_restarted(
 ) -> None:
     """The launcher has seen its end, and knows no such process when it is asked to kill it."""
     with little(2) as cluster:
-        pid, ended, request = cluster.pid_of("n2"), cluster._processes["n2"].ended, cluster._control.request
+        pid, ended, request = cluster.pid_of("n2"), cluster.process_table["n2"].ended, cluster._control.request
         assert pid is not None
 
         async def too_late(do: str, **arguments: Any) -> Any:
@@ -148,14 +148,14 @@ def test_restart_of_a_running_node_kills_it_first(little: Little) -> None:
 def test_restart_with_the_port_taken_takes_another(little: Little) -> None:
     with little(2) as cluster:
         cluster.nodes["n2"].kill_sync()
-        port = cluster._processes["n2"].ports["tcp"]
+        port = cluster.process_table["n2"].ports["tcp"]
         with socket.socket() as stranger:
             stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             stranger.bind(("127.0.0.1", port))
             stranger.listen()
             cluster.nodes["n2"].restart_sync()
             cluster.wait_ready_sync()
-            assert cluster._processes["n2"].ports["tcp"] != port
+            assert cluster.process_table["n2"].ports["tcp"] != port
 
 
 @pytest.mark.usefixtures("patient_snapshots")
@@ -180,7 +180,7 @@ def test_a_crash_is_noticed_and_named_by_whoever_waits(little: Little) -> None:
     with little(3) as cluster:
         with pytest.raises(Forgotten, match="n2"):
             cluster.call_sync("n2", "admin", "exit", 9, timeout_s=30.0)
-        cluster.run(asyncio.wait_for(cluster._processes["n2"].ended.wait(), GONE_TIMEOUT_S))
+        cluster.run(asyncio.wait_for(cluster.process_table["n2"].ended.wait(), GONE_TIMEOUT_S))
         with pytest.raises(Timeout) as caught:
             cluster.wait_ready_sync(timeout_s=0.5)
         message = caught.value.message
@@ -264,7 +264,7 @@ def test_a_node_that_dies_before_it_is_online_ends_the_wait(little: Little, monk
 def test_a_directory_keeps_the_cluster(little: Little, tmp_path: Path) -> None:
     path = tmp_path / "kept"
     with little(2, path=path, db={"shards": 4}) as cluster:
-        ports = {name: process.ports for name, process in cluster._processes.items()}
+        ports = {name: process.ports for name, process in cluster.process_table.items()}
         added = cluster.add_node_sync()
         assert added.name == "n3"
         with pytest.raises(ConfigError, match=r"kept': a cluster runs there already; stop it, or take another path"):
@@ -277,7 +277,7 @@ def test_a_directory_keeps_the_cluster(little: Little, tmp_path: Path) -> None:
         little(3, path=path, db={"shards": 8})
     with little(None, path=path) as cluster:
         assert list(cluster.nodes) == ["n1", "n2", "n3"]
-        assert {name: cluster._processes[name].ports for name in ("n1", "n2")} == ports
+        assert {name: cluster.process_table[name].ports for name in ("n1", "n2")} == ports
         assert cluster._config("n1", ()).db.shards == 4
 
 
@@ -363,14 +363,14 @@ def test_the_launcher_may_import_for_as_long_as_the_start_may_take(
 def test_a_kept_cluster_changes_only_the_port_that_a_stranger_has(little: Little, tmp_path: Path) -> None:
     """Others may know the rest of them: the code of a classroom names the first node's."""
     with little(2, path=tmp_path) as cluster:
-        before = {name: process.ports for name, process in cluster._processes.items()}
+        before = {name: process.ports for name, process in cluster.process_table.items()}
     taken = before["n1"]["rest"]
     with socket.socket() as stranger:
         stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         stranger.bind(("127.0.0.1", taken))
         stranger.listen()
         with little(2, path=tmp_path) as cluster:
-            ports = {name: process.ports for name, process in cluster._processes.items()}
+            ports = {name: process.ports for name, process in cluster.process_table.items()}
     new = ports["n1"].pop("rest")
     assert new not in (0, before["n1"].pop("rest"))
     assert ports == before

@@ -78,19 +78,20 @@ def test_each_zone_in_turn_loses_its_disks_under_load():
 
 def test_all_nodes_of_a_list_get_their_signal_before_any_is_awaited(monkeypatch):
     with gs.launch(3, zones=["a", "a", "b"], **ONE_SHARD) as cluster:
+        table = cluster.process_table
         steps = []
 
         def record(method):
-            original = getattr(cluster, method)
-            monkeypatch.setattr(cluster, method, lambda *arguments: steps.append(method) or original(*arguments))
+            original = getattr(table, method)
+            monkeypatch.setattr(table, method, lambda *arguments: steps.append(method) or original(*arguments))
 
-        for method in ("_collect_events", "_signal", "_wait_ended"):
+        for method in ("collect_events", "signal", "wait_ended"):
             record(method)
         pids = [cluster.pid_of(name) for name in ("n1", "n2")]
         for fault in ("pause", "restart", "kill"):
             steps.clear()
             getattr(cluster.faults, f"{fault}_sync")(cluster.nodes_in("a"))
-            assert steps[:3] == ["_collect_events", "_signal", "_signal"]
+            assert steps[:3] == ["collect_events", "signal", "signal"]
         assert [str(cluster.process_state(name)) for name in cluster.nodes] == ["killed", "killed", "running"]
         assert not any(map(psutil.pid_exists, pids))
 

@@ -96,7 +96,7 @@ def test_a_cluster_survives_kill_pause_restart_and_relaunch(tmp_path: Path) -> N
 
         with pytest.raises(ConfigError, match="a cluster runs there already"):
             gs.launch(path=tmp_path / "Zoë 集群")
-        processes = cluster._processes
+        processes = cluster.process_table
     assert [process.status for process in processes.values()] == [0, 0, 0], "the nodes were asked to stop"
     with gs.launch(path=tmp_path / "Zoë 集群", timeout_s=START_TIMEOUT_S) as cluster:
         assert cluster.fs.read_sync("/file") == BINARY

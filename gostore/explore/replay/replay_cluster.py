@@ -438,22 +438,22 @@ class RecordedCluster(SimProtocolCluster):
                 sent = self._message(name, *fields)
                 if sent.data != fields[2]:  # a modified class has sent another message
                     self._replayed[-1] = self._replayed[-1]._replace(what=(*fields[:2], sent.data))
-                self._post(name, driver.on_message, fields[0], fields[1], sent.stamp, self.sim.now - sent.sent_s,
-                           sent.label, sent.data)  # fmt: skip
+                message = fields[0], fields[1], sent.stamp, self.sim.now - sent.sent_s, sent.label, sent.data
+                self.node_context.post(name, driver.on_message, *message)
             case recorder.TIMER:
                 timers = {key: timer for timer, _ in driver.timers_left() for key in keys_of_timer(timer)}
                 if fields[0] not in timers:
                     raise self._end(f"{name} has no timer {timer_of(fields[0])!r}")
                 if (name, fields[0]) in self._postponed:
                     raise self._end(f"the timer {timer_of(fields[0])!r} of {name} is not due yet")
-                self._post(name, driver.fire, timers[fields[0]])
+                self.node_context.post(name, driver.fire, timers[fields[0]])
             case recorder.REQUEST:
                 self._replay_request(name, driver, *fields[1:])
             case recorder.SAVED:
                 if driver.saving is None:
                     raise self._end(f"{name} saves nothing")
                 self._writes[name].append(driver.saving)
-                self._post(name, driver.wrote, len(driver.saving))
+                self.node_context.post(name, driver.wrote, len(driver.saving))
                 driver.saving = None
             case _:
                 self._replay_rare_step(step, driver)
@@ -464,7 +464,7 @@ class RecordedCluster(SimProtocolCluster):
         self._open[number] = name, index
         if index in self._request_ids:
             number = RequestNumber(number, self._request_ids[index])
-        self._post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
+        self.node_context.post(name, driver.on_request, number, operation, kind, tuple(unpack(args)))
 
     @cached_property
     def _request_ids(self) -> dict[int, RequestId]:
@@ -475,9 +475,9 @@ class RecordedCluster(SimProtocolCluster):
         what = step.what
         match step.kind:
             case recorder.MET:
-                self._post(name, driver.meet, peers_from_wire(what[0]))
+                self.node_context.post(name, driver.meet, peers_from_wire(what[0]))
             case recorder.REFUSED:
-                self._post(name, self.refusing[name], what[0])
+                self.node_context.post(name, self.refusing[name], what[0])
             case recorder.ENDED:
                 raise self._end(f"the input log of {name} ends: {what[0]}")
             case _:

@@ -97,7 +97,7 @@ class ProtocolControl:
         """Pass all protocol objects to ``observer`` every ``stride`` callbacks, within this block."""
         with contextlib.ExitStack() as stack:
             with self.lock:
-                stack.enter_context(self.cluster._after_callbacks(observer, stride))
+                stack.enter_context(self.cluster.after_callbacks(observer, stride))
             yield
             with self.lock:
                 stack.close()
@@ -122,11 +122,11 @@ class ProtocolControl:
     def snapshot(self, unchanged: Container[str] = ()) -> dict[str, Any]:
         """Return the cluster's snapshot. The ``unchanged`` nodes keep their entries of the previous one."""
         with self.lock:
-            return self.cluster._snapshot_now(unchanged)
+            return self.cluster.snapshot_now(unchanged)
 
     def inspect[T](self, node: str, read: Callable[[], T]) -> tuple[T, bool]:
         """Return the result of ``read``, and whether it has read a clock of this running node."""
-        wire = self.cluster._places[node].wire
+        wire = self.cluster.node_context.places[node].wire
         assert wire is not None, "the node is running"
         machine = wire._node
         was_read = machine.is_clock_read
@@ -161,7 +161,7 @@ class ProtocolControl:
             # A message on a link that has failed is lost, although it is discarded only when it arrives.
             is_lost = self.cluster.mail.is_lost
             found = [one for one in found if not is_lost(one.sender, one.receiver, one.sent_s, one.stamp)]
-            for arrives_s, request in self.cluster._requests.in_flight():
+            for arrives_s, request in self.cluster.node_context.requests.in_flight():
                 sent_s = min(arrives_s - self._net.links.default.latency_s, self.now_s)
                 found.append(InFlight("", request.node, 0, request.kind, request.args, sent_s, arrives_s))
             return sorted(found, key=lambda message: message.arrives_s)

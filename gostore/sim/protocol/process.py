@@ -168,8 +168,9 @@ class NodeWire:
     def __init__(self, cluster: SimProtocolCluster, place: ProtocolNodeRecord, node: SimNode) -> None:
         self._cluster = weakref.proxy(cluster)
         self._mail = cluster.mail
-        self._table = cluster._table
-        self._roster = cluster._table.roster
+        shared = cluster.node_context  # It refers to the cluster, so the wire must not keep it.
+        self._table = shared.members.table
+        self._roster = self._table.roster
         """The membership that the node's core was last given; see :meth:`update_peers`."""
         self._place = place
         """The cluster's record of this node, which outlives this start."""
@@ -185,12 +186,12 @@ class NodeWire:
         self._scheduler = scheduler = self._net.scheduler
         self._noted = cluster.noted(place, node.incarnation)
         """The node's program, wrapped to record its inputs."""
-        self._postmark = _Events(node.env, scheduler, cluster.events, cluster._model_bus, cluster._large_messages)
+        self._postmark = _Events(node.env, scheduler, cluster.events, shared.model_bus, shared.large_messages)
         node.env.events = self._postmark
         self._driver = self._new_driver(Clock(self._node.since_start_s, self._node.steady_s))
         self._noted.driver = self._driver
         # A node that is saving counts as not ready.
-        self._driver.on_save = cluster._unready.add
+        self._driver.on_save = shared.unready.add
         self.watch()
 
     def _new_driver(self, clock: Clock) -> Driver:
@@ -199,7 +200,7 @@ class NodeWire:
         A fast path bypasses the methods of the wire and the trace, so a subclass of either, or a trace sink, rules it
         out.
         """
-        cluster = self._cluster
+        shared = self._cluster.node_context
         trace = self._scheduler.trace
         is_observed = trace.sink is not None or type(trace) is not Trace
         driver_class: type[Driver] = Driver
@@ -212,13 +213,13 @@ class NodeWire:
             self._node.env,
             self._noted,
             self,
-            peers=cluster._first_peers(self._place),
+            peers=shared.members.first_peers(self._place),
             life=self._node.incarnation,
             clock=clock,
             figures=self._place.figures,
             names=self._table.known,
             postmark=self._postmark,
-            actions_per_s_max=cluster._actions_per_s_max,
+            actions_per_s_max=shared.actions_per_s_max,
         )
 
     def update_peers(self) -> None:
@@ -226,7 +227,7 @@ class NodeWire:
         # Each change creates a new roster. The record has another driver, or none, once this start has ended.
         if self._roster is not self._table.roster and self._place.driver is self._driver:
             self._roster = self._table.roster
-            self._driver.core.set_peers(self._cluster._peers_of(self._place.name))
+            self._driver.core.set_peers(self._cluster.node_context.members.peers_of(self._place.name))
 
     def watch(self) -> None:
         """Check the cluster's invariants, if it has any, after each of this node's callbacks."""
@@ -247,13 +248,13 @@ class NodeWire:
         self._place.driver = self._driver
         self._place.wire = self
         self._place.failed_app = self._place.raised = None
-        self._cluster._instances.note_start(self._place)
+        self._cluster.node_context.instances.note_start(self._place)
         self._driver.on_report = self._cluster.model_watch.take_report
         seed = self._node.draw_seed()[0]
         self._driver.start(seed, has_disk=self._node.has_disk)
         has_survived = self._place.driver is not None
         # In a large cluster without a graph, the core fetches its peers when the protocol reads them.
-        if has_survived and self._cluster._peers_are_pulled and self._cluster.topology is None:
+        if has_survived and self._cluster.node_context.members.is_pulled and self._cluster.topology is None:
             self._driver.core.update_peers = self.update_peers
         if self._place.life is ProcessState.STARTING:
             self._place.life = ProcessState.RUNNING
@@ -303,9 +304,8 @@ class NodeWire:
 
     def is_down(self, node: str) -> bool:
         """Return whether ``node`` has crashed or does not exist, and register this node as a watcher of crashes."""
-        self._cluster._crash_watchers[self._place.name] = None  # it asks again after each crash
-        record = self._cluster._places.get(node)
-        return record is None or record.life in (ProcessState.KILLED, ProcessState.CRASHED)
+        is_down: bool = self._cluster.node_context.is_down(node, watcher=self._place.name)
+        return is_down
 
     def fault(self, to: str) -> LinkFault:
         return self._net.links.get(self._host.name, to).fault
@@ -323,7 +323,7 @@ class NodeWire:
 
     def reply(self, request: int, ok: bool, data: bytes) -> None:
         if self._work is None:
-            self._cluster._requests.reply(self._place.name, request, ok, data, self.delivered)
+            self._cluster.node_context.requests.reply(self._place.name, request, ok, data, self.delivered)
         else:
             self._work.replies.append(partial(NodeWire.reply, self, request, ok, data))
 
@@ -342,7 +342,7 @@ class NodeWire:
             scheduler.failure = None  # the bug is in the user's class, so only its node crashes and the run continues
         self.discard_unread()
         self._node.stop_process()
-        self._cluster._ended(self._place, ProcessState.CRASHED, error)
+        self._cluster.node_context.note_end(self._place, ProcessState.CRASHED, error)
 
     # called by the network
 

@@ -102,13 +102,14 @@ class _QuietWait:
                 return entry[0]
             if self._keeps_node_busy(entry):
                 return now_s
-        return now_s if cluster._requests.is_under_way() or cluster._unready.has(self._is_working) else None
+        shared = cluster.node_context
+        return now_s if shared.requests.is_under_way() or shared.unready.has(self._is_working) else None
 
     def _keeps_node_busy(self, entry: Entry) -> bool:
         """Return whether an entry of the heap belongs to a node that has callbacks to run, or a timer that counts."""
         loop = getattr(entry[2], "__self__", None)
         name = loop.name if isinstance(loop, SimLoop) else owner_of_direct_timer(entry)
-        record = self._cluster._places.get(name or "")
+        record = self._cluster.node_context.places.get(name or "")
         if record is None or record.driver is None:
             return False
         if self._counts_timers and record.driver.has_timer():

@@ -173,7 +173,7 @@ async def _perform(cluster: SimProtocolCluster, kind: str, arguments: dict[str, 
         elif kind == "set_graph":
             await cluster.set_graph(arguments["graph"])
         elif kind == "join":
-            await cluster._join_with(**arguments)
+            await cluster.repeat_join(arguments)
         elif kind in _LINK_METHODS:
             await getattr(cluster, kind)(arguments["source"], arguments["target"], **arguments.get("attributes", {}))
         elif kind == "heal" and arguments:

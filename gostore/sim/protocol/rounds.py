@@ -155,7 +155,7 @@ class SynchronousChannels:
         self._net.dropped(reason, hosts[letter[0]].index, hosts[letter[1]].index, _packet_of(letter))
 
     def _is_running(self, host: Host) -> bool:
-        record = self._cluster._places.get(host.name)
+        record = self._cluster.node_context.places.get(host.name)
         return record is not None and record.driver is not None
 
     def _schedule(self) -> None:
@@ -172,7 +172,7 @@ class SynchronousChannels:
     def _begin_turns(self, _: None) -> None:
         cluster = self._cluster
         scheduler = self._net.scheduler
-        if self._is_ending or cluster._unready.has():
+        if self._is_ending or cluster.node_context.unready.has():
             scheduler.after(ROUND_S, self._begin_turns)
             return
         self._is_scheduled = False
@@ -241,7 +241,7 @@ class SynchronousChannels:
     def _take_turn(self, host: Host) -> None:
         if host not in self._turns:
             return
-        record = self._cluster._places[host.name]
+        record = self._cluster.node_context.places[host.name]
         assert record.wire is not None, "a node that is down runs no callback"
         inbox, self._turns[host] = self._turns[host], []
         if inbox:

@@ -18,8 +18,8 @@ pytestmark = pytest.mark.processes
 
 def test_it_has_what_a_testbed_has(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
     place: Any = cluster
-    at = f"127.0.0.1:{place._processes['n1'].ports['tcp']}"
-    with gs.connect(at, place._secret) as client:
+    at = f"127.0.0.1:{place.process_table['n1'].ports['tcp']}"
+    with gs.connect(at, place.plan.secret) as client:
         assert {name: node.state for name, node in client.nodes.items()} == dict.fromkeys(("n1", "n2", "n3"), "online")
         assert client.snapshot_sync()["world"] == "hosts"
         assert client.cluster.rest_url_sync().startswith("http://127.0.0.1:")
@@ -37,7 +37,7 @@ def test_it_has_what_a_testbed_has(cluster: Testbed, monkeypatch: pytest.MonkeyP
         cluster.wait_until_sync(lambda _: [] if heard(cluster.events) else [("n1", "silent")], "heard", 30)
     assert cluster.call_sync("n1", "admin", "links") == []  # its faults went with it
     cluster.wait_settled_sync()
-    monkeypatch.setenv("GOSTORE_SECRET", place._secret)
+    monkeypatch.setenv("GOSTORE_SECRET", place.plan.secret)
     result = CliRunner().invoke(main, ["status", "--at", at, "--json"], catch_exceptions=False)
     assert result.stdout, result.stderr
     told = json.loads(result.stdout.splitlines()[-1])

@@ -65,7 +65,7 @@ def test_it_travels_to_another_process(other: Testbed) -> None:
     run = subprocess.run([sys.executable, "-c", code], input=pickle.dumps(fs), cwd="/", capture_output=True, check=True)
     assert run.stdout == b"content"
     assert fsspec.AbstractFileSystem.from_json(fs.to_json()).cat("/sent") == b"content"
-    assert other._secret not in fs.to_json()  # type: ignore[attr-defined]
+    assert other.plan.secret not in fs.to_json()  # type: ignore[attr-defined]
 
 
 def test_a_directory_may_get_another_cluster(tmp_path: Path) -> None:

@@ -21,13 +21,13 @@ SECRET = "0123456789abcdef"
 
 
 def address(cluster: Any, node: str = "n1") -> str:
-    return f"127.0.0.1:{cluster._processes[node].ports['tcp']}"
+    return f"127.0.0.1:{cluster.process_table[node].ports['tcp']}"
 
 
 @pytest.mark.processes
 def test_connect_by_address_and_by_directory(cluster: Testbed, monkeypatch: pytest.MonkeyPatch) -> None:
     place: Any = cluster
-    with gs.connect(address(cluster), place._secret) as client:
+    with gs.connect(address(cluster), place.plan.secret) as client:
         assert list(client.admin.members_sync()) == ["n1", "n2", "n3"]
         client.fs.write_sync("/remote", b"hello")
         assert client.admin.status_sync("n2")["name"] == "n2"
@@ -39,7 +39,7 @@ def test_connect_by_address_and_by_directory(cluster: Testbed, monkeypatch: pyte
     async def main() -> None:
         async with connect_at(place._place.root) as client:
             assert await client.fs.read("/remote") == b"hello"
-        monkeypatch.setenv("GOSTORE_SECRET", place._secret)
+        monkeypatch.setenv("GOSTORE_SECRET", place.plan.secret)
         async with connect_at(address(cluster, "n3")) as client:
             assert await client.fs.read("/remote", via="n2") == b"hello"
 
