@@ -28,7 +28,7 @@ from gostore.sim.machines.deferred import deferred
 from gostore.sim.machines.errors import DeterminismError
 from gostore.sim.machines.fifo_channels import ReliableChannels
 from gostore.sim.machines.handles import PlainHandle, PlainTimer
-from gostore.sim.machines.net import DATAGRAM_OVERHEAD_BYTES, Host
+from gostore.sim.machines.net import DATAGRAM_OVERHEAD_BYTES, Host, Network
 from gostore.sim.machines.scheduler import Scheduler
 from gostore.sim.machines.sockets import SocketAddress
 from gostore.sim.machines.trace import Trace
@@ -175,18 +175,18 @@ class NodeWire:
         self._place = place
         """The cluster's record of this node, which outlives this start."""
         self._node = cast(ProtocolMachine, node)
-        self._host = node.host
+        self._host: Host = node.host
         self._loop = node.loop
-        self._net = node.host.net
-        self._context = Context()
+        self._net: Network = node.host.net
+        self._context: Context = Context()
         """The ``contextvars`` context that this node's timer and message callbacks share."""
         self.queued_bytes = 0
         """The bytes in the node's receive buffer, including the overhead of each datagram."""
         self.faults = node.host.net.links.rules
-        self._scheduler = scheduler = self._net.scheduler
+        self._scheduler: Scheduler = self._net.scheduler
         self._noted = cluster.noted(place, node.incarnation)
         """The node's program, wrapped to record its inputs."""
-        self._postmark = _Events(node.env, scheduler, cluster.events, shared.model_bus, shared.large_messages)
+        self._postmark = _Events(node.env, self._scheduler, cluster.events, shared.model_bus, shared.large_messages)
         node.env.events = self._postmark
         self._driver = self._new_driver(Clock(self._node.since_start_s, self._node.steady_s))
         self._noted.driver = self._driver
