@@ -31,7 +31,7 @@ from gostore.common.errors import (
     Unavailable,
     Unreachable,
 )
-from gostore.launch import process_cluster
+from gostore.launch import cluster_plan, process_table
 from gostore.launch.cluster_dir import FILES
 from gostore.launch.process_cluster import ProcessCluster
 from gostore.launch.supervisor_client import SupervisorClient
@@ -253,7 +253,7 @@ def test_a_node_that_dies_before_it_is_online_ends_the_wait(little: Little, monk
     """A wait that ran into its timeout would raise ``Timeout`` instead."""
     with pytest.raises(ConfigError, match=r"^n3 did not start: it ended with status 9\nthe end of the log of n3"):
         little(3, db={"shards": 12}, timeout_s=300).start_sync()
-    monkeypatch.setattr(process_cluster, "FULL_DISK_BYTES", 1 << 62)
+    monkeypatch.setattr(process_table, "FULL_DISK_BYTES", 1 << 62)
     with (
         little(2, db={"shards": 12}) as cluster,
         pytest.raises(ConfigError, match="n3 did not start: it ended with status 9; the disk of .* is full"),
@@ -322,7 +322,7 @@ def test_a_node_that_cannot_be_forked_leaves_nothing(
             with pytest.raises(ConfigError, match=why):
                 cluster.add_node_sync(name)
         with monkeypatch.context() as patch:
-            patch.setattr(process_cluster, "write_record", Mock(side_effect=full))
+            patch.setattr(cluster_plan, "write_record", Mock(side_effect=full))
             with pytest.raises(ConfigError, match="cluster.json: cannot be written: No space left"):
                 cluster.add_node_sync()
         assert repr(cluster.nodes) == "{n1: online, n2: online}"

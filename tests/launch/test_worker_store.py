@@ -17,7 +17,7 @@ import gostore as gs
 from gostore.common.errors import BadRequest, ConfigError, NotSupported
 from gostore.common.events import Event
 from gostore.common.system.notices import NOTICE_MARK
-from gostore.launch import process_cluster
+from gostore.launch import process_table
 from gostore.launch.machine_clock import ClockEstimator
 from gostore.launch.workers import software, store, store_pool
 from gostore.launch.workers.dask_client import DaskClient, Worker
@@ -331,7 +331,7 @@ class Fatal:
 
 @pytest.mark.slow
 def test_a_failed_start_names_the_machine_and_the_cause(client, monkeypatch):
-    monkeypatch.setattr(process_cluster, "FULL_DISK_BYTES", 1 << 62)
+    monkeypatch.setattr(process_table, "FULL_DISK_BYTES", 1 << 62)
     cluster = gs.launch(1, on=client, workers=1, services=[Fatal], timeout_s=WAIT_S)
     with pytest.raises(ConfigError, match="n1 did not start: it ended with status 3") as caught:
         cluster.start_sync()
