@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+from random import Random
 
 import pytest
 
@@ -34,17 +35,27 @@ WORKING = {
     "attribute_hint": lambda cluster: cluster.attribute_hint("a", "term"),
     "attributes": lambda cluster: cluster.attributes_sync(),
     "check_fault": lambda cluster: cluster.check_fault("kill", "a"),
+    "check_running": lambda cluster: cluster.check_running(),
     "churn": lambda cluster: cluster.churn_sync(1, 1, fault="lose_disk"),
+    "clock_reading": lambda cluster: cluster.clock_reading(),
+    "copied_objects": lambda cluster: cluster.copied_objects(),
+    "copy_of": lambda cluster: cluster.copy_of("a", idle),
     "coverage": lambda cluster: cluster.coverage(),
     "delivered": lambda cluster: cluster.delivered("a"),
+    "draw_faults": lambda cluster: cluster.draw_faults(Random(0), 1, "network", None, ()),
     "enter_next_graph": lambda cluster: cluster.run(cluster.enter_next_graph(None)),
     "eventually": lambda cluster: cluster.eventually_sync(lambda given: given is cluster),
     "explain": lambda cluster: cluster.explain("a title"),
     "film": film,
     "flush_events": lambda cluster: cluster.flush_events_sync(),
     "graph": lambda cluster: cluster.graph(),
+    "has_effect": lambda cluster: cluster.has_effect([], ()),
     "hidden_layers": lambda cluster: cluster.hidden_layers(None),
+    "limits_for": lambda cluster: cluster.limits_for(None),
     "log_of": lambda cluster: cluster.log_of("a", 1),
+    "network_model": lambda cluster: cluster.network_model(),
+    "new_rng": lambda cluster: cluster.new_rng("test"),
+    "node_code": lambda cluster: cluster.node_code(),
     "node_failures": lambda cluster: cluster.node_failures(),
     "node_groups": lambda cluster: cluster.node_groups(),
     "note_round": lambda cluster: cluster.note_round(has_ended=True),
@@ -55,11 +66,15 @@ WORKING = {
     "pids": lambda cluster: cluster.pids(),
     "plot": plot,
     "process_state": lambda cluster: cluster.process_state("a"),
+    "publish_fault": lambda cluster: cluster.publish_fault("kill", {"node": "a"}),
     "random_faults": lambda cluster: cluster.random_faults_sync(10, "network"),
     "remove_node": lambda cluster: cluster.remove_node_sync("a"),
-    "copy_of": lambda cluster: cluster.copy_of("a", idle),
     "rest_url_of": lambda cluster: cluster.rest_url_of("a"),
+    "role_of": lambda cluster: cluster.role_of("a"),
     "run": lambda cluster: cluster.run(asyncio.sleep(1)),
+    "run_observation": lambda cluster: cluster.run_observation(cluster.snapshot()),
+    "show_copies": lambda cluster: cluster.show_copies(cluster.copy_watch.watch([])),
+    "show_copies_after_steps": lambda cluster: cluster.show_copies_after_steps(cluster.copy_watch.watch([])),
     "sleep": lambda cluster: cluster.sleep_sync(1),
     "snapshot": lambda cluster: cluster.snapshot_sync(),
     "space_time": lambda cluster: cluster.space_time(),
@@ -103,11 +118,12 @@ def two_hosts():
 def test_every_public_method_is_tried():
     names = [name for name in dir(SimHostCluster) if not name.startswith("_") and not name.endswith("_sync")]
     methods = {name for name in names if inspect.isfunction(inspect.getattr_static(SimHostCluster, name))}
-    assert methods == {*WORKING, *NEEDING_A_PROTOCOL, "call"}
+    assert methods == {*WORKING, *NEEDING_A_PROTOCOL, "call", "checked_connection"}
 
 
 def test_hosts_have_every_public_member_of_a_protocol_cluster_without_being_one():
-    public = [name for name in dir(ProtocolCluster) if not name.startswith("_")]
+    for_its_parts = {"after_callbacks", "join_as_successor", "sandboxed_nodes", "unanswered_operations"}
+    public = [name for name in dir(ProtocolCluster) if not name.startswith("_") and name not in for_its_parts]
     with two_hosts() as cluster:
         assert not isinstance(cluster, GraphCluster)
         assert [name for name in public if not hasattr(cluster, name)] == []
