@@ -239,4 +239,4 @@ class _Client:
         return await self._cluster.snapshot()
 
     def statuses(self) -> Any:
-        return dict(self._cluster._statuses)
+        return dict(self._cluster.reports.statuses)
