@@ -121,6 +121,7 @@ def test_the_data_is_read_although_the_cluster_never_settles(monkeypatch):
         ({"nodes": "5"}, ConfigError, "nodes"),
         ({"nodes": 0}, ConfigError, "nodes"),
         ({"raft": {"adaptiv": False}}, ConfigError, "adaptive"),
+        ({"policies": Circle}, ConfigError, "expected slot -> class"),
         ({"policies": {"detector": Circle}}, PolicyError, "define suspects"),
     ],
 )
