@@ -46,7 +46,7 @@ def _display_stand_ins(widgets: Iterable[Any], known: set[int]) -> None:
             continue
         known.add(id(widget))
         if isinstance(widget, FallbackWidget) and widget.comm is not None:
-            widget._display(is_stand_in=True)
+            widget.add_output(is_stand_in=True)
         elif widget.has_trait("children") and isinstance(widget.children, list | tuple):
             widget.observe(_on_children, "children")
             _display_stand_ins(widget.children, known)

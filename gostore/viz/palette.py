@@ -42,19 +42,15 @@ TEXTURES: Final = (
 )  # fmt: skip
 """SVG paths of the patterns that distinguish nodes of the same colour. They count from 1, as 0 is no texture."""
 
-STATE_SYMBOLS: Final = {
-    "up": "✓", "suspect": "!", "suspected": "!", "unknown": "?", "down": "\u00d7", "paused": "‖", "starting": "↑",
-    "joining": "+", "leaving": "\u2212", "stopped": "off", "not yet": "no", "decided": "self",
-    "former replica": "former",
-}  # fmt: skip
-"""What the store's table has in place of a word that is wider than its column, in a page and in a still."""
-
 
 def _spread_hues(lightness: float) -> list[str]:
     """Return colours whose hues are a golden angle apart, for the message types after the first eight."""
     channels = (colorsys.hls_to_rgb(number * 137.5 / 360 % 1, lightness, 0.55) for number in range(8, 24))
     return ["#" + "".join(f"{round(part * 255):02x}" for part in parts) for parts in channels]
 
+
+TERM_COLORS: Final = ("#8c6d31", "#667085", "#7a4fd0")
+"""Successive terms in a replica's log."""
 
 TYPE_COLORS: Final = {
     "light": [

@@ -56,8 +56,9 @@ def wrap_text(text: str, width_px: float, size: int = 11, weight: int = 400) -> 
     while text and len(lines) < PARAGRAPH_LINES_MAX:
         widths = accumulate(text_px(letter, size, weight) for letter in text)
         end = next((max(count, 1) for count, width in enumerate(widths) if width > width_px), len(text))
-        if end < len(text) and " " in text[1 : end + 1]:
-            end = text.rindex(" ", 1, end + 1)
+        start = text[: end + 2].replace(" %", "\xa0%")[: end + 1]  # A percent sign stays with its number.
+        if end < len(text) and " " in start[1:]:
+            end = start.rindex(" ")
         lines.append(text[:end])
         text = text[end:].lstrip()
     return [*lines[:-1], f"{lines[-1]}…"] if text else lines

@@ -133,7 +133,7 @@ def test_no_role_operation_or_name_is_shortened_and_a_key_stays_in_place(tools, 
 
 
 def test_what_the_picture_omits_is_one_click_away(tools, chromium, tmp_path):
-    details = [".gs-services", ".gs-totals b", ".gs-shard[data-chosen=false]", "[data-kind=shard]"]
+    details = [".gs-services", ".gs-totals b", ".gs-shard", "[data-kind=shard]"]
     with docked(tools, chromium, tmp_path, 3, db={"shards": 4}) as (_, view, page):
         page.settle()
         assert [query for query in details if page.visible(query)] == []

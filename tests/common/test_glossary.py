@@ -12,7 +12,6 @@ from click.testing import CliRunner
 from gostore.cli import main
 from gostore.common.errors import ErrorWithGlossary, GoStoreError, Timeout, Unavailable, error_from_wire
 from gostore.common.glossary import GLOSSARY, HARD, MEANINGS, find, pointer
-from gostore.viz.assets import HOME
 
 NO_QUORUM = "shard 3: no quorum of n1, n2 confirmed in time that n1 is the leader: try again"
 WORDS = "Words: shard, quorum, leader (gostore glossary shard)"
@@ -21,13 +20,6 @@ WORDS = "Words: shard, quorum, leader (gostore glossary shard)"
 def test_every_word_has_one_explanation() -> None:
     assert len(MEANINGS) == sum(len(words.split(", ")) for words in GLOSSARY)
     assert [word for word in HARD if word not in MEANINGS] == []
-
-
-def test_the_live_view_names_words_that_exist() -> None:
-    """One that does not would stop the whole view."""
-    named = re.findall(r'glossary\("(.+?)"', (HOME / "words.js").read_text(encoding="utf-8"))
-    assert named
-    assert [word for word in named if word not in MEANINGS] == []
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,19 @@ _WORDS: Final = {"election": "election", "leaderless": "no leader", "no quorum":
 LEADERLESS: Final = ("no quorum", "election", "leaderless")
 _STANDING: Final = ("pre-candidate", "candidate")
 _RAFT_ROLES: Final = {"leader": "leader", "follower": "follower"}
+_ROLES: Final = {
+    "stands": "candidate",
+    "deposed": "former leader",
+    "gone": "no reply",
+    "snapshot": "receives a snapshot",
+}
+ELECTION_NOTES: Final = {
+    "timed": "When its election timer expires, a follower asks for votes; each heartbeat resets it.",
+    "led": "The group is idle, so no election timer runs: the failure detector watches the leader instead.",
+    "no quorum": "No leader can be elected until a majority of the voters is reachable.",
+    "leaderless": "The group has no leader. Writes wait until a follower has won an election.",
+}
+"""What the large view of one group says, by its row's ``note``."""
 
 Group = Mapping[str, Any]
 
@@ -31,13 +44,13 @@ def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str,
     replica. ``roles`` has the shards' words for a ``follower`` and, if they have one, a ``leader``. ``nodes`` lists the
     node names in launch order.
 
-    A row is ``{"id", "look", "word", "leader", "term", "commit", "committed", "last", "title", "cells"}``. ``look`` is
-    the group's state, ``word`` is the leader's name or a label that replaces it, and ``committed`` and ``last`` are log
-    indices.
+    A row is ``{"id", "look", "word", "leader", "term", "commit", "committed", "last", "title", "note", "cells"}``.
+    ``look`` is the group's state, ``word`` is the leader's name or a label that replaces it, and ``committed`` and
+    ``last`` are log indices.
 
-    A cell is ``{"id", "look", "member", "last", "vote", "timer", "title"}``. ``look`` is ``leader``, ``follower``,
-    ``probe``, ``snapshot``, ``stands`` (a candidate), ``deposed`` or ``gone``. ``member`` is ``voter``, ``learner`` or
-    ``leaving``.
+    A cell is ``{"id", "look", "role", "member", "last", "vote", "timer", "title"}``. ``look`` is ``leader``,
+    ``follower``, ``probe``, ``snapshot``, ``stands`` (a candidate), ``deposed`` or ``gone``, and ``role`` its word.
+    ``member`` is ``voter``, ``learner`` or ``leaving``.
     """
     groups: Sequence[Group] = about.get("groups") or ()
     roles = _roles(about)
@@ -134,6 +147,7 @@ def _note(about: Mapping[str, Any], groups: Sequence[Group], roles: Mapping[str,
 def _row(group: Group, order: Mapping[str, int], roles: Mapping[str, str]) -> dict[str, Any]:
     names = sorted(group["replicas"], key=lambda name: (order.get(name, len(order)), name))
     leader = group["leader"]
+    note = "led" if leader else "no quorum" if group["state"] == "no quorum" else "leaderless"
     return {
         "id": group["name"],
         "look": group["state"],
@@ -144,6 +158,7 @@ def _row(group: Group, order: Mapping[str, int], roles: Mapping[str, str]) -> di
         "committed": group["committed"],
         "last": group["last"],
         "title": _about(group, roles),
+        "note": "timed" if any(replica.get("timer") for replica in group["replicas"].values()) else note,
         "cells": [_cell(name, group["replicas"][name], group, roles) for name in names],
     }
 
@@ -167,6 +182,7 @@ def _cell(name: str, replica: Mapping[str, Any], group: Group, roles: Mapping[st
     cell = {
         "id": name,
         "look": look,
+        "role": _ROLES.get(look) or roles.get(look, roles["follower"]),
         "member": _member(name, replica, group),
         "last": last,
         "vote": replica.get("vote") if replica.get("term") == group["term"] else None,

@@ -16,7 +16,8 @@ from gostore.viz.cluster.view_model import cluster_picture, graph_picture, ring_
 from gostore.viz.live.event_downsampling import Gauges, with_traffic
 from gostore.viz.live.event_ticker import Ticker
 from gostore.viz.palette import TEXTURES
-from gostore.viz.stills.svg import arc_path, merge_arcs, node_places, svg_of
+from gostore.viz.stills.ring_svg import arc_path, merge_arcs
+from gostore.viz.stills.svg import node_places, svg_of
 
 SPACE = "{http://www.w3.org/2000/svg}"
 

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from gostore.clusters.last_looks import look_together
 from gostore.clusters.view_access import has_stopped
 from gostore.common.errors import Unavailable
+from gostore.viz.cluster.headline_rule import with_stories
 from gostore.viz.live.control.controls import Controls
 from gostore.viz.live.control.event_digest import EventDigest
 from gostore.viz.live.control.refresher import Refresher
@@ -100,10 +101,12 @@ class LiveViewController:
                 self.publish("ring", ring)
             self.source.recorder.add_picture(picture)
             self.publish("picture", picture)
+            if (walkthrough := with_stories(self.picture, self.walkthrough)) != self.walkthrough:
+                self.publish("walkthrough", walkthrough)
 
     def send_tick(self, *, at_once: bool = False, motion: dict[str, Any] | None = None) -> None:
         """Send the events since the last tick. While they are only those of failure detection, most ticks are empty."""
-        if (tick := self.events.take_tick(self.refresher.tick_s, at_once=at_once)) is None:
+        if (tick := self.events.take_tick(self.source.tick_s, at_once=at_once)) is None:
             return
         if at_once or not tick.is_quiet:
             self.refresher.poll_soon()

@@ -55,7 +55,6 @@ class Refresher:
                 other.refresher._suspend_unless_held(is_within_code=True)
         self._view = view
         self._source = source = view.source
-        self.tick_s = source.tick_s
         self.ticks = pump_of_view(source.tick, interval_s=source.tick_s, name="gostore-view-ticks")
         rest_s = min(source.poll_s, SNAPSHOT_REST_S)
         self.snapshots = pump_of_view(
@@ -179,7 +178,7 @@ class Refresher:
             self._source.recorder.send_film(self._unseen_since_s)
             self._view.front.send_traits()
             self.snapshots.nudge()
-        if self.ticks.interval_s != self.tick_s:
+        if self.ticks.interval_s != self._source.tick_s:
             self.ticks.nudge()
 
     def _on_cell(self) -> None:

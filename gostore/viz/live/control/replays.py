@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from gostore.clusters.journal.event_clock import clock_of
 from gostore.common.errors import NotFound, NotSupported
+from gostore.viz.cluster.headline_rule import with_stories
 from gostore.viz.live.walkthrough import Walkthrough, rumour_walkthrough, without_durations, write_walkthrough
 from gostore.viz.status.recent_events import EVENTS_MAX
 
@@ -101,8 +102,8 @@ class Replays:
         source = self._source
         if not clock_of(source.cluster.journal, None).has_durations:
             walkthrough = without_durations(walkthrough)
-        source.view.publish("walkthrough", walkthrough)
         with source.view.drawing:
+            source.view.publish("walkthrough", with_stories(source.view.picture, walkthrough))
             source.recorder.film.add_walkthrough(walkthrough)
 
     def _store(self) -> Any:

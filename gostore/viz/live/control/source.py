@@ -148,7 +148,8 @@ class Source(ABC):
 
     def close_walkthrough(self) -> None:
         self.replays.rumour = None
-        self.view.publish("walkthrough", {})
+        with self.view.drawing:
+            self.view.publish("walkthrough", {})
 
     # the cluster's events
 

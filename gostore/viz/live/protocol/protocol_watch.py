@@ -128,7 +128,7 @@ class ProtocolWatch:
         self.setting = Setting("", "", "")
         """The words around the step in the headline of the latest picture."""
         self._observing = contextlib.ExitStack()
-        is_protocol = isinstance(cluster, UserCodeCluster)  # see ServiceWatch
+        self._is_protocol = is_protocol = isinstance(cluster, UserCodeCluster)  # see ServiceWatch
         self._programs = programs = cluster.original_programs() if is_protocol else {}
         self._sources = sources = {program.source.source for program in programs.values()}
         classes = cluster.origin.classes() if is_protocol and cluster.origin else []
@@ -256,7 +256,7 @@ class ProtocolWatch:
 
     def add(self, event: Event) -> None:
         """Note an event for the headline, the types of the messages, and the holders of a lock."""
-        if self.encodings.hidden.has_event(event):
+        if not self._is_protocol or self.encodings.hidden.has_event(event):  # A store's messages are not the user's.
             return
         self._narrator.add(event)
         if event.kind in ("send", "recv"):

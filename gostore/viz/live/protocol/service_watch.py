@@ -41,9 +41,6 @@ class ServiceWatch(ProtocolWatch):
         read = cluster.instances if cluster.backend == "simulation" else cluster.service_objects_sync
         return dict(read(service))
 
-    def add(self, event: Any) -> None:
-        """Ignore the store's messages, which have no types of the user's."""
-
     def _describe_cluster(self, picture: Picture) -> None:
         picture.update(kind="protocol", request_kinds=None)
         if picture["status"] != "stopped":

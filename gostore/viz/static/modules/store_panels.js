@@ -27,8 +27,8 @@ import { StoreTable } from "./store_table.js";
  */
 
 export class StorePanels {
-  /** @param {StoreView} view @param {Record<string, string>} symbols For the table's narrow columns. */
-  constructor(view, symbols) {
+  /** @param {StoreView} view @param {import("./store_table.js").TableStyle} style */
+  constructor(view, style) {
     this.view = view;
     /** @type {string | null} the row that was clicked here, which a busy kernel does not know yet */
     this.clicked = null;
@@ -44,7 +44,7 @@ export class StorePanels {
       onLine: (line) => this.pick(line),
       onReplay: (what) => view.request("looking…", { type: "replay_row", what }),
       onCluster: () => this.toggleDetails("cluster"),
-    }, symbols);
+    }, style);
     const attributeFilter = ["data-folded", "data-layout", "data-details"];
     new MutationObserver(() => this.draw()).observe(view.root, { attributeFilter });
   }

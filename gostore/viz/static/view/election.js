@@ -1,7 +1,6 @@
 // -- a large view of one Raft group: its leader, term, votes, election timers and committed entries
 
 const ENTRIES_SHOWN = 6;
-const ROLES = { leader: "leader", follower: "follower", probe: "follower", stands: "candidate", deposed: "former leader", gone: "no reply", snapshot: "receives a snapshot" };
 
 class Election {
   constructor(colorOf, onPick) {
@@ -43,13 +42,7 @@ class Election {
       if (this.list.children[place] !== one.element) this.list.insertBefore(one.element, this.list.children[place] ?? null);
       this.drawRow(one, cell, row, shown);
     });
-    say(this.note, Election.caption(row));
-  }
-
-  static caption(row) {
-    if (row.cells.some((cell) => cell.timer)) return "When its election timer expires, a follower asks for votes; each heartbeat resets it.";
-    if (row.leader) return "The group is idle, so no election timer runs: the failure detector watches the leader instead.";
-    return row.look === "no quorum" ? "No leader can be elected until a majority of the voters is reachable." : "The group has no leader. Writes wait until a follower has won an election.";
+    say(this.note, ELECTION_NOTES[row.note]);
   }
 
   addRow(id) {
@@ -66,10 +59,10 @@ class Election {
 
   drawRow(one, cell, row, shown) {
     const state = this.states.get(cell.id);
-    const silent = ["down", "stopped", "paused", "cut off", "not answering"].includes(state);
+    const silent = UNRESPONSIVE.includes(state);
     put(one.element, { "data-look": silent ? "gone" : cell.look, title: cell.title });
     one.element.style.setProperty("--c", this.colorOf(cell.id));
-    say(one.role, silent ? state : ROLES[cell.look] ?? "follower");
+    say(one.role, silent ? state : cell.role);
     say(one.vote, cell.vote ? `voted for ${cell.vote === cell.id ? "itself" : cell.vote}` : "");
     const timer = silent ? null : cell.timer;
     const text = JSON.stringify(timer);

@@ -108,7 +108,7 @@ extend(
           // Draw the cross nearer to the receiver, so that a one-way block shows its direction and a two-way block
           // shows two crosses.
           const [x, y] = point(curve, 0.66);
-          layer.append(svg("path", { class: "gs-cross", d: `M${px(x - 5)} ${px(y - 5)}l10 10m-10 0l10 -10` }));
+          layer.append(svg("path", { class: "gs-cross", d: `M${px(x)} ${px(y)}${OUTLINES.cross}` }));
         }
         if (edge.look === "edge") this.drawEdge(layer, line, edge, curve);
       }
@@ -133,7 +133,7 @@ extend(
       if (isGone && edge.on_ring) return line.remove();
       if (isGone) {
         const [x, y] = point(curve, 0.6);
-        return layer.append(svg("path", { class: "gs-cross", d: "M-4-4l8 8m-8 0l8-8", transform: `translate(${px(x)} ${px(y)}) scale(${k})` }));
+        return layer.append(svg("path", { class: "gs-cross", d: `M0 0${OUTLINES.cross}`, transform: `translate(${px(x)} ${px(y)}) scale(${k})` }));
       }
       if (edge.color) line.style.stroke = themed(edge.color);
       if (edge.directed) {

@@ -19,7 +19,7 @@ extend(
         disc: svg("circle", { class: "gs-disc" }),
         name: svg("text", { class: "gs-name", "text-anchor": "middle" }),
         state: svg("text", { class: "gs-state", "text-anchor": "middle" }),
-        rank: svg("g", { class: "gs-rank" }, svg("circle", { r: 9 }), svg("text", { "text-anchor": "middle", y: 4 })),
+        rank: svg("g", { class: "gs-rank" }, svg("path", { class: "gs-badge", d: `M0 0${OUTLINES.badge}` }), svg("text", { class: "gs-letter", "text-anchor": "middle", dy: "0.36em" })),
       };
       const order = [parts.halo, parts.crown, parts.disc, parts.weave, parts.name, parts.state, parts.rank];
       parts.group = svg("g", { class: "gs-node", role: "button", "data-node": data.id }, ...order);
@@ -88,6 +88,7 @@ extend(
       const rank = asked ? (this.asked === this.tokens?.owners ? this.tokens.ranks : this.asked).indexOf(id) : -1;
       parts.group.classList.toggle("gs-asked", asked);
       put(parts.rank, { transform: `translate(${px(Math.max(r * 0.8, 15))} ${px(-Math.max(r * 0.8, 15))})`, visibility: rank >= 0 ? "inherit" : "hidden" });
+      put(parts.rank.firstChild, { transform: `scale(${k})` });
       say(parts.rank.lastChild, String(rank + 1));
     }
 

@@ -85,9 +85,6 @@ function mentions(text, id) {
   return text.split(/[^A-Za-z0-9_.-]+/).includes(id);
 }
 
-// Maps the labels in the detail panel to the glossary terms that explain them.
-const FACT_WORDS = { consensus: "consensus", groups: "quiet", learner: "learner", leaving: "changes", voter: "lag", master: "master", placement: "placement", balance: "balance", chunks: "chunks", repair: "repair", backend: "world", epoch: "epoch", leads: "leader", owns: "ring", holds: "shards", "suspected by": "suspect", side: "majority", state: "online", incarnation: "incarnation", process: "process", address: "address", REST: "rest", calls: "calls", gossip: "gossip", commits: "commits", statistics: "status", "leads shards": "leader" };
-
 class Detail {
   constructor(onClose) {
     this.title = html("h3", {});
@@ -110,7 +107,7 @@ class Detail {
     const text = JSON.stringify(facts);
     if (text !== this.text) {
       this.text = text;
-      this.facts.replaceChildren(...facts.flatMap(([key, value]) => [FACT_WORDS[key] ? html("dt", {}, learn(html("span", {}, key), FACT_WORDS[key])) : html("dt", {}, key), html("dd", { title: value }, value)]));
+      this.facts.replaceChildren(...facts.flatMap(([key, value]) => [FACT_TERMS[key] ? html("dt", {}, learn(html("span", {}, key), FACT_TERMS[key])) : html("dt", {}, key), html("dd", { title: value }, value)]));
     }
     const lines = node ? ticker.of(id).slice(0, 4) : [];
     const own = lines.map((line) => `${line.time} ${line.text}`);

@@ -59,35 +59,17 @@ extend(
       if (this.pulses.length) this.nextFrame(this.frameMs());
     }
 
-    // The shape tells the store's service. A request is hollow, data is solid, and a heartbeat is grey.
     shape({ kind, service }, x, y) {
       const pen = this.pen;
+      const symbol = MESSAGES[`${kind} ${service ?? ""}`] ?? MESSAGES["copy db"];
       const k = this.zoom * (this.data && this.tight ? 0.7 : 1);
-      pen.fillStyle = pen.strokeStyle = this.colors[kind] ?? this.colors.call;
-      pen.beginPath();
-      if (kind === "drop") {
-        pen.lineWidth = 2.2 * k;
-        pen.moveTo(x - 5 * k, y - 5 * k);
-        pen.lineTo(x + 5 * k, y + 5 * k);
-        pen.moveTo(x - 5 * k, y + 5 * k);
-        pen.lineTo(x + 5 * k, y - 5 * k);
-        pen.stroke();
-        return;
-      }
-      const shape = service ?? { gossip: "cls", copy: "db" }[kind] ?? "fs";
-      if (shape === "cls" || shape === "other") {
-        pen.moveTo(x, y - 5 * k);
-        pen.lineTo(x + 5 * k, y);
-        if (shape === "cls") pen.lineTo(x, y + 5 * k);
-        pen.lineTo(x - 5 * k, y);
-        pen.closePath();
-      } else if (shape === "db") pen.rect(x - 3.8 * k, y - 3.8 * k, 7.6 * k, 7.6 * k);
-      else pen.arc(x, y, 4 * k, 0, 2 * Math.PI);
-      const isHollow = service && kind === "call";
-      pen[isHollow ? "fillStyle" : "strokeStyle"] = this.paper;
-      pen.fill();
-      pen.lineWidth = isHollow ? 1.5 * k : 1;
-      pen.stroke();
+      symbol.path ??= new Path2D(`M0 0${symbol.outline}`);
+      pen.save();
+      pen.transform(k, 0, 0, k, x, y);
+      Object.assign(pen, { fillStyle: this.colors[symbol.fill] ?? "transparent", strokeStyle: this.colors[symbol.stroke], lineWidth: symbol.width });
+      pen.fill(symbol.path);
+      if (symbol.stroke !== "none") pen.stroke(symbol.path);
+      pen.restore();
     }
 
     clear() {

@@ -38,10 +38,7 @@ extend(
 
     drawChunks() {
       const chunks = this.data?.chunks ?? this.chunks; // a replay has its own
-      const text = JSON.stringify([chunks, this.cx, this.cy, this.outer]);
-      if (text === this.chunkText) return;
-      this.chunkText = text;
-      this.layers.chunks.replaceChildren(...chunkMarks(this, chunks));
+      rebuild(this.layers.chunks, [chunks, this.cx, this.cy, this.outer], () => chunkMarks(this, chunks));
     }
 
     drawBand(layer, inner, outer, pieces, named) {
@@ -64,7 +61,7 @@ extend(
         old.delete(id);
         put(path, { d });
         const node = this.nodes.get(id)?.data;
-        path.style.setProperty("--c", node?.color || "var(--gs-gone)");
+        path.style.setProperty("--c", (this.mode === "cluster" && node?.look === "gone" ? "" : node?.color) || "var(--gs-gone)");
         if (named && node?.texture) woven.push(svg("path", { class: "gs-weft", d, style: `fill: url(#${this.id}-${node.texture})` }));
         if (named) path.classList.toggle("gs-dim", this.focused() !== null && this.focused() !== id);
       }
@@ -75,14 +72,10 @@ extend(
     // Draw a boundary around each side of a partition that lacks the quorum: in from the ring, behind its nodes, and
     // out again.
     drawWalls() {
-      const layer = this.layers.walls;
       const inner = this.behind;
-      const text = JSON.stringify([this.walls, inner, this.cx, this.cy, this.outer]);
-      if (text === this.wallText) return;
-      this.wallText = text;
       const outer = this.outer + 8 * this.zoom;
-      layer.replaceChildren(
-        ...this.walls.map(([start, width]) => {
+      rebuild(this.layers.walls, [this.walls, inner, this.cx, this.cy, outer], () =>
+        this.walls.map(([start, width]) => {
           const [a, b] = [start, start + width];
           const [from, first, last, to] = [at(this.cx, this.cy, outer, a), at(this.cx, this.cy, inner, a), at(this.cx, this.cy, inner, b), at(this.cx, this.cy, outer, b)].map((spot) => spot.map(px).join(" "));
           return svg("path", { class: "gs-wall", d: `M${from}L${first}A${px(inner)} ${px(inner)} 0 ${width > 0.5 ? 1 : 0} 1 ${last}L${to}` });
@@ -178,7 +171,7 @@ extend(
               if (node) layer.append(svg("path", { class: "gs-thread", d: `M${px(x1)} ${px(y1)}L${px(node.x)} ${px(node.y)}` }));
             }
           }
-          layer.append(svg("path", { class: main ? "gs-tick" : "gs-tick gs-minor", d: `M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}` }));
+          layer.append(svg("path", { class: main ? "gs-tick" : "gs-minor-tick", d: `M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}` }));
         }
       }
       for (const node of this.nodes.values()) this.drawNode(node);

@@ -4,6 +4,8 @@ class Stage {
   constructor(root, onSelect) {
     this.root = root;
     this.onSelect = onSelect;
+    this.outlines = OUTLINES;
+    this.themed = SKETCH_COLORS;
     this.nodes = new Map(); // id -> {data, parts, x, y, r}
     this.links = new Map(); // pair -> {a, b, line, rates, seen}
     this.fixed = []; // edges of a graph, faults of a cluster
@@ -186,12 +188,11 @@ class Stage {
     // A canvas cannot use CSS variables, so resolve them through a temporary element.
     const probe = html("i", { hidden: "" });
     this.root.append(probe);
-    const color = (name) => {
-      probe.style.color = `var(--gs-${name})`;
-      return getComputedStyle(probe).color;
+    const color = ([light, css]) => {
+      probe.style.color = css;
+      return [light, getComputedStyle(probe).color];
     };
-    this.colors = Object.fromEntries(KINDS.map((kind) => [kind, color(kind)]));
-    this.paper = color("paper");
+    this.colors = Object.fromEntries(Object.entries(SKETCH_COLORS).map(color));
     probe.remove();
   }
 
@@ -206,6 +207,7 @@ class Stage {
         this.nodes.delete(id);
       }
     }
+    const hasDeaths = picture.nodes.some(({ id, look }) => (look === "gone") !== (this.nodes.get(id)?.data.look === "gone")); // or returns
     let moved = this.discShare !== (picture.disc ?? null);
     this.discShare = picture.disc ?? null;
     this.chunks = picture.chunks ?? [];
@@ -240,6 +242,7 @@ class Stage {
         this.drawLinks();
       }
       this.drawWalls();
+      if (hasDeaths) this.drawRing();
       this.drawChunks();
     }
     const kind = picture.mode === "cluster" ? "Ring" : "Graph";
