@@ -95,8 +95,7 @@ class RecentEvents:
     def last(self, kind: str, before: Event | None = None, **fields: Any) -> Event | None:
         """Return the latest event of this kind with these field values, optionally before another event; or None."""
         for event in reversed(self._by_kind.get(kind, ())):
-            earlier = before is None or self.precedes(event, before)
-            if earlier and all(event.data.get(key) == fields[key] for key in fields):
+            if fields.items() <= event.data.items() and (before is None or self.precedes(event, before)):
                 return event
         return None
 
