@@ -97,7 +97,9 @@ def orders(received):
 
 def as_in_python():
     """Return results that must equal those of plain Python, because no hash in them depends on the process."""
-    numbers, shared, words = {1000, 8, 3, -5, 64}, set("ab"), set("abc")
+    # The order of a constant set display depends on whether Python has compiled the module or read its .pyc file.
+    inserted = [1000, 8, 3, -5, 64]
+    numbers, shared, words = set(inserted), set("ab"), set("abc")
     try:
         for word in words:
             words.add(word * 2)
