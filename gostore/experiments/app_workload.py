@@ -6,7 +6,8 @@ replaced one by one, while some tenants are paused.
 
 * Writes that are fenced by the lock commit in the order of their tokens.
 * *Progress.* After the faults, and again after the replacements, each tenant's watch delivers a write to every shard
-  within :data:`PROGRESS_S`. Each tenant also gets the lock within that time, and writes under it.
+  within :data:`PROGRESS_S`, or :data:`PROGRESS_WRITES` on a slow network. Each tenant also gets the lock within that
+  time, and writes under it.
 """
 
 from __future__ import annotations
@@ -36,6 +37,9 @@ PAUSE_S: Final = 0.5
 
 PROGRESS_S: Final = 30.0
 """The bound of progress in a settled cluster. It is the timeout of a call, which a long absence must not exhaust."""
+
+PROGRESS_WRITES: Final = 300
+"""The least bound, in durations of a write. The five tenants take the lock in turns of up to 30 such durations each."""
 
 APP_FAULTS: Final = ("pause", "isolate", "stop", "kill")
 CONNECTED: Final = {"connected1": True, "connected2": False}
@@ -186,13 +190,15 @@ class AppWorkload:
             key = f"{ROUND}{next(numbers)}"
             keys.setdefault(shard_of(key, None, shards), key)
         written = dict.fromkeys(keys.values(), self._round)
+        began_s = cluster.time_s
         await cluster.db.set_many(CONTAINER, written)
+        bound_s = max(PROGRESS_S, PROGRESS_WRITES * (cluster.time_s - began_s))
         tenants = {name: app.tenant for name, app in cluster.instances("tenant").items()} | self._connected
-        for _ in range(round(PROGRESS_S / PAUSE_S)):
+        for _ in range(round(bound_s / PAUSE_S)):
             await asyncio.sleep(PAUSE_S)
             if all(one.seen == written and one.answered == self._round for one in tenants.values()):
                 break
-        when = f"within {PROGRESS_S:g} s after {after}"
+        when = f"within {bound_s:.0f} s after {after}"
         for name, tenant in tenants.items():
             if missed := [key for key in written if tenant.seen.get(key) != self._round]:
                 self.violations.append(f"watch progress: {name} has not received {', '.join(missed)} {when}")

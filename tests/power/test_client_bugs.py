@@ -80,3 +80,9 @@ def test_the_workload_exercises_the_tenants():
     assert row["violations"] == []
     assert all(row["coverage"][name] for name in ("tenant_faults", "tenant_acquisitions", "replaced_nodes"))
     assert row["coverage"]["tenant_deliveries"] == 5 * 2 * 2  # tenants, shards and rounds
+
+
+@pytest.mark.slow
+def test_five_tenants_that_take_turns_on_a_slow_network_make_progress():
+    row = run_one(1, SoakPlan(3, 2.0, "none", shards=2, apps=True, latency_s=0.2), hashed=False)
+    assert row["violations"] == []
