@@ -78,6 +78,16 @@ PLACES = {
     },
     "partial": {"before": "import functools\nget = functools.partial(lambda x: x, [])", "read": "return get()"},
     "simple namespace": {"before": "import types\nBOX = types.SimpleNamespace(items=[])", "read": "return BOX.items"},
+    **{
+        f"subclass of {base}": {
+            "before": f"class Box({base}): pass\nBOX = Box('1')\nBOX.items = []", "read": "return BOX.items",
+        }
+        for base in ("str", "int", "tuple")
+    },
+    "member of an enum": {
+        "before": "import enum\nclass Box(enum.Enum):\n    A = 1\n    def __init__(self, _): self.items = []",
+        "read": "return Box.A.items",
+    },
     "default of a lambda": {"start": "self.get = lambda items=[]: items", "read": "return self.get()"},
     "bound method": {
         "start": "self.items = []; self.add = self.items.append", "read": "return self.items",
@@ -112,7 +122,7 @@ def forbids(log):
     return lambda nodes: "reached" if list(nodes["n2"].log()) == log else None
 
 
-@pytest.mark.slow_except("class of a module", "module by getattr")
+@pytest.mark.slow_except("class of a module", "module by getattr", "subclass of int", "member of an enum")
 @pytest.mark.parametrize("place", PLACES)
 def test_the_search_treats_every_place_like_an_attribute(place):
     for log in ([3, 1, 2], [2], [1, 1]):

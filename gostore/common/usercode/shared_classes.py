@@ -33,6 +33,7 @@ from gostore.common.usercode.value_kinds import (
     is_fixed,
     is_scalar,
     is_sentinel,
+    mutable_attributes,
     resolve_lazy_imports,
 )
 
@@ -193,6 +194,8 @@ class _Traversal:
         if is_sentinel(value):
             share_sentinel(value, "constant")
         elif isinstance(value, enum.Enum):
+            if mutable_attributes(value):
+                raise _NotShareable
             self.value(kind)
         elif (parts := frozen_parts(value)) is not None:
             for part in (kind, *parts):

@@ -92,6 +92,11 @@ def is_mutable_data(value: object) -> bool:
     return not is_scalar(value)
 
 
+def mutable_attributes(member: enum.Enum) -> list[str]:
+    """Return the names of the attributes that a user has given to an enum's member, and that hold mutable data."""
+    return [name for name, value in vars(member).items() if not name.endswith("_") and is_mutable_data(value)]
+
+
 def lazy_module(placeholder: object) -> str:
     """Return the dotted name that the placeholder of a lazy import stands for. Only its representation has it."""
     return repr(placeholder).split("'")[1]

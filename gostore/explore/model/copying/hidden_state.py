@@ -26,16 +26,15 @@ from gostore.common.usercode.value_kinds import (
     SENTINEL,
     frozen_parts,
     is_scalar,
+    mutable_attributes,
     resolve_lazy_imports,
 )
-from gostore.protocol.value_walk import ATOMS
 
 DEFINITIONS: Final = (type, types.FunctionType, types.ModuleType, property, classmethod, staticmethod,
                       functools.cached_property, functools.partialmethod, functools._lru_cache_wrapper,
                       types.MemberDescriptorType, types.GetSetDescriptorType)  # fmt: skip
 """The types of values that are code. A variable that holds one changes only if it is assigned again."""
 
-_IMMUTABLE: Final[tuple[type, ...]] = (*ATOMS, complex, range, Enum)
 _LIBRARIES: Final = frozenset({"gostore", "typing", "types", "__future__", "re", "logging", "struct", "_struct"})
 """Objects whose types come from these packages are assumed to hold no state of the protocol."""
 
@@ -108,8 +107,8 @@ def is_immutable(value: Any) -> bool:
     """Return whether a value cannot change in place, so that only an assignment to its variable changes the state."""
     if type(value) is types.FunctionType:  # the most frequent value of a variable
         return True
-    if (parts := frozen_parts(value)) is not None:
-        return all(map(is_immutable, parts))
+    if (parts := frozen_parts(value)) is not None:  # An instance of a subclass may also have attributes.
+        return all(map(is_immutable, parts)) and not hasattr(value, "__dict__")
     if isinstance(value, types.MethodType | types.BuiltinMethodType):
         return is_immutable(value.__self__)
     if isinstance(value, functools.partial):
@@ -119,7 +118,7 @@ def is_immutable(value: Any) -> bool:
         return False
     if type(value) is object:  # Unless the nodes share it, it is copied with the state that refers to it.
         return bool(sentinel_name(value))
-    if is_scalar(value) or isinstance(value, (*_IMMUTABLE, *DEFINITIONS)) or type(value) is LAZY_IMPORT:
+    if is_scalar(value) or isinstance(value, DEFINITIONS) or type(value) is LAZY_IMPORT:
         return True
     module = type(value).__module__
     package = module.partition(".")[0]
@@ -211,7 +210,7 @@ class ReachableVariables:
 
         ``is_definition`` is true if all states share the value, and false if it is copied with each state.
         """
-        if id(value) in self._visited or isinstance(value, _IMMUTABLE):
+        if id(value) in self._visited or (is_scalar(value) and type(value) is not SENTINEL):
             return
         self._visited[id(value)] = value
         if isinstance(value, types.FunctionType):
@@ -253,8 +252,11 @@ class ReachableVariables:
             label = self._label(cls.__qualname__)
             self.definitions[label] = cls
             self._waiting += [(base, True) for base in cls.__bases__]
-            if issubclass(cls, Enum):  # Its attributes are constants.
+            if issubclass(cls, Enum):  # Its own attributes are constants, unlike those of its members.
                 self._waiting += [(value, True) for value in vars(cls).values() if isinstance(value, DEFINITIONS)]
+                for member in filter(mutable_attributes, cls):
+                    attributes = Namespace(f"{label}.{member.name}", vars(member), vars(member))
+                    self._add(attributes, mutable_attributes(member))
             else:
                 self._add(Namespace(label, cls, vars(cls)), list(vars(cls)))
 
