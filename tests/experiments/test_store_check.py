@@ -1,6 +1,7 @@
 """``gs.check_store``: it finds planted shortcuts, holds for sound classes, and replays what it has found."""
 
 import math
+from unittest.mock import patch
 
 import msgpack
 import pytest
@@ -9,7 +10,7 @@ import gostore as gs
 from gostore.common import replay_token
 from gostore.common.errors import BadRequest, ConfigError, PolicyError
 from gostore.experiments.replay import PREFIX, Token
-from gostore.experiments.simulation import run_seed
+from gostore.experiments.simulation import SimulatedRun, run_seed
 from tests.support.mechanisms import Circle, FixedTimeout, Hedged, Throttled
 from tests.support.unsafe_replication import SHORTCUTS, NoReadBarrier
 
@@ -68,9 +69,16 @@ def test_a_violation_names_the_users_line_and_can_be_replayed():
     with pytest.raises(BadRequest, match=r"gs.replay\(token, policies=...\)"):
         gs.replay(verdict.token)
     assert gs.replay(verdict.token, policies=policies).reproduced
-    assert gs.replay(verdict.token, policies={}).run.violations == []
+    corrected = gs.replay(verdict.token, policies={})
+    assert (corrected.run.violations, corrected.reproduced) == ([], False)
     with pytest.raises(TypeError, match="'latency'"):
         gs.replay(verdict.token, policies=policies, latency=0.1)
+
+
+def test_a_run_that_fails_is_not_repeated_for_its_token():
+    with patch.object(SimulatedRun, "perform", autospec=True, side_effect=SimulatedRun.perform) as perform:
+        assert gs.check_store(2, seeds=[7], policies={"detector": FailsLater}, **TINY).token
+    assert perform.call_count == 1
 
 
 @pytest.mark.parametrize("seed", [1, 2])
