@@ -271,6 +271,7 @@ async def _open(env: Env, config: NodeConfig, name: str) -> AsyncIterator[Endpoi
     own = Env(
         name, env.clock, env.rng, env.disk, env.log, own_address=env.own_address, entropy=env.entropy, aes=env.aes
     )
+    own.codec = env.codec
     ports = (0, 0)
     if name == env.name:
         ports = (config.tcp_port, config.udp_port)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+import gostore as gs
 from gostore.common.address import Address
 from gostore.experiments.simulation import run_seed
 from gostore.sim.machines.packet_codec import SharedCodec
@@ -70,3 +71,15 @@ def test_a_run_is_the_same_without_a_hash() -> None:
     assert not without.trace_sha256
     assert (with_hash.events, with_hash.virtual_s) == (without.events, without.virtual_s)
     assert with_hash.coverage == without.coverage
+
+
+def test_a_node_with_a_new_disk_starts_the_same_without_a_hash() -> None:
+    def run(hashed):
+        with gs.simulate(3, seed=1, hashed=hashed, latency=0.05, db={"shards": 1}) as cluster:
+            cluster.faults.lose_disk_sync("n1")
+            cluster.sleep_sync(10)
+            cluster.faults.restart_sync("n1")
+            cluster.sleep_sync(3)
+            return cluster.sim.now, cluster.sim.callbacks
+
+    assert run(hashed=True) == run(hashed=False)
