@@ -165,7 +165,7 @@ class ServiceSubject(Subject):
         session.calls_max, session.start_failure = calls_max, ""
         options = _with_factories(session, options)
         rewind = partial(draws.setstate, draws.getstate())  # A replay must draw what its run has drawn.
-        options |= {"setup": self._judged(setup, rewind), "seeds": [draws.number]}
+        options |= {"setup": self._judged(setup, rewind), "seeds": [draws.number], "hashed": False}
         steps = self._judged(workload, None if inspect.iscoroutinefunction(setup) else rewind), self._judged(check)
         search: Any = partial(search_faults, nodes, *steps, **options)
         self.found = None
