@@ -18,6 +18,10 @@ PAUSE_S = 2
 LAG_S = 2
 PATIENCE_S = 15
 """How long a check waits for a reply that need not come, to see whether it is wrong."""
+HOLD_S = 0.5
+"""How long a call is held up: long enough for other requests to finish, and too short for the client to give up."""
+HELD_CALLS_MAX = 12
+"""How many of a request's calls are held up, one after the other."""
 
 STATED_LIMITS = [f"within {ATTEMPTS} attempts", f"within {TIMEOUT_S} seconds", f"at least {LAG_S} seconds"]
 
@@ -26,6 +30,8 @@ REPEATED = "A request came again. What did its first arrival store, and does eve
 OVERTAKEN = "This order was cancelled before it arrived. What does `cancel` leave behind for an unknown order?"
 REFUSED = "This order was refused, and then cancelled. What does `cancel` store for an order that has taken nothing?"
 RESTARTED = Hint("All nodes have restarted. Is everything that your shop must remember in the database?", "restart")
+EXPIRED = "This request came again after several minutes. For how long does your shop remember an id?"
+CACHED = "This node has answered the same read before the write. Does it answer from its memory, or from one replica?"
 CONCURRENT = (
     "These requests ran at the same time. What happens if another node writes between your read and your write?"
 )
@@ -52,7 +58,8 @@ RETRIED_PRICE = Hint(
     "A `set_price` has failed, and its repetition was confirmed. Which replicas had the new price at that moment?",
     "partition",
 )
-BLOCKED = Hint("This node is cut off, and a write waits there. What does your read wait for?", "partition")
+RESTARTED_ALONE = Hint("This node has restarted, and was then cut off. Where does it keep the prices?", "restart")
+BLOCKED = Hint("This node is cut off, and other requests wait there. What does your read wait for?", "partition")
 MIXED = (
     "Correct the failures of the other checks first. Then follow this request in the story: what did it read, "
     "and what had other nodes written by then?"
@@ -161,10 +168,53 @@ class Client:
         reads = {"balance": model.balances, "receipt": model.payments, "stock": model.counts}
         await self.expect(*((read, name) for read, names in reads.items() for name in names), hint=hint)
 
-    async def race(self, *requests, then):
-        """Send requests at once. Their replies, and those of the reads in ``then``, must fit one sequential order."""
-        replies = await asyncio.gather(*map(self.send, requests))
+    async def expect_fresh(self, read, *writes, lag_s=0):
+        """Read at each node before and ``lag_s`` after each write, so that a node which caches the answer fails."""
+        reads = [read] * len(self.nodes)
+        await self.expect(*reads)
+        for write in writes:
+            await self.expect(write)
+            await self.cluster.sleep(lag_s)
+            await self.expect(*reads, hint=CACHED)
+
+    async def race(self, *requests):
+        """Send requests at once."""
+        await self.expect_atomic(requests, await asyncio.gather(*map(self.send, requests)))
+
+    async def overtake(self, program, held, rivals, position):
+        """Hold up a request at the call with this position, and send its rivals to other nodes meanwhile.
+
+        Return False, without sending the rivals, if the request makes fewer calls.
+        """
+        positions = count_from()
+        async with asyncio.TaskGroup() as tasks:
+            hold = tasks.create_task(program.fault_at_call("slow", HOLD_S, lambda _: next(positions) == position))
+            first = tasks.create_task(self.send(held))
+            await asyncio.wait([hold, first], return_when=asyncio.FIRST_COMPLETED)
+            is_held = not hold.cancel()
+            rivals = rivals if is_held else []
+            replies = [await self.send(rival) for rival in rivals]
+        await self.expect_atomic([held, *rivals], [first.result(), *replies])
+        return is_held
+
+    def witnesses(self, requests):
+        """Return the requests that show what these have done: reads, and a repetition of each order."""
+        found = []
+        for request in requests:
+            match request:
+                case ("pay", _, customer, _):
+                    found += [("balance", customer)]
+                case ("order", _, customer, item, _):
+                    found += [("balance", customer), ("stock", item), request]
+                case ("cancel", order_id) if order_id in self.model.sales:
+                    customer, item, *_ = self.model.sales[order_id]
+                    found += [("balance", customer), ("stock", item)]
+        return list(dict.fromkeys(found))
+
+    async def expect_atomic(self, requests, replies):
+        """The replies of concurrent requests, and what they have left behind, must fit one sequential order."""
         await self.cluster.sleep(LAG_S)
+        then = self.witnesses(requests)
         read = [await self.send(request) for request in then]
         for order in permutations(zip(requests, replies, strict=True)):
             model = deepcopy(self.model)
@@ -183,6 +233,12 @@ class Client:
         await self.cluster.faults.isolate(node)
         self.nodes = [other for other in NODES if other != node]
 
+    async def heal(self):
+        """End the partition, and use all nodes again."""
+        await self.cluster.faults.heal()
+        await self.cluster.wait_settled()
+        self.nodes += [node for node in NODES if node not in self.nodes]
+
     async def expect_alone(self, node, request, allowed, hint, *, silence_hint=None):
         """Ask a node that is cut off. With a ``silence_hint``, it must reply; otherwise it may fail."""
         try:
@@ -198,6 +254,24 @@ class Client:
                 f"{node} is cut off, and answered {shown(request)} with {reply!r} instead of {right}", hint=hint
             )
 
+    async def expect_unblocked(self, node, read):
+        """Ask a node that has just been cut off, while a request of each kind that needs other nodes waits there."""
+
+        async def wait_in_vain(request):
+            with suppress(*gs.OUTAGE_ERRORS):
+                await self.cluster.call(node, "shop", *request, timeout_s=PATIENCE_S)
+
+        # The price stays the same, because it may not change while an order runs.
+        writes = [("pay", "p9", "ann", 1), ("order", "o9", "ann", "tea", 1), ("cancel", "o8")]
+        others = [("set_price", "tea", self.model.price("tea")), ("balance", "ann"), ("receipt", "p8")]
+        expected = self.model.apply(read)
+        async with asyncio.TaskGroup() as tasks:
+            waiting = [tasks.create_task(wait_in_vain(request)) for request in writes + others]
+            await self.cluster.sleep(0.1)
+            await self.expect_alone(node, read, [expected], BLOCKED, silence_hint=BLOCKED)
+            for task in waiting:
+                task.cancel()
+
 
 def listed(requests, replies):
     pairs = zip(requests, replies, strict=True)
@@ -208,7 +282,7 @@ async def create_container(cluster):
     await cluster.db.create_container("shop")
 
 
-def run(program, rng, scenario):
+def run(program, rng, scenario, **options):
     """Run ``scenario(client)`` on a new store, and then end its partition."""
     nodes = rng.sample(NODES, len(NODES))
 
@@ -218,7 +292,7 @@ def run(program, rng, scenario):
         await scenario(client)
         await cluster.faults.heal()
 
-    program.run(len(NODES), with_client, rng, setup=create_container, **STORE)
+    program.run(len(NODES), with_client, rng, setup=create_container, **STORE, **options)
 
 
 @check(points=2, title="Orders follow the rules", hint=RULES)
@@ -244,7 +318,7 @@ def orders_follow_the_rules(program, rng):
 
 @check(points=2, title="A repeated request changes nothing", hint=RULES)
 def repetitions_change_nothing(program, rng):
-    price, pause_s = rng.randint(3, 40), rng.uniform(20, 30)
+    price, pause_s = rng.randint(3, 40), rng.uniform(310, 330)
     payment = ("pay", "p1", "ann", 3 * price)
     accepted, poor = ("order", "o1", "ann", "tea", 2), ("order", "o2", "bob", "tea", 1)
     sold_out, overtaken = ("order", "o3", "ann", "tea", 3), ("order", "o4", "ann", "tea", 1)
@@ -264,26 +338,44 @@ def repetitions_change_nothing(program, rng):
         await client.expect(("cancel", "o2"), poor, hint=REFUSED)
         await client.audit(REPEATED)
         await client.expect(("cancel", "o4"), overtaken, ("balance", "ann"), hint=OVERTAKEN)
-        await client.cluster.sleep(pause_s)
         for node in NODES:
             await client.cluster.faults.restart(node)
         await client.cluster.wait_settled()
-        await client.expect(payment, kept, accepted, sold_out, overtaken, ("cancel", "o1"), hint=RESTARTED)
+        repetitions = [payment, kept, accepted, sold_out, overtaken, ("cancel", "o1")]
+        await client.expect(*repetitions, ("cancel", "o6"), hint=RESTARTED)
         await client.audit(RESTARTED)
+        # By now, a node has renewed no lease of its earlier life for minutes, and each usual time to live has passed.
+        await client.cluster.sleep(pause_s)
+        await client.expect(*repetitions, ("order", "o6", "ann", "tea", 1), hint=EXPIRED)
+        await client.audit(EXPIRED)
 
-    run(program, rng, scenario)
+    run(program, rng, scenario, calls_max=30_000)  # A shop that polls makes many calls during the pause.
+
+
+def conflicts(name, price):
+    """Return conflicts under a new id: the requests that come before, the one that is held up, and its rivals."""
+    order, cancel = ("order", name, "dan", "rye", 1), ("cancel", name)
+    poor, sold_out = ("order", name, name, "rye", 1), ("order", name, "dan", "rye", 999)
+    payment = ("pay", name, "dan", price)
+    return [
+        ([], cancel, [order]),
+        ([], order, [cancel]),
+        ([], sold_out, [cancel]),
+        ([], poor, [("pay", name, name, price), poor]),
+        ([], payment, [order]),
+        ([order], cancel, [payment]),
+    ]
 
 
 @check(points=3, title="Concurrent requests are atomic", hint=CONCURRENT)
 def concurrent_requests_are_atomic(program, rng):
     price = rng.randint(3, 40)
-    state = [("balance", "ann"), ("balance", "bob"), ("stock", "tea"), ("stock", "jam"), ("stock", "pie")]
 
     async def scenario(client):
         # None of the shop's keys exists yet, so these payments race to create them. The reads open all connections.
         await client.expect(*[("balance", "cy")] * len(NODES), hint=RULES)
         payments = [("pay", f"first{amount}", "cy", amount) for amount in (1, 2, 4, 8)]
-        await client.race(*payments, then=[("balance", "cy")])
+        await client.race(*payments)
         items = [("add_item", "tea", 1, price), ("add_item", "jam", 9, price), ("add_item", "pie", 9, price)]
         await client.expect(*items, ("pay", "p0", "bob", 5 * price), hint=RULES)
         await client.expect(("order", "o0", "bob", "jam", 1), ("cancel", "o0"), hint=RULES)
@@ -296,10 +388,17 @@ def concurrent_requests_are_atomic(program, rng):
             [("order", "o2", "ann", "tea", 1), ("order", "o3", "bob", "tea", 1)],  # the last item
             [("order", "o4", "ann", "jam", 3), ("order", "o5", "ann", "pie", 3)],  # money for only one
             [("order", "o6", "bob", "jam", 1), ("cancel", "o6")],
-            [("cancel", "o7"), ("order", "o7", "bob", "jam", 1)],
             [("cancel", "o4"), ("cancel", "o5"), ("pay", "p5", "ann", 1), ("order", "o8", "bob", "jam", 1)],
         ):
-            await client.race(*requests, then=state)
+            await client.race(*requests)
+        # Requests that begin together meet at only a few points, so each call of a request is now overtaken once.
+        await client.expect(("add_item", "rye", 99, price), ("pay", "p6", "dan", 99 * price), hint=RULES)
+        for number in range(len(conflicts("", price))):
+            for position in range(HELD_CALLS_MAX):
+                before, held, rivals = conflicts(f"c{number}x{position}", price)[number]
+                await client.expect(*before, hint=RULES)
+                if not await client.overtake(program, held, rivals, position):
+                    break
 
     run(program, rng, scenario)
 
@@ -346,7 +445,12 @@ def stock_is_available(program, rng):
 
     async def scenario(client):
         await open_shop(client, price)
+        await client.expect(("add_item", "jam", 1, price))
+        await client.cluster.sleep(LAG_S)
+        await client.expect_fresh(("stock", "jam"), ("order", "o3", "ann", "jam", 1), lag_s=LAG_S)
         await client.cut_off(node)
+        await client.expect_alone(node, ("stock", "jam"), [0], RULES, silence_hint=ALONE)
+        await client.expect_unblocked(node, ("stock", "tea"))
         await client.expect(("order", "o2", "ann", "tea", 1), hint=MAJORITY)
         await client.cluster.sleep(LAG_S)
         await client.expect(("stock", "tea"), hint=MAJORITY)
@@ -367,6 +471,7 @@ def balances_are_fresh(program, rng):
         await client.expect(("pay", "p2", "ann", 1), ("cancel", "o1"), hint=MAJORITY)
         await client.expect_alone(node, read, [client.model.apply(read)], OUTDATED)
         await client.expect(read, read, hint=MAJORITY)
+        await client.expect_fresh(read, ("pay", "p3", "ann", 1), ("order", "o2", "ann", "tea", 1), ("cancel", "o2"))
 
     run(program, rng, scenario)
 
@@ -393,11 +498,19 @@ def prices_are_fresh_and_available(program, rng):
                 await cluster.call(node, "shop", *change, timeout_s=PATIENCE_S)
                 await client.expect_alone(first, read, [new], hint, silence_hint=ALONE)
             await cluster.sleep(LAG_S)
-        await cluster.faults.heal()
-        await cluster.wait_settled()
+        await client.heal()
         await client.expect(change)
         await client.cut_off(second)
         await client.expect_alone(second, read, [new], OLD_PRICE, silence_hint=ALONE)
+        await client.heal()
+        await client.expect(("add_item", "jam", 9, old))
+        await client.expect_fresh(("price", "jam"), ("set_price", "jam", new))
+        await cluster.faults.restart(first)
+        await cluster.wait_settled()
+        await cluster.sleep(LAG_S)
+        await client.cut_off(first)
+        await client.expect_alone(first, ("price", "jam"), [new], RESTARTED_ALONE, silence_hint=RESTARTED_ALONE)
+        await client.expect_unblocked(first, read)
 
     run(program, rng, scenario)
 
@@ -405,14 +518,18 @@ def prices_are_fresh_and_available(program, rng):
 @check(points=2, title="A receipt is never denied", hint=RULES)
 def receipts_are_never_denied(program, rng):
     price, amount, node = rng.randint(3, 40), rng.randint(1, 99), rng.choice(NODES)
+    old = ("receipt", "p1")
 
     async def scenario(client):
         await open_shop(client, price)
         await client.cut_off(node)
+        await client.expect_alone(node, old, [5 * price], RULES, silence_hint=OLD_RECEIPT)
+        await client.expect_unblocked(node, old)
         await client.expect(("pay", "p2", "ann", amount), hint=MAJORITY)
         await client.expect_alone(node, ("receipt", "p2"), [amount], OUTDATED)
-        await client.expect_alone(node, ("receipt", "p1"), [5 * price], RULES, silence_hint=OLD_RECEIPT)
+        await client.expect_alone(node, old, [5 * price], RULES, silence_hint=OLD_RECEIPT)
         await client.expect(("receipt", "p2"), ("receipt", "p2"), ("receipt", "p3"), hint=MAJORITY)
+        await client.expect_fresh(("receipt", "p3"), ("pay", "p3", "ann", amount))
 
     run(program, rng, scenario)
 

@@ -2,7 +2,10 @@
 
 from checks import (
     ALONE,
+    BLOCKED,
+    CACHED,
     CONCURRENT,
+    EXPIRED,
     FIRST_PRICE,
     INTERRUPTED,
     MAJORITY,
@@ -28,6 +31,12 @@ SET_PRICE = 'await self.node.db.set("shop", f"price/{item}", price, consistency=
 FRESH_BALANCE = 'return await self.node.db.get("shop", f"balance/{customer}", default=0, consistency="quorum")'
 FRESH_RECEIPT = 'await self.node.db.get("shop", key, default=None, consistency="quorum")'
 DECIDE = "async def decide(t):"
+PLACE = "return await self.node.db.transact(decide)"
+REFUND = "await self.node.db.transact(refund)"
+STOCK = 'return await self.node.db.get("shop", f"stock/{item}", consistency="one")'
+IMPORT = "import gostore as gs"
+CLASS = "class Shop:"
+INIT = f"{CLASS}\n    def __init__(self, node):\n        self.node = node\n       "
 
 MISTAKES = [
     Mistake("the last item is not sold", "orders_follow_the_rules", RULES, ("< count:", "<= count:")),
@@ -63,6 +72,28 @@ MISTAKES = [
         "repetitions_change_nothing",
         REFUSED,
         (TOMBSTONE, f'if not order or order["outcome"] == "accepted":\n                {TOMBSTONE}'),
+    ),
+    Mistake(
+        "forgets a cancellation after a minute",
+        "repetitions_change_nothing",
+        EXPIRED,
+        (IMPORT, f"import time\n\n{IMPORT}"),
+        ('{"outcome": "cancelled"}', '{"outcome": "cancelled", "until": time.time() + 60}'),
+        (
+            'return known["outcome"]',
+            'if time.time() < known.get("until", 1e99):\n                    return known["outcome"]',
+        ),
+    ),
+    Mistake(
+        "cancels an unknown order outside the transaction",
+        "concurrent_requests_are_atomic",
+        CONCURRENT,
+        (
+            REFUND,
+            f"""if not await self.node.db.exists("shop", f"order/{{order_id}}"):
+            return await self.node.db.set("shop", f"order/{{order_id}}", {{"outcome": "cancelled"}})
+        {REFUND}""",
+        ),
     ),
     Mistake(
         "creates a balance unconditionally",
@@ -113,6 +144,15 @@ MISTAKES = [
         "the stock needs a majority", "stock_is_available", ALONE, ('stock/{item}", consistency="one"', 'stock/{item}"')
     ),
     Mistake(
+        "the stock waits for the lock of the orders",
+        "stock_is_available",
+        BLOCKED,
+        (IMPORT, f"import asyncio\n\n{IMPORT}"),
+        (CLASS, f"{INIT} self.lock = asyncio.Lock()\n"),
+        (PLACE, f"async with self.lock:\n            {PLACE}"),
+        (STOCK, f"async with self.lock:\n            {STOCK}"),
+    ),
+    Mistake(
         "the balance needs all replicas",
         "balances_are_fresh",
         MAJORITY,
@@ -161,6 +201,21 @@ MISTAKES = [
         "trusts a missing receipt", "receipts_are_never_denied", OUTDATED, (f"nearby or {FRESH_RECEIPT}", "nearby")
     ),
     Mistake(
+        "caches a missing receipt for a second",
+        "receipts_are_never_denied",
+        CACHED,
+        (IMPORT, f"import time\n\n{IMPORT}"),
+        (CLASS, f"{INIT} self.missing_until = {{}}\n"),
+        (
+            f"return nearby or {FRESH_RECEIPT}",
+            f"""if nearby or time.time() < self.missing_until.get(key, 0):
+            return nearby
+        if (amount := {FRESH_RECEIPT}) is None:
+            self.missing_until[key] = time.time() + 1
+        return amount""",
+        ),
+    ),
+    Mistake(
         "a new receipt needs all replicas",
         "receipts_are_never_denied",
         MAJORITY,
@@ -186,7 +241,7 @@ MISTAKES = [
         "any_mix_fits_the_model",
         MIXED,
         (
-            "return await self.node.db.transact(decide)",
+            PLACE,
             """try:
             await self.balance(customer)
         except gs.OUTAGE_ERRORS:
