@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter, defaultdict
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import combinations
 from itertools import count as count_from
@@ -11,16 +11,21 @@ from typing import NamedTuple
 import gostore as gs
 from gostore.lab import Hint, Wrong, check, require
 
-STORE = {"db": {"shards": 1}}
+RING = {"replicas": 3, "tokens_per_node": 32}
+STORE = {"db": {"shards": 1}, "ring": RING}
 PROMPT_S = 3
 RECOVERY_S = 10
 RESTART_S = 20
 LONG_JOB_S = 20
+IDLE_S = 15
 FREEZE_POINTS_MAX = 12
 RESUBMISSIONS = 40
 CUSTOMERS_PER_NODE = 4
 QUIET_S = 2
 TICKETS_PER_CALL = 4
+CALLS_SPARE = 6
+"""The calls that a run of tickets may cost in addition, to take a key over or to begin with small blocks."""
+BURST = 40
 SKIPPED_MAX = 100
 IN_FLIGHT_S = 0.0002
 """By this time, a call has been sent, and its reply has not arrived."""
@@ -37,6 +42,7 @@ STATED_LIMITS = [
 ]
 
 IDLE = "How does a free worker learn of a waiting job, and how soon?"
+DROWSY = "The workers have been idle for a while. What is the longest time until one learns of a new job?"
 DOUBLE = "Two workers have taken the same job. What makes a claim fail if another worker was faster?"
 BUSY = "How does your program know that a worker is still busy?"
 UNSTORED = 'Who writes the image to the container "results", and under which condition?'
@@ -48,6 +54,7 @@ KILLED = Hint("A worker was killed. How does anybody notice that, and what then 
 STILL_DEAD = Hint("One worker is dead, and one is free. Can a new job go to the dead one, and stay there?", "node down")
 RESTARTED = Hint("The worker has restarted at once, with the same name. Who knows that its job was lost?", "restart")
 FORGOTTEN = Hint("The scheduler has restarted. What had it stored when submit returned, and who reads that?", "restart")
+ORPHANED = Hint("The worker crashed while the scheduler was down. Who notices that its job was lost?", "restart")
 FROZEN = Hint("A worker is frozen. How does anybody notice that, and what then happens to its job?", "pause")
 UNFENCED = Hint("The worker woke up after its job had passed to another. What should refuse its result?", "pause")
 GAP = Hint("The worker froze between two of its calls. Are the test of its claim and its write one step?", "pause")
@@ -57,6 +64,8 @@ STALE_LOOK = Hint(
     "pause",
 )
 RETURNED = Hint("The frozen worker has woken up. If its lease has expired, how does it get jobs again?", "pause")
+ALONE = Hint("The only worker has woken up. If it has lost its job meanwhile, who does that job now?", "pause")
+STALE_SIGN = Hint("The job's first worker has woken up, and its second is dead. Whose signs of life count?", "crash")
 
 COUNTING = (
     "The key has not changed its owner. Where does the next number come from, also while a call of the store waits?"
@@ -65,11 +74,13 @@ COSTLY = "Can one write of the database reserve many tickets?"
 HANDOVER = "A node has joined, and owns this key now. How does it learn where the old owner has stopped?"
 CRASHED = Hint("The key's owner has crashed. What did the database know of the tickets that it gave out?", "crash")
 SKIPPED = Hint("The key's owner has crashed. How many tickets had it reserved?", "crash")
+OVERTAKEN = "A node joined while the old owner was reserving this block. Who returns the block?"
 STAYED = "A node has joined, but this key has kept its owner. What has become of the owner's unused tickets?"
 REJOINED = Hint("The key's owner has restarted. What does it know of the tickets of its stand-in?", "restart")
 STAND_IN = Hint("The key has passed to a node that has owned it before. Which tickets does that node use?", "pause")
 WOKEN = Hint("The old owner has woken up. Does it still use its old tickets, or write an old number back?", "pause")
 TWO_OWNERS = "Several nodes were asked. Is a ticket reserved for certain, and by only one node, before it is given out?"
+HALF_RETURNED = "The ring has changed. When may a node return a block, and may it use one that it has tried to return?"
 
 ABANDONED = "Find the last fault in the story. Who still knows of this job afterwards, and who acts on that?"
 INTERRUPTED = "Find the last fault in the story. What had this node read by then, and what has it done with it later?"
@@ -119,7 +130,8 @@ def run_farm(program, rng, scenario, workers, seconds):
         "scheduler": "Scheduler",
         "worker": gs.role("Worker", workers),
     }
-    return program.run(3, repeatable(rng, after_start), rng, apps=apps, **STORE)
+    # The store does not fail in this part, so replicas would only slow the simulation down.
+    return program.run(1, repeatable(rng, after_start), rng, apps=apps, **STORE)
 
 
 def attempts(cluster, job=None):
@@ -156,9 +168,9 @@ async def expect_attempt(cluster, job, number, limit_s, since, hint):
     return attempts(cluster, job)[number - 1]
 
 
-async def begin(cluster, job):
+async def begin(cluster, job, hint=IDLE):
     await submit(cluster, job)
-    return await expect_attempt(cluster, job, 1, PROMPT_S, "its submission", IDLE)
+    return await expect_attempt(cluster, job, 1, PROMPT_S, "its submission", hint)
 
 
 async def result_of(cluster, job):
@@ -215,12 +227,25 @@ def jobs_are_spread(program, rng):
         await cluster.add_node(role="worker")
         await expect_attempt(cluster, "poster", 1, PROMPT_S, "a new worker had started", IDLE)
         expect_one_at_a_time(cluster)
-        for attempt in sorted(attempts(cluster), key=partial(ends_in, cluster)):
+        for attempt in sorted(attempts(cluster)[1:], key=partial(ends_in, cluster)):
             await cluster.sleep(ends_in(cluster, attempt))
             expect_once(cluster, attempt["job"], SLOW)
             await expect_result(cluster, attempt["job"], PROMPT_S)
+        expect_once(cluster, "film", SLOW)
+
+    async def after_idling(cluster):
+        await cluster.sleep(IDLE_S)
+        # A program that polls is slowest if the job comes just after it has looked.
+        seen = len(program.calls)
+        await wait_for(cluster, lambda: len(program.calls) > seen, RECOVERY_S)
+        await cluster.sleep(0.05)
+        await begin(cluster, "trailer", DROWSY)
+        await submit(cluster, "logo")
+        await cluster.sleep(PROMPT_S)
+        expect_one_at_a_time(cluster)
 
     run_farm(program, rng, scenario, 2, seconds)
+    run_farm(program, rng, after_idling, 1, seconds)
 
 
 @check(points=1, title="Without faults, a job is rendered once", hint=SLOW, stage="Jobs")
@@ -267,7 +292,22 @@ def a_killed_workers_job_is_done_again(program, rng):
 
 @check(points=1, title="Jobs survive the scheduler's crash", hint=FORGOTTEN, stage="Jobs")
 def jobs_survive_the_schedulers_crash(program, rng):
-    seconds = {"running": 2, "waiting": 1, "later": 1}
+    seconds = {"running": 2, "waiting": 1, "later": 1, "film": LONG_JOB_S, "logo": 1}
+
+    async def crash_during_long_attempt(cluster):
+        await submit(cluster, "film")
+        worker = (await expect_attempt(cluster, "film", 1, RESTART_S, "its submission", FORGOTTEN))["worker"]
+        await submit(cluster, "logo")
+        await cluster.faults.kill("scheduler")
+        await cluster.sleep(rng.uniform(3, 5))
+        await cluster.faults.restart("scheduler")
+        await cluster.sleep(PROMPT_S)
+        expect_one_at_a_time(cluster)
+        await cluster.faults.kill("scheduler")
+        await cluster.faults.restart(worker)
+        await cluster.sleep(RECOVERY_S)  # A lease expires unseen.
+        await cluster.faults.restart("scheduler")
+        await expect_attempt(cluster, "film", 2, RESTART_S, "the scheduler's restart", ORPHANED)
 
     async def scenario(cluster):
         await begin(cluster, "running")
@@ -284,6 +324,7 @@ def jobs_survive_the_schedulers_crash(program, rng):
         await expect_result(cluster, "later", 0, FORGOTTEN)
         for job, result in results.items():
             await expect_unchanged(cluster, job, result)
+        await crash_during_long_attempt(cluster)
 
     run_farm(program, rng, scenario, 1, seconds)
 
@@ -302,6 +343,32 @@ async def wake_and_expect_fence(cluster, frozen, hint):
         await expect_result(cluster, job, PROMPT_S)
 
 
+async def take_over_twice(cluster):
+    """Kill the successor of a worker that has woken up, and whose attempt still lasts."""
+    frozen = (await begin(cluster, "film"))["worker"]
+    await cluster.faults.pause(frozen)
+    successor = (await expect_attempt(cluster, "film", 2, RECOVERY_S, f"{frozen} froze", FROZEN))["worker"]
+    await cluster.faults.resume(frozen)
+    await cluster.faults.kill(successor)
+    await cluster.add_node(role="worker")
+    await expect_attempt(cluster, "film", 3, RECOVERY_S, f"the crash of {successor}", STALE_SIGN)
+
+
+async def freeze_only_worker(cluster):
+    """Freeze a worker that nobody can replace: first while it is idle, and then during an attempt."""
+
+    async def freeze():
+        await cluster.faults.pause("worker1")
+        await cluster.sleep(RECOVERY_S)
+        await cluster.faults.resume("worker1")
+
+    await freeze()
+    await submit(cluster, "intro")
+    attempt = await expect_attempt(cluster, "intro", 1, 2 * RECOVERY_S, "worker1 woke up", RETURNED)
+    await freeze()
+    await expect_result(cluster, "intro", 2 * RECOVERY_S + attempt["seconds"] + PROMPT_S, ALONE)
+
+
 @check(points=2, title="A frozen worker is fenced off", hint=UNFENCED, stage="Jobs")
 def a_frozen_worker_is_fenced_off(program, rng):
     async def scenario(cluster):
@@ -318,7 +385,10 @@ def a_frozen_worker_is_fenced_off(program, rng):
             if wakes_late:
                 await cluster.sleep(RECOVERY_S)
 
-    run_farm(program, rng, scenario, 2, {"intro": 2, "outro": 2})
+    seconds = {"intro": 2, "outro": 2, "film": LONG_JOB_S}
+    run_farm(program, rng, scenario, 2, seconds)
+    run_farm(program, rng, take_over_twice, 2, seconds)
+    run_farm(program, rng, freeze_only_worker, 1, seconds)
 
 
 async def freeze_before_attempt(program, cluster, job, count, finished):
@@ -337,7 +407,10 @@ async def freeze_before_attempt(program, cluster, job, count, finished):
                     await cluster.faults.pause(call.process)
                     return call.process
         seen = len(program.calls)
-        await asyncio.sleep(0.0005)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(0.2):
+                await program.fault_at_call(None)
+        await asyncio.sleep(IN_FLIGHT_S / 2)
     return None
 
 
@@ -425,6 +498,26 @@ def store_calls(program):
     return sum(call.name.startswith(("db.", "fs.", "node.save")) for call in program.calls)
 
 
+@contextmanager
+def expect_cheap(program, count):
+    """Limit the calls of the store within a block that takes this many tickets."""
+    before = store_calls(program)
+    yield
+    if (calls := store_calls(program) - before) > count / TICKETS_PER_CALL + CALLS_SPARE:
+        raise Wrong(f"{count} tickets have cost {calls} calls of the store", hint=COSTLY)
+
+
+@contextmanager
+def faulty_writes(program, fault):
+    """Give the first writes that the student's nodes begin within this block a fault, which lasts for a second."""
+    traps = [asyncio.create_task(program.fault_at_call(fault, 1, lambda call: not call.is_read)) for _ in range(8)]
+    try:
+        yield
+    finally:
+        for trap in traps:
+            trap.cancel()
+
+
 def run_tickets(program, rng, scenario):
     async def after_start(cluster):
         await cluster.sleep(QUIET_S)
@@ -433,28 +526,77 @@ def run_tickets(program, rng, scenario):
     program.run(3, repeatable(rng, after_start), rng, services=["Tickets"], **STORE)
 
 
+async def join_during_requests(program, cluster, names):
+    """Add a node while customers whose keys it will own wait for their first tickets. Return those who have got one."""
+    joining = f"n{len(cluster.nodes) + 1}"
+    ring = gs.HashRing(dict.fromkeys([*cluster.nodes, joining], 1), **RING)
+    customers, served = [one for one in names if ring.owners(one.encode())[0] == joining][:3], []
+
+    async def take_first(customer):
+        with suppress(*gs.OUTAGE_ERRORS):  # The old owner may refuse, once it knows of the new one.
+            await expect_next(cluster, customer, 0, OVERTAKEN)
+            served.append(customer)
+
+    async with asyncio.TaskGroup() as tasks:
+        with faulty_writes(program, "slow"):
+            for customer in customers:
+                tasks.create_task(take_first(customer))
+            await cluster.sleep(0.05)
+        await cluster.add_node()
+    return served
+
+
 @check(points=2, title="Keys are handed over without a gap", hint=HANDOVER, stage="Tickets")
 def keys_are_handed_over_without_a_gap(program, rng):
-    customers = [f"studio{number}" for number in rng.sample(range(1000), 24)]
+    names = [f"studio{number}" for number in rng.sample(range(1000), 100)]
+    customers, newcomers = names[:16], names[16:]
 
     async def scenario(cluster):
-        first, count = customers[0], 2 * SKIPPED_MAX + 10
-        calls = store_calls(program)
-        for last in range(0, count, 7):
+        first, latest = customers[0], dict.fromkeys(customers, 0)
+
+        async def take_seven():
+            last = latest[first]
             tickets = sorted(await asyncio.gather(*(take(cluster, first) for _ in range(7))))
             if tickets != list(range(last + 1, last + 8)):
                 raise Wrong(f"after {last} tickets, 7 simultaneous requests got {tickets}", hint=COUNTING)
-        if (calls := store_calls(program) - calls) * TICKETS_PER_CALL > count:
-            raise Wrong(f"{count} tickets have cost {calls} calls of the store", hint=COSTLY)
+            latest[first] += 7
 
-        latest = {first: count} | {one: await expect_next(cluster, one, 0, COUNTING) for one in customers[1:]}
-        for _ in range(2):
-            owners = {one: await owner_of(cluster, one) for one in customers}
-            await cluster.add_node()
+        async def take_one(customer, hint):
+            latest[customer] = await expect_next(cluster, customer, latest[customer], hint)
+
+        async def find_owners():
+            return {one: await owner_of(cluster, one) for one in customers}
+
+        async def hints_since(owners):
             await cluster.sleep(QUIET_S)
-            for one in customers:
-                hint = HANDOVER if await owner_of(cluster, one) != owners[one] else STAYED
-                latest[one] = await expect_next(cluster, one, latest[one], hint)
+            return {one: STAYED if owner == owners[one] else HANDOVER for one, owner in (await find_owners()).items()}
+
+        await take_seven()
+        await cluster.sleep(QUIET_S)
+        rounds = SKIPPED_MAX // 7 + 1  # They use up any block.
+        with expect_cheap(program, 7 * rounds):
+            for _ in range(rounds):
+                await take_seven()
+        for one in customers[1:]:
+            await take_one(one, COUNTING)
+
+        owners = await find_owners()
+        await cluster.add_node()
+        hints = await hints_since(owners)
+        for hint, one in {hint: one for one, hint in hints.items()}.items():  # a key that has moved, and another
+            with expect_cheap(program, BURST):
+                await take_one(one, hint)
+                for _ in range(BURST - 1):
+                    await take_one(one, COUNTING)
+        for one, hint in hints.items():
+            await take_one(one, hint)
+
+        owners = await find_owners()
+        served = await join_during_requests(program, cluster, newcomers)
+        for one, hint in (await hints_since(owners)).items():
+            await take_one(one, hint)
+        for one in served:
+            await expect_next(cluster, one, 1, OVERTAKEN)
 
     run_tickets(program, rng, scenario)
 
@@ -502,12 +644,17 @@ def tickets_increase_across_faults(program, rng):
                 await change(cluster, faults.restart, await owner_of(cluster, customers[0]), "online")
             await change(cluster, faults.resume, owner, "online")
             await take_some(WOKEN, (1 + restarts) * SKIPPED_MAX)
-        # No block may be as large as this run of tickets, so the owner has to reserve another before it crashes.
-        last = latest[customers[0]]
-        for _ in range(SKIPPED_MAX + 10):
-            last = await expect_next(cluster, customers[0], last, COUNTING)
         await change(cluster, faults.restart, owner, "online")
-        await expect_next(cluster, customers[0], last, CRASHED, 2 * SKIPPED_MAX)
+        await take_some(REJOINED, 2 * SKIPPED_MAX)
+        # A crash skips most just after a reservation, and a block may have grown during a long run of tickets.
+        last = latest[customers[0]]
+        for count in range(2 * SKIPPED_MAX + 10):
+            calls = store_calls(program)
+            last = await expect_next(cluster, customers[0], last, COUNTING)
+            if count >= SKIPPED_MAX - 10 and store_calls(program) > calls:
+                break
+        await change(cluster, faults.kill, owner, "offline")
+        await expect_next(cluster, customers[0], last, CRASHED, SKIPPED_MAX)
 
     run_tickets(program, rng, scenario)
 
@@ -515,35 +662,40 @@ def tickets_increase_across_faults(program, rng):
 @check(points=1, title="No ticket is given out twice", hint=TWO_OWNERS, stage="Tickets")
 def no_ticket_is_given_out_twice(program, rng):
     async def scenario(cluster):
-        given = {}
+        faults, given, hint = cluster.faults, {}, TWO_OWNERS
+
+        def note(customer, ticket, node):
+            if earlier := given.get((customer, repr(ticket))):
+                text = f"{customer!r} got the ticket {ticket!r:.40} from {earlier}, and again from {node}"
+                raise Wrong(text, hint=hint, focus=customer)
+            given[customer, repr(ticket)] = node
 
         async def take_at(node, customer):
             with suppress(*gs.OUTAGE_ERRORS):  # A node may refuse, and may be cut off.
-                ticket = await cluster.call(node, "tickets", "take", customer, timeout_s=PROMPT_S)
-                if earlier := given.get((customer, repr(ticket))):
-                    text = f"{customer!r} got the ticket {ticket!r:.40} from {earlier}, and again from {node}"
-                    raise Wrong(text, focus=customer)
-                given[customer, repr(ticket)] = node
+                note(customer, await cluster.call(node, "tickets", "take", customer, timeout_s=PROMPT_S), node)
 
-        async def take_everywhere(customer):
-            await asyncio.gather(*(take_at(node, customer) for node in cluster.nodes))
+        async def take_everywhere(*customers):
+            await asyncio.gather(*(take_at(node, customer) for customer in customers for node in cluster.nodes))
 
-        for _ in range(2):
-            await take_everywhere("north")
+        # The owner of "south" is cut off before its first ticket. The other key keeps its owner.
         owner = await owner_of(cluster, "south")
-        await cluster.faults.partition([owner])
-        await cluster.wait_state(owner, "offline")
-        for customer in ("south", "north"):
-            await take_everywhere(customer)
-        await cluster.faults.heal()
-        await cluster.wait_settled()
-        await cluster.sleep(QUIET_S)
-        for customer in ("south", "north"):
-            await take_everywhere(customer)
-            ticket = await take(cluster, customer)
-            if earlier := given.get((customer, repr(ticket))):
-                text = f"{customer!r} got the ticket {ticket} from {earlier}, and again after the partition"
-                raise Wrong(text, focus=customer)
+        staying = [one for one in (f"north{number}" for number in range(20)) if await owner_of(cluster, one) != owner]
+        customers = "south", staying[0]
+        for _ in range(2):
+            await take_everywhere(staying[0])
+        hint = HALF_RETURNED
+        for fault in ("timeout", "late"):
+            for cause, state in [(partial(faults.partition, [owner]), "offline"), (faults.heal, "online")]:
+                with faulty_writes(program, fault):  # those of the handover, which the next requests overlap
+                    await cause()
+                    await cluster.wait_state(owner, state)
+                    await cluster.sleep(0.05)
+                await take_everywhere(*customers)
+            await cluster.wait_settled()
+            await cluster.sleep(QUIET_S)
+            await take_everywhere(*customers)
+        for customer in customers:
+            note(customer, await take(cluster, customer), await owner_of(cluster, customer))
 
     run_tickets(program, rng, scenario)
 

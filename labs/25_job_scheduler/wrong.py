@@ -52,6 +52,19 @@ HAND_OVER = """    async def hand_over(self):
 
     async def unused(self):"""
 
+DROP_AFTERWARDS = """    async def hand_over(self):
+        for customer, block in list(self.blocks.items()):
+            with suppress(gs.PreconditionFailed, *gs.OUTAGE_ERRORS):
+                await self.node.db.set("tickets", customer, block.next, if_version=block.version)
+            self.blocks.pop(customer, None)
+
+    async def unused(self):"""
+RENDER = 'self.node.call("renderer", "render", job, service="renderer", timeout_s=60)'
+BEAT_WHILE_WAITING = f"""rendering = asyncio.create_task({RENDER})
+                while not (await asyncio.wait([rendering], timeout=HEARTBEAT_S))[0]:
+                    await self.node.call("scheduler", "beat", attempt, service="scheduler", timeout_s=1)
+                image = rendering.result()"""
+
 
 def of_heartbeats(*changes):
     """Return the second solution with these edits."""
@@ -89,6 +102,17 @@ MISTAKES = [
     ),
     Mistake("stores the worker's name", SPREAD, checks.FOREIGN, ('"results", job, image', '"results", job, session')),
     Mistake("the result is never stored", SPREAD, checks.UNSTORED, ('t.set("results", job, image)', "pass")),
+    Mistake(
+        "an idle worker polls ever more rarely",
+        SPREAD,
+        checks.DROWSY,
+        ("session = lease.id", "pause_s = 0.2\n            session = lease.id"),
+        (
+            "await self.finish(job, session, image)",
+            "await self.finish(job, session, image)\n" + 24 * " " + "pause_s = 0.2",
+        ),
+        ("sleep(POLL_S)\n        raise", "sleep(pause_s := min(1.3 * pause_s, 6))\n        raise"),
+    ),
     Mistake("the render call has the default timeout", ONCE, checks.SLOW, (", timeout_s=60", "")),
     Mistake(
         "a deadline instead of heartbeats",
@@ -135,6 +159,23 @@ MISTAKES = [
         source=of_heartbeats(('            await self.node.db.set("jobs", job, True)\n', "")),
     ),
     Mistake(
+        "a failed heartbeat ends the wait for the image",
+        SCHEDULER,
+        checks.BUSY,
+        source=of_heartbeats((f"image = await {RENDER}", BEAT_WHILE_WAITING)),
+    ),
+    Mistake(
+        "the scheduler must see a worker disappear",
+        SCHEDULER,
+        checks.ORPHANED,
+        (
+            "async def on_start(self):\n        await",
+            "async def on_start(self):\n        self.seen = {None}\n        await",
+        ),
+        ("waiting = [job", "self.seen.update(sessions)\n        waiting = [job"),
+        ("if session not in sessions]", "if session in self.seen - set(sessions)]"),
+    ),
+    Mistake(
         "no fence",
         FROZEN,
         checks.UNFENCED,
@@ -148,6 +189,42 @@ MISTAKES = [
         checks.RETURNED,
         ('while await db.exists("workers", session):', "while True:"),
         origin="ZooKeeper's programmer's guide: after its session has expired, a client needs a new one",
+    ),
+    Mistake(
+        "only the fence tells a worker that its lease has expired",
+        FROZEN,
+        checks.RETURNED,
+        ('while await db.exists("workers", session):', "while not self.is_fenced:"),
+        ("db = self.node.db", "db, self.is_fenced = self.node.db, False"),
+        (
+            '    t.delete("queue", job)',
+            '    t.delete("queue", job)\n            else:\n                self.is_fenced = True',
+        ),
+    ),
+    Mistake(
+        "a worker never begins a job twice",
+        FROZEN,
+        checks.ALONE,
+        ("self.node.start(self.schedule, restart=True)", "pass"),
+        ("self.node.start(self.work,", "self.begun = set()\n        self.node.start(self.work,"),
+        (
+            "    async def work(self):",
+            CLAIMS.replace("if await db", "if job in self.begun or await db").replace(
+                "image = ", "self.begun.add(job)\n                    image = "
+            ),
+        ),
+    ),
+    Mistake(
+        "a heartbeat names only the job",
+        FROZEN,
+        checks.STALE_SIGN,
+        source=of_heartbeats(
+            ("self.beat(attempt)", "self.beat(job)"),
+            (
+                "(self, attempt):\n        self.heard_s[attempt]",
+                "(self, job):\n        self.heard_s[self.attempts.get(job)]",
+            ),
+        ),
     ),
     Mistake(
         "the claim is tested outside the transaction",
@@ -179,6 +256,41 @@ MISTAKES = [
         checks.COUNTING,
         ("async with self.turn:\n            block =", "if True:\n            block ="),
     ),
+    Mistake(
+        "an old block is verified for each ticket",
+        HANDOVER,
+        checks.COSTLY,
+        ("import asyncio", "import asyncio\nimport time"),
+        (
+            "await self.reserve(customer)",
+            "await self.reserve(customer)\n                block.reserved_s = time.monotonic()",
+        ),
+        (
+            "block.next += 1",
+            """if time.monotonic() - block.reserved_s > 1:
+                await self.node.db.get_versioned("tickets", customer)
+            block.next += 1""",
+        ),
+    ),
+    Mistake(
+        "the handover misses a first reservation",
+        HANDOVER,
+        checks.OVERTAKEN,
+        (
+            "async with self.turn:\n            blocks,",
+            "known = list(self.blocks)\n        async with self.turn:\n            blocks,",
+        ),
+        (
+            "blocks, self.blocks = self.blocks, {}",
+            "blocks = {one: self.blocks.pop(one) for one in known if one in self.blocks}",
+        ),
+    ),
+    Mistake(
+        "a reservation outlasts the handover",
+        HANDOVER,
+        checks.OVERTAKEN,
+        ("async with self.turn:\n            blocks,", "if True:\n            blocks,"),
+    ),
     Mistake("nothing is handed over", HANDOVER, checks.HANDOVER, (START_HANDOVER, "pass")),
     Mistake(
         "a woken owner keeps its block",
@@ -200,6 +312,16 @@ MISTAKES = [
     ),
     Mistake("a huge block", INCREASE, checks.SKIPPED, ("BLOCK_SIZE = 50", "BLOCK_SIZE = 1000")),
     Mistake(
+        "the blocks of a busy customer keep growing",
+        INCREASE,
+        checks.SKIPPED,
+        ("await self.reserve(customer)", "await self.reserve(customer, 2 * block.size if block else 20)"),
+        ("def reserve(self, customer)", "def reserve(self, customer, size)"),
+        ("first + BLOCK_SIZE, if_version", "first + size, if_version"),
+        ("first + BLOCK_SIZE, version)", "first + size, version, size)"),
+        ("version: int", "version: int\n    size: int"),
+    ),
+    Mistake(
         "stores the first ticket of a block",
         INCREASE,
         checks.CRASHED,
@@ -220,6 +342,24 @@ MISTAKES = [
         origin="DeCandia et al. 2007, section 4.8: nodes may disagree on the ring",
     ),
     Mistake(
+        "a block is dropped after its return",
+        TWICE,
+        checks.HALF_RETURNED,
+        ("    async def hand_over(self):", DROP_AFTERWARDS),
+    ),
+    Mistake(
+        "a block is kept if its return times out",
+        TWICE,
+        checks.HALF_RETURNED,
+        (
+            RETURN,
+            f"""try:
+                        {RETURN}
+                    except gs.OUTAGE_ERRORS:
+                        self.blocks[customer] = block""",
+        ),
+    ),
+    Mistake(
         "submit takes two writes",
         MIX,
         checks.ABANDONED,
@@ -237,12 +377,6 @@ MISTAKES = [
         checks.INTERRUPTED,
         (RESERVE, RESERVE.replace(", if_version=version", "")),
         ("def take(self, customer):", "def take(self, customer):\n        self.node.redirect_to_owner(customer)"),
-    ),
-    Mistake(
-        "a reservation outlasts the handover",
-        MIX,
-        checks.INTERRUPTED,
-        ("async with self.turn:\n            blocks,", "if True:\n            blocks,"),
     ),
     Mistake(
         "the block is compared before it is returned",
