@@ -28,7 +28,7 @@ STATED_LIMITS = [f"within {ATTEMPTS} attempts", f"within {TIMEOUT_S} seconds", f
 RULES = "Apply the table of the text to the requests of the story. After which request does your shop differ?"
 REPEATED = "A request came again. What did its first arrival store, and does every node find that?"
 OVERTAKEN = "This order was cancelled before it arrived. What does `cancel` leave behind for an unknown order?"
-REFUSED = "This order was refused, and then cancelled. What does `cancel` store for an order that has taken nothing?"
+REFUSED = "This order was refused, and then cancelled. What does `cancel` store for it, and does every node read that?"
 RESTARTED = Hint("All nodes have restarted. Is everything that your shop must remember in the database?", "restart")
 EXPIRED = "This request came again after several minutes. For how long does your shop remember an id?"
 CACHED = "This node has answered the same read before the write. Does it answer from its memory, or from one replica?"
@@ -330,12 +330,12 @@ def repetitions_change_nothing(program, rng):
         # This comes before the audit, so that a shop which has no receipts yet learns of its double payment.
         await client.expect(payment, payment, ("balance", "ann"), hint=REPEATED)
         await client.audit()
-        await client.expect(accepted, accepted, poor, hint=REPEATED)
+        await client.expect(accepted, accepted, poor, *[poor] * len(NODES), hint=REPEATED)
         await client.audit(REPEATED)
         await client.expect(("cancel", "o1"))
         await client.audit()
         await client.expect(("cancel", "o1"), ("cancel", "o1"), accepted, sold_out, hint=REPEATED)
-        await client.expect(("cancel", "o2"), poor, hint=REFUSED)
+        await client.expect(("cancel", "o2"), poor, *[poor] * len(NODES), hint=REFUSED)
         await client.audit(REPEATED)
         await client.expect(("cancel", "o4"), overtaken, ("balance", "ann"), hint=OVERTAKEN)
         for node in NODES:
@@ -471,6 +471,10 @@ def balances_are_fresh(program, rng):
         await client.expect(("pay", "p2", "ann", 1), ("cancel", "o1"), hint=MAJORITY)
         await client.expect_alone(node, read, [client.model.apply(read)], OUTDATED)
         await client.expect(read, read, hint=MAJORITY)
+        # A majority also serves the requests that change little or nothing.
+        overtaken = [("cancel", "o7"), ("order", "o7", "ann", "tea", 1)]
+        refused = [("order", "o8", "ann", "tea", 999), ("order", "o9", "cy", "tea", 1)]
+        await client.expect(*overtaken, *refused, ("pay", "p2", "ann", 1), ("cancel", "o1"), hint=MAJORITY)
         await client.expect_fresh(read, ("pay", "p3", "ann", 1), ("order", "o2", "ann", "tea", 1), ("cancel", "o2"))
 
     run(program, rng, scenario)

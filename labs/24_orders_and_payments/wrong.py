@@ -68,6 +68,20 @@ MISTAKES = [
         origin="Garcia-Molina and Salem: Sagas, 1987; a compensation can overtake its action",
     ),
     Mistake(
+        "remembers refusals until its own node cancels them",
+        "repetitions_change_nothing",
+        REFUSED,
+        (CLASS, f"{INIT} self.refusals = {{}}\n"),
+        (
+            PLACE,
+            """outcome = self.refusals.get(order_id) or await self.node.db.transact(decide)
+        if outcome == "no funds":
+            self.refusals[order_id] = outcome
+        return outcome""",
+        ),
+        (REFUND, f"self.refusals.clear()\n        {REFUND}"),
+    ),
+    Mistake(
         "does not cancel a refused order",
         "repetitions_change_nothing",
         REFUSED,
@@ -157,6 +171,17 @@ MISTAKES = [
         "balances_are_fresh",
         MAJORITY,
         ('0, consistency="quorum"', '0, consistency="all"'),
+    ),
+    Mistake(
+        "a cancellation of an unknown order needs all replicas",
+        "balances_are_fresh",
+        MAJORITY,
+        (
+            REFUND,
+            f"""if not await self.node.db.exists("shop", f"order/{{order_id}}"):
+            await self.node.db.set("shop", f"unknown/{{order_id}}", True, consistency="all")
+        {REFUND}""",
+        ),
     ),
     Mistake(
         "falls back to a stale balance",
