@@ -18,6 +18,7 @@ from gostore.common.errors import (
     InternalError,
     NotSupported,
     PolicyError,
+    Unavailable,
 )
 from gostore.common.exception_groups import main_error
 from gostore.common.policy_slots import PolicySource
@@ -111,8 +112,9 @@ class ServiceSubject(Subject):
             raise self._explain(error) from None
 
     async def fault_at_call(
-        self, fault: str | None, seconds: float = 0.0, where: Callable[[Call], object] = bool
-    ) -> Call:
+        self, fault: str | None, seconds: float = 0.0, where: Callable[[Call], object] = bool,
+        error: type[GoStoreError] = Unavailable,
+    ) -> Call:  # fmt: skip
         """Give the student's next call of the store a fault, within a scenario. Return the call as that fault begins.
 
         This waits for as long as no such call comes, so run it in a task beside the requests, and cancel that task.
@@ -124,6 +126,7 @@ class ServiceSubject(Subject):
             where: A function that says whether a call is the one to strike. A call has a ``name`` such as ``"db.get"``
                 or ``"commit"``, the ``process`` that makes it, ``is_read``, and a ``site``, which is equal for the
                 calls of one line.
+            error: The class of the error that a refused call raises.
 
         Raises:
             NotSupported: There is no such fault, or no scenario is running.
@@ -133,7 +136,7 @@ class ServiceSubject(Subject):
             raise NotSupported(f"fault = {fault!r:.40}: expected slow, refused, timeout, late, crash or None")
         if (faults := FAULTS_OF_RUN.get(None)) is None:
             raise NotSupported("fault_at_call works only within a scenario or a workload")
-        return await faults.inject_at_next(word, seconds, lambda call: call.lines[0].is_submitted and where(call))
+        return await faults.inject_at_next(word, seconds, lambda one: one.lines[0].is_submitted and where(one), error)
 
     def search(
         self, nodes: int, workload: Step, check: object, draws: Draws, *, setup: Step | None = None,

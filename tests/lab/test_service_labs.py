@@ -368,6 +368,19 @@ def test_a_session_keeps_no_earlier_run_alive():
         assert first() is None
 
 
+def test_a_refused_call_raises_the_chosen_error():
+    async def scenario(cluster):
+        struck = asyncio.create_task(program.fault_at_call("refused", error=gs.Conflict))
+        await asyncio.sleep(0)
+        with pytest.raises(gs.Conflict):
+            await program.call("work", cluster.db)
+        await struck
+        return await cluster.db.exists("c", "k")
+
+    with subject_for("async def work(db):\n    await db.set('c', 'k', 1)") as program:
+        assert program.run(1, scenario, Draws(1), setup=setup, services=[], **STORE) is False
+
+
 def test_an_exception_of_where_reaches_the_scenario_and_not_the_student():
     async def scenario(cluster):
         struck = asyncio.create_task(program.fault_at_call("slow", 1, lambda call: 1 / 0))
