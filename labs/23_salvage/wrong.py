@@ -5,6 +5,8 @@ import checks
 from gostore.lab import Mistake, ServiceSubject
 
 WRITE = '    await retry(fs.write, path, b"".join(records))\n'
+WRITE_NEW = WRITE.replace("path", 'path + ".new"').replace("))", "), replicas=copies)")
+COPIES = '    copies = (await retry(fs.header, path))["replicas"]\n'
 STORE = 'await retry(fs.write, path, file["content"], replicas=copies[path])'
 READ = "            data = await retry(fs.read, path, start, size)\n        except gs.Corrupt:"
 ANY_ERROR = (READ, "            data = await fs.read(path, start, size)\n        except gs.GoStoreError:")
@@ -28,6 +30,21 @@ BY_STAT = """async def report(fs):
 
 
 async def unused(fs):"""
+REPEATS_ALL = """async def salvage(fs, path):
+    return await retry(attempt, fs, path)
+
+
+async def attempt(fs, path):"""
+TRUSTS_LOST = """async def read_or_none(fs, *args):
+    for _ in range(3):
+        try:
+            return await fs.read(*args)
+        except gs.OUTAGE_ERRORS:
+            await asyncio.sleep(1)
+
+
+async def read_chunks(fs, path):
+    await retry(fs.lost)"""
 
 MISTAKES = [
     Mistake("two copies are critical enough", "critical_files_survive", checks.CRITICAL, ("3 if file", "2 if file")),
@@ -45,6 +62,16 @@ MISTAKES = [
         ("    if spare < 0:", f"    for path, file in files.items():\n        {STORE}\n    if spare < 0:"),
     ),
     Mistake(
+        "deletes what it has written before it refuses", "the_budget_is_kept", checks.REFUSAL,
+        ("    if spare < 0:\n", f"    if spare < 0:\n        for path, file in files.items():\n            {STORE}\n"
+         "            await retry(fs.delete, path)\n"),
+    ),
+    Mistake(
+        "counts equal files once", "the_budget_is_kept", checks.REFUSAL,
+        ("sum(size[path] * copies[path] for path in files)",
+         'sum({file["content"]: size[path] * copies[path] for path, file in files.items()}.values())'),
+    ),
+    Mistake(
         "greedy by worth per byte", "the_most_worth_is_protected", checks.WORTH, (BEST, GREEDY),
         origin="Cormen and others, Introduction to Algorithms: the greedy strategy fails for the 0-1 knapsack problem",
     ),
@@ -59,6 +86,11 @@ MISTAKES = [
     Mistake(
         "reads a field that an entry lacks", "the_report_is_exact", ServiceSubject.RAISED,
         ('damage[file["path"]]', 'damage[file["name"]]'),
+    ),
+    Mistake(
+        "skips a chunk that it has seen", "the_report_is_exact", checks.RANGES,
+        ('for _, size in (await retry(fs.header, path))["chunks"]:',
+         'for size in dict((await retry(fs.header, path))["chunks"]).values():'),
     ),
     Mistake("a range for each chunk", "the_report_is_exact", checks.MERGED, ("if ranges and", "if False and")),
     Mistake(
@@ -103,6 +135,9 @@ MISTAKES = [
         "keeps the damaged version", "salvage_is_exact", checks.FOOTPRINT, ("join(records))", "join(records), keep=1)")
     ),
     Mistake("a chunk without a holder is lost", "the_report_waits", checks.OFFLINE, ("async def report(fs):", BY_STAT)),
+    Mistake(
+        "lists the files of an offline node", "the_report_waits", checks.RANGES, ("(fs.lost)", "(fs.lost, away=True)")
+    ),
     Mistake("gives up after a few seconds", "salvage_waits", ServiceSubject.UNHANDLED, ("range(40)", "range(3)")),
     Mistake(
         "gives up after 25 seconds", "salvage_waits", ServiceSubject.UNHANDLED,
@@ -124,19 +159,54 @@ MISTAKES = [
         (WRITE, "    await retry(fs.truncate, path)\n" + WRITE.replace("fs.write", "fs.append")),
     ),
     Mistake(
-        "repeats an append", "failed_calls_change_nothing", checks.FAILED,
-        (WRITE, WRITE.replace("fs.write, path", 'fs.append, path + ".new"').replace("))", "), replicas=1)")
+        "deletes a file without records first", "salvage_is_atomic", checks.ATOMIC,
+        (WRITE, COPIES + "    if not records:\n        await retry(fs.delete, path)\n"
+         + WRITE.replace("))", "), replicas=copies)")),
+    ),
+    Mistake(
+        "leaves the backup of a stopped salvage", "salvage_is_atomic", checks.FOOTPRINT,
+        (WRITE, "    if len(runs) > 1:\n    " + WRITE.replace("))", "), keep=1)")
+         + "        await retry(fs.prune, path)\n"),
+    ),
+    Mistake(
+        "restores the copies afterwards", "salvage_is_atomic", checks.FOOTPRINT,
+        (WRITE, COPIES + WRITE.replace("))", "), replicas=1)")
+         + "    await retry(fs.update, path, replicas=copies)\n"),
+    ),
+    Mistake(
+        "knows only three errors", "failed_calls_change_nothing", ServiceSubject.UNHANDLED,
+        ("gs.OUTAGE_ERRORS", "(gs.Unavailable, gs.Unreachable, gs.Timeout)"),
+    ),
+    Mistake(
+        "expects each failure to take a while", "failed_calls_change_nothing", ServiceSubject.UNHANDLED,
+        ("range(40)", "range(25)"), ("sleep(2)", "sleep(1)"),
+    ),
+    Mistake(
+        "never shortens its pauses", "failed_calls_change_nothing", checks.LATE,
+        ("async def retry", "PAUSES = (2**n for n in range(99))\n\n\nasync def retry"),
+        ("sleep(2)", "sleep(next(PAUSES))"),
+    ),
+    Mistake(
+        "waits for an outage only at first", "failed_calls_change_nothing", checks.FAILED,
+        ("async def read_chunks(fs, path):", TRUSTS_LOST), ("retry(fs.read, ", "read_or_none(fs, "),
+    ),
+    Mistake(
+        "reads again while its write is on its way", "failed_calls_change_nothing", checks.FAILED,
+        ("async def salvage(fs, path):", REPEATS_ALL), (WRITE, WRITE.replace("retry(fs.write, ", "fs.write(")),
+    ),
+    Mistake(
+        "repeats an append", "failed_calls_change_nothing", checks.TWICE,
+        (WRITE, COPIES + WRITE_NEW.replace("fs.write", "fs.append")
          + '    await retry(fs.copy, path + ".new", path, overwrite=True)\n'
          + '    try:\n        await retry(fs.delete, path + ".new")\n    except gs.NotFound:\n        pass\n'),
     ),
     Mistake(
         "repeats a rename", "failed_calls_change_nothing", ServiceSubject.RAISED,
-        (WRITE, WRITE.replace("path", 'path + ".new"').replace("))", "), replicas=1)")
-         + '    await retry(fs.move, path + ".new", path, overwrite=True)\n'),
+        (WRITE, COPIES + WRITE_NEW + '    await retry(fs.move, path + ".new", path, overwrite=True)\n'),
     ),
     Mistake(
         "repeats the rename of a damaged file", "failed_calls_change_nothing", ServiceSubject.RAISED,
-        (WRITE, "    if len(runs) > 1:\n    " + WRITE.replace("path", 'path + ".new"').replace("))", "), replicas=1)")
+        (WRITE, COPIES + "    if len(runs) > 1:\n    " + WRITE_NEW
          + '        await retry(fs.move, path + ".new", path, overwrite=True)\n'),
     ),
     Mistake(
