@@ -1,9 +1,9 @@
 """Adapts the notebooks, the labs' tasks and the pages that they link to for the course in a browser tab.
 
 A code cell that launches processes simulates them instead. Real processes go on while the reader reads, so a
-simulated store settles at once, and its views play. A cell whose metadata has ``tab_source`` gets that text, and is
-left out if that text is empty. Links lead to the copies on the site; a link to a file that the site lacks becomes the
-file's name, and one to a notebook says that it needs a local installation.
+simulated store settles at once, its views play, and their stills wait for the messages under way. A cell whose metadata
+has ``tab_source`` gets that text, and is left out if that text is empty. Links lead to the copies on the site; a link
+to a file that the site lacks becomes the file's name, and one to a notebook says that it needs a local installation.
 """
 
 from __future__ import annotations
@@ -49,6 +49,10 @@ WORDINGS: Final = {
     "four real processes": "four simulated nodes",
     "five real processes": "five simulated nodes",
     "as real processes, and kill": "as simulated processes, and kill",
+    "launches four processes": "simulates four nodes",
+    "launches five processes": "simulates five nodes",
+    "our real cluster": "our own cluster",
+    "five processes on your machine, with real network connections. You only": "five nodes. On a computer, you only",
     "eight processes": "eight simulated processes",
     " with `kill -9`": "",
     "In a terminal": "In the terminal of a local installation",
@@ -58,6 +62,9 @@ WORDINGS: Final = {
 
 START_S: Final = 2
 """The virtual time in which a new store elects its leaders, and its apps take their first leases."""
+
+TRANSIT_S: Final = 0.2
+"""The virtual time in which followers learn of a commit. Only the still of real processes waits for that by itself."""
 
 PICTURES: Final = (".gif", ".png", ".svg")
 
@@ -139,7 +146,7 @@ def _relink(text: str, file: Path, places: Mapping[Path, str]) -> str:
 
 def _adapt(book: dict[str, Any], file: Path, places: Mapping[Path, str]) -> dict[str, Any]:
     cells: list[dict[str, Any]] = []
-    launched: set[str] = set()
+    launched: dict[str, str] = {}
     for cell in book["cells"]:
         if cell["metadata"].get("tab_source") == "":
             continue
@@ -162,26 +169,34 @@ def _adapt(book: dict[str, Any], file: Path, places: Mapping[Path, str]) -> dict
     return {**book, "cells": cells, "metadata": {**book["metadata"], "kernelspec": kernel, "gostore_edition": edition}}
 
 
-def simulate_launches(source: str, launched: set[str]) -> str:
-    """Return a cell's code with simulations for its launches. ``launched`` keeps the variables of such stores."""
+def simulate_launches(source: str, launched: dict[str, str]) -> str:
+    """Return a cell's code with simulations for its launches.
+
+    ``launched`` maps the variables of such stores, and those of their views, to the store's variable.
+    """
     lines = source.split("\n")
     # IPython's commands are no Python.
     statements = ast.parse(re.sub(r"(?m)^( *)[%!].*", r"\1pass", source)).body if "%%" not in source else []
     for statement in statements:
+        match getattr(statement, "value", None):
+            case ast.Call(ast.Attribute(ast.Name(view), "still")) if view in launched:
+                wait = f"await {launched[view]}.sleep({TRANSIT_S})  # time for the last messages"
+                lines[statement.lineno - 1] = f"{wait}\n{lines[statement.lineno - 1]}"
         match statement:
             case ast.Assign(
                 [ast.Name(name)], ast.Await(ast.Call(ast.Attribute(ast.Name("gs"), "launch"), [ast.Constant(), *_]))
             ):
-                launched.add(name)
+                launched[name] = name
                 further = f"await {name}.sleep({START_S})  # time for the first elections"
             case ast.Assign([ast.Name(name)], ast.Call(ast.Attribute(ast.Name(cluster), "view"))) if (
                 cluster in launched
             ):
+                launched[name] = cluster
                 if f"{name}.play(" in source:
                     continue
                 further = f"{name}.play()  # simulated time passes while you read"
             case ast.Assign([ast.Name(name)]):
-                launched.discard(name)
+                launched.pop(name, None)
                 continue
             case _:
                 continue

@@ -130,7 +130,7 @@ def test_the_generated_parts_are_current():
 
 
 def test_in_a_browser_a_launched_store_settles_and_its_views_play():
-    launched = set()
+    launched = {}
     cells = ["store = await gs.launch(3)\nown = await gs.launch(Own, 3)", "a = store.view()\nb = own.view()\na"]
     first, second = (simulate_launches(cell, launched).split("\n") for cell in cells)
     assert [line.partition("(")[0] for line in first] == [
@@ -139,6 +139,9 @@ def test_in_a_browser_a_launched_store_settles_and_its_views_play():
         "own = await gs.simulate",
     ]
     assert [line.partition("(")[0] for line in second] == ["a = store.view", "a.play", "b = own.view", "a"]
+    stills = simulate_launches("picture = a.still()\nb.still()\na = own.view()\na.still()", launched).split("\n")
+    assert stills[0].startswith("await store.sleep(")
+    assert stills[1:] == ["picture = a.still()", "b.still()", "a = own.view()", "a.still()"]
 
 
 def test_each_wording_for_the_browser_replaces_words_of_a_notebook():
