@@ -24,6 +24,7 @@ from gostore.viz.static_image import image, live
 from gostore.viz.widget_base import FallbackWidget
 
 CHOICES_MAX: Final = 12
+_MARKS: Final = ("your prediction", "right")
 
 
 class Prediction(FallbackWidget):
@@ -32,7 +33,7 @@ class Prediction(FallbackWidget):
     ``choice`` is the chosen answer, or None. ``result`` is the value that the experiment returned.
     """
 
-    _esm = build_widget_module(HOME / "predict.js")
+    _esm = build_widget_module(HOME / "predict.js", MARKS=_MARKS)
     _css = (HOME / "predict.css").read_text(encoding="utf-8")
     question = traitlets.Unicode().tag(sync=True)
     choices = traitlets.List(traitlets.Unicode()).tag(sync=True)
@@ -116,7 +117,7 @@ class Prediction(FallbackWidget):
         """Return static HTML with the question, the chosen answer and the result."""
         items = []
         for i, choice in enumerate(self.choices):
-            marks = [word for word, here in (("your prediction", i == self.chosen), ("right", i == self.right)) if here]
+            marks = [word for word, marked in zip(_MARKS, (self.chosen, self.right), strict=True) if i == marked]
             words = f" <b>({', '.join(marks)})</b>" if marks else ""
             items.append(f"<li>{escape(choice)}{words}</li>")
         return live(self.place, f"<p><b>{escape(self.question)}</b></p><ul>{''.join(items)}</ul>{self.outcome}")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from itertools import accumulate
 from string import ascii_uppercase
 from typing import Final
@@ -42,6 +43,7 @@ def text_px(text: str, size: float = 11, weight: int = 400) -> float:
     return sum(map(_ems_of, text)) * size * (1.14 if weight > 400 else 1)
 
 
+@lru_cache(maxsize=1024)
 def _ems_of(letter: str) -> float:
     if letter in _EMS:
         return _EMS[letter]

@@ -113,6 +113,12 @@ STATE_SYMBOLS: Final = {
 }  # fmt: skip
 """What the store's table has in place of a word that is wider than its column."""
 
+WORDS: Final = {
+    "clients": "clients", "services": "messages\n○ fs\n□ db\n◇ cls", "calls": "calls", "failures": "failed tasks",
+    "diagram": "Messages", "unexplained": "No information about it is available.",
+}  # fmt: skip
+"""The fixed labels of a picture. ``services`` is the key to the shapes of the messages."""
+
 
 def draw_symbol(symbol: Symbol, *points: complex, color: str = INK) -> str:
     """Return one SVG element that has the symbol at each point."""

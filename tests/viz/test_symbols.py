@@ -28,8 +28,8 @@ def test_every_word_that_can_be_clicked_has_an_explanation():
     assert {*LOOKS, *LEGEND, *GAUGES, *FACT_TERMS.values(), *topics, *of_the_page} - TERMS.keys() == set()
 
 
-def test_the_scripts_of_the_ring_and_the_table_name_no_colour():
-    for script_file in [*HOME.glob("*.js"), *HOME.parent.glob("modules/ring_*"), *HOME.parent.glob("modules/store_*")]:
+def test_no_script_names_a_colour():
+    for script_file in HOME.parent.rglob("*.js"):
         assert re.findall(r'"#[0-9a-f]{6}"', script_file.read_text(encoding="utf-8")) == [], script_file.name
 
 

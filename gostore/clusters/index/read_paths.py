@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from gostore.clusters.index.contents import ROOT_ID
@@ -138,7 +139,7 @@ def read_paths(snapshot: Mapping[str, Any], states: Mapping[str, str], read_quor
     certain: Clients = {}
     possibly: Clients = {}
     for name in (node["name"] for node in snapshot["nodes"]):
-        linked = frozenset(other for other in nodes if frozenset((name, other)) not in cut)
+        linked = frozenset(other for other in nodes if frozenset((name, other)) not in cut) if cut else nodes
         possibly[name] = frozenset() if states.get(name, "down") == "down" else linked
         # A node that was declared offline may be behind a cut link of which this program does not know.
         mutual = (other for other in linked if "offline" not in (beliefs[other].get(name), beliefs[name].get(other)))
@@ -182,5 +183,5 @@ def _possible_servers(
 
 
 def _reaching(nodes: Iterable[str], clients: Clients, servers: Sequence[str], needed: int) -> frozenset[str]:
-    reached = Counter(node for name in servers for node in clients.get(name, ()))
+    reached = Counter(chain.from_iterable(clients.get(name, ()) for name in servers))
     return frozenset(node for node in nodes if reached[node] >= needed)

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from gostore.viz.cluster.view_model import Picture
 from gostore.viz.film.captions import Caption
+from gostore.viz.symbols import WORDS
 
-DIAGRAM: Final = "Messages"
-"""The title of the message diagram, also in ``figure_panel.js``."""
+DIAGRAM: Final = WORDS["diagram"]
 
 
 class FocusChooser:

@@ -6,6 +6,7 @@ import cmath
 import math
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from gostore.viz.cluster.networkx_graph import NAMED_TOKENS_MAX
@@ -52,7 +53,7 @@ class RingNode(NamedTuple):
 
 
 def tokens_of(graph: nx.DiGraph) -> list[Token]:
-    return sorted(Token(*(data[field] for field in Token._fields)) for data in graph.nodes.values())
+    return sorted(map(Token._make, map(itemgetter(*Token._fields), graph.nodes.values())))
 
 
 def next_token(tokens: Sequence[Token], turn: float) -> int:

@@ -44,7 +44,7 @@ def consensus_panel(about: Mapping[str, Any], nodes: Sequence[str]) -> dict[str,
     replica. ``roles`` has the shards' words for a ``follower`` and, if they have one, a ``leader``. ``nodes`` lists the
     node names in launch order.
 
-    A row is ``{"id", "look", "word", "leader", "term", "commit", "committed", "last", "title", "note", "cells"}``.
+    A row is ``{"id", "look", "word", "leader", "term", "committed", "last", "title", "note", "cells"}``.
     ``look`` is the group's state, ``word`` is the leader's name or a label that replaces it, and ``committed`` and
     ``last`` are log indices.
 
@@ -147,14 +147,14 @@ def _note(about: Mapping[str, Any], groups: Sequence[Group], roles: Mapping[str,
 def _row(group: Group, order: Mapping[str, int], roles: Mapping[str, str]) -> dict[str, Any]:
     names = sorted(group["replicas"], key=lambda name: (order.get(name, len(order)), name))
     leader = group["leader"]
-    note = "led" if leader else "no quorum" if group["state"] == "no quorum" else "leaderless"
+    without_leader = "no quorum" if group["state"] == "no quorum" else "leaderless"
+    note = "led" if leader else without_leader
     return {
         "id": group["name"],
         "look": group["state"],
         "word": leader or _WORDS.get(group["state"], ""),
         "leader": leader or "",
         "term": group["term"],
-        "commit": f"{group['committed']:,}",
         "committed": group["committed"],
         "last": group["last"],
         "title": _about(group, roles),

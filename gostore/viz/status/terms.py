@@ -1,4 +1,4 @@
-"""The terms that a click in the live view explains. Each state of a node is a term."""
+"""The terms that a click in the live view explains, and its buttons for faults. Each state of a node is a term."""
 
 from __future__ import annotations
 
@@ -92,3 +92,15 @@ FACT_TERMS: Final = {
     "commits": "commits", "statistics": "status", "leads shards": "leader",
 }  # fmt: skip
 """The term that explains each label in the details of a node or a cluster."""
+
+BUTTONS: Final = {
+    "kill": ("Kill", "Kill the process at once, as a crash would"),
+    "stop": ("Stop", "Stop the node gracefully: it tells the others, and hands over its leaderships"),
+    "restart": ("Restart", "Restart this node with its data"),
+    "cut": ("Isolate", "Block all messages to and from this node"),
+    "pause": ("Pause", "Suspend the process"),
+    "resume": ("Resume", "Let the process continue"),
+    "heal": ("Heal", "Heal all network faults"),
+    "add": ("Add a node", "Start another node"),
+}
+"""The label and the tooltip of each action that a picture lists under ``can``."""

@@ -104,7 +104,7 @@ def test_an_error_of_the_simulation_pauses_the_clock_and_is_shown() -> None:
     clock = SimulationClock(fail, lambda: False)
     clock.play()
     clock.advance(visible=True)
-    assert (clock.shown()["playing"], clock.shown()["error"]) == (False, "two leaders")
+    assert (clock.shown()["playing"], clock.shown()["status"]) == (False, ["paused", "paused: two leaders"])
 
 
 def test_a_users_protocol_has_a_clock_but_no_writes() -> None:

@@ -33,7 +33,7 @@ def test_when_all_is_well_no_replica_is_behind(feed: ModuleType) -> None:
     assert [row["id"] for row in found["rows"]] == ["masters", *(f"shard {i}" for i in range(16))]
     assert not any("behind" in cell["title"] for row in found["rows"] for cell in row["cells"])
     shard = found["rows"][4]
-    assert (shard["word"], shard["leader"], shard["term"], shard["commit"]) == ("n4", "n4", 4, "811")
+    assert (shard["word"], shard["leader"], shard["term"], shard["committed"]) == ("n4", "n4", 4, 811)
     # In launch order, whoever leads: a change of the leader moves nothing.
     assert [cell["id"] for cell in shard["cells"]] == ["n1", "n4", "n5"]
 
@@ -189,7 +189,7 @@ def test_primary_backup_gives_what_it_has(simulated: SimCluster) -> None:
     row = shard(simulated)
     assert row["leader"] in simulated.nodes
     assert row["term"] > 0
-    assert int(row["commit"].replace(",", "")) > 0
+    assert row["committed"] > 0
 
 
 def test_who_does_not_look_does_not_pay(simulated: SimCluster) -> None:

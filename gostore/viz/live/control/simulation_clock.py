@@ -141,5 +141,13 @@ class SimulationClock:
             "speeds": [*automatic, *sorted({*SPEEDS, self.state.speed})],
             "steps_by_event": self.has_slow_motion,
             "step_s": round(STEP_S * self.state.speed, 9),
-            "error": self.state.error,
+            "status": self._status(),
         }
+
+    def _status(self) -> list[str]:
+        """Return the look and the words of the status in the view's header."""
+        if self.state.error:
+            return ["paused", f"paused: {self.state.error}"]
+        if self._is_held():
+            return ["live", "a cell is running"]
+        return ["live", "running"] if self.state.playing else ["paused", "paused"]

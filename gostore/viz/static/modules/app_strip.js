@@ -9,15 +9,13 @@ import { button, html, put, say } from "./dom.js";
  * @typedef {{ rows: AppRow[], count: number }} Apps
  */
 
-const LABELS = { kill: "Kill", restart: "Restart", pause: "Pause", resume: "Resume", heal: "Heal" };
-
 class AppCard {
-  /** @param {string} name @param {(what: string, name: string) => void} act */
-  constructor(name, act) {
+  /** @param {string} name @param {AppStrip} strip */
+  constructor(name, { act, labels }) {
     this.state = html("span", { class: "gs-app-state" });
     this.holdings = html("div", { class: "gs-app-holdings" });
     this.details = html("div", { class: "gs-app-details" });
-    this.buttons = Object.entries(LABELS).map(([what, label]) =>
+    this.buttons = Object.entries(labels).map(([what, [label]]) =>
       button("", label, () => act(what, name), { "data-app-act": what, "aria-label": `${label} ${name}` }),
     );
     const head = html("div", {}, html("b", { title: name }, name), " ", this.state);
@@ -40,8 +38,9 @@ class AppCard {
 }
 
 export class AppStrip {
-  /** @param {(what: string, name: string) => void} act Asks the kernel to inject a fault. */
-  constructor(act) {
+  /** @param {(what: string, name: string) => void} act Injects a fault. @param {Record<string, string[]>} labels */
+  constructor(act, labels) {
+    this.labels = labels;
     this.act = act;
     /** @type {Map<string, AppCard>} The cards are kept, because a click is lost if its button is replaced meanwhile. */
     this.cards = new Map();
@@ -61,7 +60,7 @@ export class AppStrip {
     const { rows = [], count = 0 } = apps ?? {};
     this.element.hidden = !rows.length;
     const before = [...this.cards.keys()].join();
-    this.cards = new Map(rows.map(({ name }) => [name, this.cards.get(name) ?? new AppCard(name, this.act)]));
+    this.cards = new Map(rows.map(({ name }) => [name, this.cards.get(name) ?? new AppCard(name, this)]));
     if ([...this.cards.keys()].join() !== before) {
       this.element.replaceChildren(...[...this.cards.values()].map(({ element }) => element), this.more);
     }

@@ -16,7 +16,10 @@ export function put(element, attributes) {
 
 /** @param {Node} element @param {string} text */
 export function say(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+  if (element.textContent === text) return;
+  // A new text node would make the browser restyle the whole view, because of its rules with :has().
+  if (text && element.firstChild instanceof Text && element.childNodes.length === 1) element.firstChild.data = text;
+  else element.textContent = text;
 }
 
 /**

@@ -8,10 +8,11 @@ const HEADER_PX = 22;
 
 export class FigurePanel {
   /**
+   * @param {string} title
    * @param {string} markup The SVG documents of the rows, from gostore.viz.messages, whose texts are escaped.
    * @param {() => void} onTurn is called when the reader has chosen another row
    */
-  constructor(markup, onTurn) {
+  constructor(title, markup, onTurn) {
     const root = new DOMParser().parseFromString(markup, "application/xml").documentElement;
     this.rows = [...root.querySelectorAll("svg")].map((row) => document.importNode(row, true));
     this.beginnings = [...root.children].map((row) => Number(row.getAttribute("begin-s")));
@@ -22,7 +23,7 @@ export class FigurePanel {
         time: Number(part.getAttribute("data-s")),
       })),
     );
-    this.title = "Messages";
+    this.title = title;
     this.current = 0;
     this.position = html("span");
     /** @param {number} by */

@@ -7,6 +7,9 @@ import { html, put, say, svg } from "./dom.js";
 import { clip, px, tone } from "./format.js";
 import { between, distance } from "./geometry.js";
 
+/** @typedef {{ outline: string, stroke: string, width: number }} Cross */
+/** @typedef {{ tones: Record<string, string[]>, shapes: string[], cross: Cross, clients: string }} Palette */
+
 const CLIENTS = { x: 46, y: 20 };
 const LAYERS = /^([A-Z_]\w*\/)+/; // the classes with which the type of a layer's message begins
 const NAMED_MAX = 10; // of more messages in flight, only one of each type is named
@@ -22,10 +25,11 @@ function nameOf({ type, fields }) {
 }
 
 export class MessageLayer {
-  /** @param {Map<string, Point>} nodes @param {string[]} shapes @param {(id: string) => void} onOpen */
-  constructor(nodes, shapes, onOpen) {
+  /** @param {Map<string, Point>} nodes @param {Palette} palette @param {(id: string) => void} onOpen */
+  constructor(nodes, palette, onOpen) {
     this.nodes = nodes;
-    this.shapes = shapes.map((path) => ({ path, drawn: new Path2D(path) }));
+    this.palette = palette;
+    this.shapes = palette.shapes.map((path) => ({ path, drawn: new Path2D(path) }));
     this.onOpen = onOpen;
     this.radius = this.frame = this.width = this.height = 0;
     /** @type {string[]} */
@@ -47,7 +51,7 @@ export class MessageLayer {
       "g",
       { class: "gs-client", visibility: "hidden" },
       svg("rect", { x: CLIENTS.x - 30, y: CLIENTS.y - 12, width: 60, height: 24, rx: 6 }),
-      svg("text", { x: CLIENTS.x, y: CLIENTS.y + 4, "text-anchor": "middle" }, "clients"),
+      svg("text", { x: CLIENTS.x, y: CLIENTS.y + 4, "text-anchor": "middle" }, palette.clients),
     );
     this.element = svg("svg", { class: "gs-svg gs-front gs-flights", role: "group", "aria-label": "Messages" });
     this.element.append(this.clients);
@@ -210,8 +214,9 @@ export class MessageLayer {
     const [start, end] = [this.pointOf(from), this.pointOf(to)];
     const { x, y } = between(start, end, this.radius, reached, 3 * this.scale);
     if (kind === "drop") {
-      Object.assign(pen, { strokeStyle: "#d55e00", lineWidth: 2 });
-      pen.stroke(new Path2D(`M${x} ${y}m-5-5l10 10m-10 0l10-10`));
+      const { outline, stroke, width } = this.palette.cross;
+      Object.assign(pen, { strokeStyle: stroke, lineWidth: width });
+      pen.stroke(new Path2D(`M${x} ${y}${outline}`));
       return;
     }
     const type = this.types.findIndex((name) => kind === `type:${name}`);

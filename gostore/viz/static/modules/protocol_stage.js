@@ -29,10 +29,9 @@ const ARROW_KEYS = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 };
  */
 
 export class ProtocolStage {
-  /** @param {HTMLElement} root @param {Record<string, string[]>} palette @param {StageListener} listener */
+  /** @param {HTMLElement} root @param {MessageLayer["palette"]} palette @param {StageListener} listener */
   constructor(root, palette, listener) {
     this.root = root;
-    this.palette = palette;
     this.listener = listener;
     this.id = `gs${Math.random().toString(36).slice(2)}`;
     /** @type {Motion | null} */
@@ -52,7 +51,7 @@ export class ProtocolStage {
     /** @type {Demand} */
     this.demand = { letters: [], nodeLetters: [], valueLetters: 0, hasTimers: false };
     this.links = new LinkLayer();
-    this.messages = new MessageLayer(this.nodes, palette.shapes, listener.onMessage);
+    this.messages = new MessageLayer(this.nodes, palette, listener.onMessage);
     this.nodeLayer = svg("svg", { class: "gs-svg gs-front", role: "group", "aria-label": "Nodes" });
     this.tip = html("div", { class: "gs-tip", role: "tooltip", hidden: "" });
     const layers = [this.links.element, this.messages.canvas, this.nodeLayer, this.messages.element];
@@ -126,7 +125,8 @@ export class ProtocolStage {
   }
 
   readColors() {
-    this.messages.tones = this.palette[getComputedStyle(this.root).colorScheme === "dark" ? "dark" : "light"];
+    const theme = getComputedStyle(this.root).colorScheme === "dark" ? "dark" : "light";
+    this.messages.tones = this.messages.palette.tones[theme];
     this.messages.tones.forEach((color, index) => this.root.style.setProperty(`--gs-tone-${index}`, color));
   }
 

@@ -44,11 +44,4 @@ class ClockControls {
     say(this.toggle, playing ? "Pause" : "Play");
     put(this.toggle, { title: `${playing ? "Pause" : "Play"} the ${this.bar.t === null ? "simulation" : "replay"} (key t)`, "data-playing": playing });
   }
-
-  // Return the status in the view's header as [look, words].
-  static status(clock) {
-    if (clock.error) return ["paused", `paused: ${clock.error}`];
-    if (clock.held) return ["live", "a cell is running"];
-    return clock.playing ? ["live", "running"] : ["paused", "paused"];
-  }
 }

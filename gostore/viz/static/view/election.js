@@ -73,10 +73,7 @@ class Election {
       put(one.timer, { "stroke-dasharray": `${part.toFixed(1)} 100` });
       if (timer) one.timer.animate([{ strokeDasharray: `${part} 100` }, { strokeDasharray: "0 100" }], { duration: 1000 * timer[0], fill: "forwards" });
     }
-    const log = shown.map((index) => `${index}${cell.last === null || index > cell.last ? "-" : index > row.committed ? "?" : "!"}`).join();
-    if (log === one.logText) return;
-    one.logText = log;
-    one.log.replaceChildren(...shown.toReversed().map((index) => {
+    rebuild(one.log, [shown, cell.last, row.committed], () => shown.toReversed().map((index) => {
       const look = cell.last === null || index > cell.last ? "missing" : index > row.committed ? "open" : "committed";
       return html("i", { "data-entry": look, title: `entry ${index}: ${look}` }, look === "missing" ? "" : String(index));
     }));

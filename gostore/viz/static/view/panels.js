@@ -104,16 +104,9 @@ class Detail {
     let facts = node ? node.facts : (subject?.facts ?? picture.summary);
     if (node?.values) facts = [facts[0], ...picture.columns.map((name, i) => [name, node.values[i]]).filter(([, value]) => value), ...facts.slice(1)];
     if (!node && !subject) facts = [...facts, ["nodes", picture.nodes.length ? "click a node, or use Tab and the arrow keys" : "none yet"]];
-    const text = JSON.stringify(facts);
-    if (text !== this.text) {
-      this.text = text;
-      this.facts.replaceChildren(...facts.flatMap(([key, value]) => [FACT_TERMS[key] ? html("dt", {}, learn(html("span", {}, key), FACT_TERMS[key])) : html("dt", {}, key), html("dd", { title: value }, value)]));
-    }
+    rebuild(this.facts, facts, () => facts.flatMap(([key, value]) => [FACT_TERMS[key] ? html("dt", {}, learn(html("span", {}, key), FACT_TERMS[key])) : html("dt", {}, key), html("dd", { title: value }, value)]));
     const lines = node ? ticker.of(id).slice(0, 4) : [];
     const own = lines.map((line) => `${line.time} ${line.text}`);
-    if (own.join("\n") !== this.own) {
-      this.own = own.join("\n");
-      this.events.replaceChildren(...own.map((words) => html("li", { title: words }, words)));
-    }
+    rebuild(this.events, own, () => own.map((words) => html("li", { title: words }, words)));
   }
 }

@@ -15,7 +15,7 @@ function draw(model, element) {
     const button = document.createElement("button");
     button.textContent = choice;
     button.disabled = chosen >= 0;
-    const marks = [chosen === i && "your prediction", right === i && "right"].filter(Boolean).join(", ");
+    const marks = [chosen === i && MARKS[0], right === i && MARKS[1]].filter(Boolean).join(", ");
     if (marks) {
       const note = document.createElement("b");
       note.textContent = ` ${marks}`;

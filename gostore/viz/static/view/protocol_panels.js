@@ -153,11 +153,8 @@ class ProtocolPanels {
   }
 
   drawInvariants(invariants) {
-    const text = JSON.stringify(invariants);
-    if (text === this.invariantText) return;
-    this.invariantText = text;
     this.invariants.hidden = !invariants.length;
-    this.invariants.replaceChildren(...invariants.map(([name, outcome, detail]) => html("p", { class: "gs-invariant", "data-outcome": outcome }, html("i", { "aria-hidden": "true" }, OUTCOMES[outcome]), html("b", {}, name), ` ${outcome}${detail && `: ${detail}`}`)));
+    rebuild(this.invariants, invariants, () => invariants.map(([name, outcome, detail]) => html("p", { class: "gs-invariant", "data-outcome": outcome }, html("i", { "aria-hidden": "true" }, OUTCOMES[outcome]), html("b", {}, name), ` ${outcome}${detail && `: ${detail}`}`)));
   }
 
   // Draw as many of the last positions as fit, and return whether these are all.

@@ -330,14 +330,15 @@ class TimeBar {
     const labels = [];
     for (const spot of [...spots.filter(({ tag }) => tag === "fault").reverse(), ...spots.filter(({ tag }) => tag !== "fault")]) {
       const width = letter * (spot.mark.length + 2);
-      const left = Math.max(0, Math.min(spot.place * wide - 4, wide - width));
+      const start = Math.max(0, spot.place * wide - 4);
+      const left = Math.min(start, wide - width);
       // At the end of the bar, a label is moved to the left, where it would seem to name the markers below it.
       const covers = (other) => other !== spot && left <= other.place * wide && other.place < spot.place;
       if (left === wide - width && spots.some(covers) && spot.place * wide < wide - 8) continue;
       if (width > wide || taken.some(([a, b]) => left < b && left + width > a)) continue;
       taken.push([left, left + width]);
-      // The width is a generous estimate, so a label at the end would otherwise stand far from its marker.
-      labels.push(html("span", { "data-tag": spot.tag, style: left === wide - width ? "right: 0" : `left: ${px(left)}px` }, spot.mark));
+      // The width is a generous estimate, so the browser moves a label to the left only as far as its text needs.
+      labels.push(html("span", { "data-tag": spot.tag, style: `left: ${px(start)}px; translate: min(0px, ${px(wide - start)}px - 100%)` }, spot.mark));
     }
     this.labels.replaceChildren(...labels);
   }

@@ -42,13 +42,13 @@ class Stage {
     this.ringNote = html("div", { class: "gs-ring-note" });
     this.tip = html("div", { class: "gs-tip", role: "tooltip", hidden: "" });
     this.totals = html("div", { class: "gs-totals" });
-    const services = html("div", { class: "gs-services" }, "messages\n○ fs\n□ db\n◇ cls");
+    const services = html("div", { class: "gs-services" }, WORDS.services);
     this.element = html("div", { class: "gs-stage" }, this.svg, this.canvas, this.front, this.ringNote, services, this.totals, this.tip);
     this.leaders = svg("path", { class: "gs-leaders" }); // leader lines from nodes to their names outside the ring
     this.layers.walls.before(this.leaders);
     this.layers.client.append(
       svg("rect", { x: 12, y: 14, width: 74, height: 24, rx: 6 }),
-      svg("text", { x: 49, y: 30, "text-anchor": "middle", style: "font-size: 11px" }, "clients"),
+      svg("text", { x: 49, y: 30, "text-anchor": "middle", style: "font-size: 11px" }, WORDS.clients),
     );
     this.layers.client.setAttribute("visibility", "hidden");
     this.svg.addEventListener("pointermove", (event) => this.hoverRing(event));
@@ -234,8 +234,9 @@ class Stage {
     if (moved || before !== [...this.nodes.keys()].join("\n") || !this.width) {
       this.mesh();
       if (this.element.isConnected) this.layout();
+      this.drawMark();
     } else {
-      for (const node of this.nodes.values()) this.drawNode(node);
+      this.drawMark(); // and the nodes
       this.drawStates();
       if (!same) {
         this.drawFixed();
@@ -247,7 +248,6 @@ class Stage {
     }
     const kind = picture.mode === "cluster" ? "Ring" : "Graph";
     put(this.svg, { "aria-label": `${kind} of ${picture.nodes.length} nodes` });
-    this.drawMark();
     this.roving();
   }
 

@@ -47,7 +47,7 @@ class Answer {
     if (this.element.hidden || this.term === null) return;
     const node = this.about.startsWith("node:") && picture.nodes.find((one) => `node:${one.id}` === this.about);
     const [name, meaning] = TERMS[node ? node.state : this.term] ?? ["", ""];
-    const [title, text] = picture.answers?.[this.about] ?? (this.about ? ["Why?", "No information about it is available."] : [name, ""]);
+    const [title, text] = picture.answers?.[this.about] ?? (this.about ? ["Why?", WORDS.unexplained] : [name, ""]);
     say(this.title, title);
     say(this.text, text);
     this.text.hidden = !text;
