@@ -6,6 +6,7 @@ import cmath
 import math
 from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import starmap
 from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -53,7 +54,7 @@ class RingNode(NamedTuple):
 
 
 def tokens_of(graph: nx.DiGraph) -> list[Token]:
-    return sorted(map(Token._make, map(itemgetter(*Token._fields), graph.nodes.values())))
+    return sorted(starmap(Token, map(itemgetter(*Token._fields), graph.nodes.values())))
 
 
 def next_token(tokens: Sequence[Token], turn: float) -> int:
