@@ -49,6 +49,8 @@ def test_a_member_that_ended_is_rightly_declared_offline() -> None:
     restarted = event("n3", 48.0, "node_started", incarnation=2)
     assert find_false_offline_declarations([killed, restarted, offline(48.1 + DECLARED_S)], []), "long after"
     assert find_false_offline_declarations([killed, offline(48.0), restarted, offline(90.0)], []) == [], "old news"
+    other = event("n1", 50.0, "member", member="n2", state="offline", epoch=4, path=["n1"])
+    assert len(find_false_offline_declarations([killed, offline(50.0), other], [])) == 1, "in the same epoch"
     for kind, data in (("node_stopping", {"reason": "disk"}), ("node_started", {"incarnation": 2})):
         assert find_false_offline_declarations([event("n3", 48.0, kind, **data), offline(50.0)], []) == []
 
