@@ -53,6 +53,7 @@ def extend(message):
     FROZEN += (message,)
 """
 
+ENUM = "import enum\nclass Box(enum.Enum):\n    A = 1\n    def __init__(self, _): self.items = "
 IN_OBJECT = {"start": "self.items = []", "read": "return self.items"}
 PLACES = {
     "global": {"before": "LOG = []", "read": "return LOG"},
@@ -85,9 +86,18 @@ PLACES = {
         for base in ("str", "int", "tuple")
     },
     "member of an enum": {
-        "before": "import enum\nclass Box(enum.Enum):\n    A = 1\n    def __init__(self, _): self.items = []",
+        "before": f"{ENUM}[]",
         "read": "return Box.A.items",
     },
+    "alias of a member": {
+        "before": f"{ENUM}[]\nA = Box.A",
+        "read": "return A.items",
+    },
+    "assigned in a member": {
+        "before": f"{ENUM}()",
+        "read": "return Box.A.items", "append": "Box.A.items += (message,)",
+    },
+    "value of a member": {"before": "import enum\nclass Box(enum.Enum): A = []", "read": "return Box.A.value"},
     "default of a lambda": {"start": "self.get = lambda items=[]: items", "read": "return self.get()"},
     "bound method": {
         "start": "self.items = []; self.add = self.items.append", "read": "return self.items",

@@ -31,9 +31,10 @@ from gostore.common.usercode.value_kinds import (
     CACHED,
     frozen_parts,
     is_fixed,
+    is_mutable_data,
     is_scalar,
     is_sentinel,
-    mutable_attributes,
+    member_attributes,
     resolve_lazy_imports,
 )
 
@@ -194,7 +195,8 @@ class _Traversal:
         if is_sentinel(value):
             share_sentinel(value, "constant")
         elif isinstance(value, enum.Enum):
-            if mutable_attributes(value):
+            attributes = member_attributes(value)
+            if any(map(is_mutable_data, attributes.values())) or not self._assigned.variables.isdisjoint(attributes):
                 raise _NotShareable
             self.value(kind)
         elif (parts := frozen_parts(value)) is not None:

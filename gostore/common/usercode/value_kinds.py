@@ -92,9 +92,9 @@ def is_mutable_data(value: object) -> bool:
     return not is_scalar(value)
 
 
-def mutable_attributes(member: enum.Enum) -> list[str]:
-    """Return the names of the attributes that a user has given to an enum's member, and that hold mutable data."""
-    return [name for name, value in vars(member).items() if not name.endswith("_") and is_mutable_data(value)]
+def member_attributes(member: enum.Enum) -> dict[str, Any]:
+    """Return the attributes that a user has given to an enum's member. Those of Python end with an underscore."""
+    return {name: value for name, value in vars(member).items() if not name.endswith("_")}
 
 
 def lazy_module(placeholder: object) -> str:

@@ -25,8 +25,9 @@ from gostore.common.usercode.value_kinds import (
     LAZY_IMPORT,
     SENTINEL,
     frozen_parts,
+    is_mutable_data,
     is_scalar,
-    mutable_attributes,
+    member_attributes,
     resolve_lazy_imports,
 )
 
@@ -210,7 +211,9 @@ class ReachableVariables:
 
         ``is_definition`` is true if all states share the value, and false if it is copied with each state.
         """
-        if id(value) in self._visited or (is_scalar(value) and type(value) is not SENTINEL):
+        if id(value) in self._visited or (
+            is_scalar(value) and type(value) is not SENTINEL and not isinstance(value, Enum)
+        ):
             return
         self._visited[id(value)] = value
         if isinstance(value, types.FunctionType):
@@ -254,11 +257,18 @@ class ReachableVariables:
             self._waiting += [(base, True) for base in cls.__bases__]
             if issubclass(cls, Enum):  # Its own attributes are constants, unlike those of its members.
                 self._waiting += [(value, True) for value in vars(cls).values() if isinstance(value, DEFINITIONS)]
-                for member in filter(mutable_attributes, cls):
-                    attributes = Namespace(f"{label}.{member.name}", vars(member), vars(member))
-                    self._add(attributes, mutable_attributes(member))
+                for member in cls:
+                    self._visit_member(member, f"{label}.{member.name}")
             else:
                 self._add(Namespace(label, cls, vars(cls)), list(vars(cls)))
+
+    def _visit_member(self, member: Enum, label: str) -> None:
+        """List the attributes of an enum's member. Its value counts too, unless the nodes share the enum's module."""
+        names = list(member_attributes(member))
+        if type(member).__module__ == self._main and is_mutable_data(member.value):
+            names.append("_value_")
+        if names:
+            self._add(Namespace(label, vars(member), vars(member)), names)
 
     def _visit_function(self, function: types.FunctionType, is_definition: bool) -> None:
         """List the globals that a function uses and, for a definition, its attributes, defaults and closure."""
