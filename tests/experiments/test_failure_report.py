@@ -101,7 +101,7 @@ def test_a_run_without_a_violation_has_no_explanation() -> None:
     status, figures, _ = gostore("sim", "--seed", "3", "--seconds", "1", "--faults", "none", "--nodes", "3")
     assert (status, figures["violations"], figures["unknown"]) == (0, 0, 0)
     assert "replay" not in figures
-    token = str(Token.of(run_seed(3, nodes=3, seconds=1.0, faults="none"), drawn=True))
+    token = str(Token.of(run_seed(3, nodes=3, seconds=1.0, faults="none", stale_reads=True), drawn=True))
     status, again, _ = gostore("sim", "--replay", token)
     assert (status, again["same"]) == (0, True)
     assert again["trace_sha256"] == figures["trace_sha256"]
