@@ -127,6 +127,8 @@ def _suspended(things: Iterable[Any], plain: Iterable[Any] = ()) -> list[Any]:
                 continue
             visited[id(thing)] = thing
             kind = type(thing)
+            if kind is dict and "__spec__" in thing:
+                continue  # These are a module's globals, or a copy of them. Its loader alone can lead everywhere.
             if kind in _CONTAINERS:
                 to_expand.append(thing)
             elif kind is types.FunctionType:

@@ -50,6 +50,13 @@ def test_silenced_generators_do_not_run_when_they_are_freed():
     assert ran == ["three"]
 
 
+def test_the_walk_does_not_leave_through_a_modules_globals_or_their_copy(monkeypatch):
+    outsider = (number for number in range(2))
+    monkeypatch.setitem(globals(), "OUTSIDER", outsider)
+    assert finalizer_suppression.silence([globals(), dict(globals())]) == 0
+    assert finalizer_suppression.silence([{"OUTSIDER": outsider}]) == 1
+
+
 def test_running_generators_and_the_program_around_are_not_touched():
     def generator():
         # It is being run: silencing it would do harm.
