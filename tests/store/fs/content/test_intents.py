@@ -32,9 +32,8 @@ async def strike(cluster, fault, victim):
     """Inject a fault, and return once the other nodes know of it."""
     await getattr(cluster.faults, "lose_disk" if fault == "replace_disk" else fault)(victim)
     if fault == "replace_disk":
-        await cluster.faults.restart(victim)
-    else:
-        await cluster.wait_state(victim, "offline")
+        await cluster.faults.restart(victim)  # It can join only after its former life was declared offline.
+    await cluster.wait_state(victim, "offline")
 
 
 def run_with_fault(cluster, monkeypatch, step, call, fault):
