@@ -366,6 +366,10 @@ def test_a_session_keeps_no_earlier_run_alive():
             calling()(program, Draws(1))
         gc.collect()
         assert first() is None
+        last = weakref.ref(program.found.cluster.sim.scheduler)
+    del program
+    gc.collect()
+    assert last() is None, "a grader of many submissions must not keep a run of each"
 
 
 def test_a_refused_call_raises_the_chosen_error():

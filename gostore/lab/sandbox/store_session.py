@@ -134,7 +134,9 @@ class StoreSession:
     def take_turn(self, guest: int, steady_s: float, message: Any, consulted: Callable[[Any, Any], Any]) -> Any:
         """Give a process a turn, and return its answer. ``consulted`` answers its questions meanwhile."""
         with self._lock:
-            self.student.serve = partial(_serve_in_process, determinism_guard.current_scheduler(), consulted)
+            # Only a guest without a process of its own needs this. A process's finalizer would keep the run alive.
+            if self.student.pid is None:
+                self.student.serve = partial(_serve_in_process, determinism_guard.current_scheduler(), consulted)
             answer = self._ask("turn", guest, time.time(), steady_s, message)
             while True:  # The limit on messages ends it.
                 match answer:
