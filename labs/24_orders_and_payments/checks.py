@@ -575,12 +575,15 @@ class Round:
         self.begun, self.confirmed = [], {}
         self.changes_price = False
         self.alone = None  # the node that is cut off
+        self.recovered_s = dict.fromkeys(NODES, 0)  # when each node has caught up after its latest crash
 
     async def attempt(self, node, request, timeout_s):
         """Send a request to one node, and judge the reply if it is that of a weak read."""
         kind, name = request[:2]
-        was_confirmed = list(self.confirmed)
+        was_confirmed, began_s = list(self.confirmed), self.cluster.time_s
         reply = await self.cluster.call(node, "shop", *request, timeout_s=timeout_s)
+        if kind == "stock" and began_s < self.recovered_s[node]:
+            return reply  # A restarted replica learns from its leader which of its entries are committed.
         if kind in WEAK_READS and reply not in (allowed := self.allowed(request, was_confirmed)):
             text = f"{node} answered {shown(request)} with {reply!r:.60} instead of {' or '.join(map(repr, allowed))}"
             raise Wrong(text, focus=repr(name))
@@ -667,7 +670,10 @@ class Round:
             return call.process != self.alone and self.rng.random() < (0.1 if call.is_read else 0.5)
 
         for fault in faults:
-            await self.program.fault_at_call(fault, self.rng.choice([0.05, 0.5, 3, PATIENCE_S - 1]), is_struck)
+            lasting_s = self.rng.choice([0.05, 0.5, 3, PATIENCE_S - 1])
+            call = await self.program.fault_at_call(fault, lasting_s, is_struck)
+            if fault == "crash":
+                self.recovered_s[call.process] = self.cluster.time_s + lasting_s + LAG_S
 
     async def cut_off(self):
         """Isolate a node for a while. It must answer the weak reads, even while a write waits there."""
