@@ -37,7 +37,7 @@ def disk_erased_before_its_replacement():
 
 CAUGHT_BY = {
     voter_dropped_without_a_roll_call: "remove/3/3/other/lose_disk/bystander/0/1",
-    final_answer_from_an_outdated_view: "readd_remove/4/1/other/isolate/bystander/4/112",
+    final_answer_from_an_outdated_view: "readd_remove/4/1/other/isolate/bystander/0/1",
     disk_erased_before_its_replacement: "kill_remove/4/3/other/lose_disk/bystander/after/106",
 }
 
